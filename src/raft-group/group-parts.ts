@@ -14,19 +14,19 @@ import type { Deadlines } from './time/deadlines.js';
 import { GroupTime } from './time/group-time.js';
 import type { ClockReadings } from './time/peer-clocks.js';
 
-/** The version of which every member knows all kinds of records, as far as this node knows. */
+/** The cluster's active version, as known to this node. Every member supports all of its record kinds. */
 export interface ActiveVersion {
   readonly current: number;
 }
 
-/** What all groups of a node share. */
+/** The options shared by all Raft groups of a node. */
 export interface SharedOptions {
   readonly self: ActorId;
-  /** Tells this node's data directory from an earlier one under its actor id; absent: they are not told apart. */
+  /** Distinguishes this data directory from an earlier one with the same actor id. If absent, that is not checked. */
   readonly instance?: string;
   readonly activeVersion: ActiveVersion;
   readonly settings: Settings;
-  /** Until `Group.onDiskPressure` tells another. Default: ok. */
+  /** The initial value, updated through `onDiskPressure`. Default: `ok`. */
   readonly diskPressure?: DiskPressure;
   readonly cache: CacheBudget;
   readonly storage: Storage;
@@ -36,24 +36,24 @@ export interface SharedOptions {
   readonly deadlines: Deadlines;
   readonly campaigns: Campaigns;
   readonly random: Random;
-  /** Called once, with the first failure that a group can't survive: the node must stop. */
+  /** Called once with a Raft group's first fatal error. The node must then stop. */
   readonly onFatal: (error: unknown) => void;
 }
 
-/** What differs from group to group. */
+/** The options specific to one Raft group. */
 export interface OwnOptions {
   readonly group: GroupId;
   readonly observer: GroupObserver;
-  /** Payload of the no-op with which this node opens a term as leader. Default: empty. */
+  /** The payload of the no-op that this node appends when it becomes the leader. Default: empty. */
   readonly noOpPayload?: Uint8Array | undefined;
   /** Overrides the node's handler for this group's failures. */
   readonly onFatal?: (error: unknown) => void;
 }
 
-/** What runs on a group. */
+/** The state machine that runs on a Raft group. */
 export interface MachineOptions<C extends Command, M extends StateMachine> {
   readonly kind: MachineKind<C, M>;
-  /** Absent: only the leader takes commands. */
+  /** Forwards commands to the leader. If absent, only the leader accepts commands. */
   readonly toLeader?: CommandTransport<C>;
 }
 
@@ -61,7 +61,7 @@ export interface GroupOptions<C extends Command, M extends StateMachine> extends
   readonly node: SharedOptions;
 }
 
-/** What the parts of one group work on together. */
+/** The state and services shared by the components of one Raft group. */
 export interface GroupParts<C extends Command = never, M extends StateMachine = StateMachine>
   extends SharedOptions,
     Omit<OwnOptions, 'onFatal'>,
@@ -78,7 +78,7 @@ export interface GroupParts<C extends Command = never, M extends StateMachine = 
   readonly ids: ReplicaIds;
 }
 
-/** Makes them of what the storage has found. */
+/** Creates the parts from the state that storage recovered. */
 export function partsOf<C extends Command, M extends StateMachine>({
   node,
   ...own

@@ -23,29 +23,29 @@ import { Proposer } from './requests/proposer.js';
 import type { Deadline } from './time/deadlines.js';
 import type { GroupTime } from './time/group-time.js';
 
-/** What runs on a group may want to know when to look again. Called often, within turns: it must be quick. */
+/** Hooks for code that runs on top of a Raft group. They are called often and within turns, so they must be fast. */
 export interface GroupListener {
-  /** A turn ends: anything may have changed. */
+  /** Called at the end of each turn, when any state may have changed. */
   turned?(): void;
-  /** The clocks of the nodes were compared, and this one leads. */
+  /** Called on the leader after the nodes' clocks were compared. */
   clocksCompared?(): void;
-  /** This node takes part no more. */
+  /** Called when this replica stops. */
   stopped?(): void;
 }
 
 /**
- * This node's part in one Raft group: feeds consensus with what happens, and carries out what it decides — write,
- * send, commit, apply to the state machine that runs on the group. Everything here happens in the turns of one inbox,
- * so that no two decisions interleave; only the disk is waited for.
+ * This node's replica of one Raft group. It feeds events to the consensus core and executes its output: it writes,
+ * sends, commits and applies to the state machine. All work runs in the turns of one inbox, so decisions never
+ * interleave. Only disk I/O is asynchronous.
  */
 export class Group<C extends Command, M extends StateMachine> {
   readonly id: GroupId;
   readonly self: ActorId;
-  /** The members, and changes of what is known of them. */
+  /** The membership, and operations to change it. */
   readonly members: Members;
-  /** The time, as a majority's clocks say it. */
+  /** The current time according to a majority of the voters' clocks. */
   readonly time: GroupTime;
-  /** What the records that are committed and durable here have led to. */
+  /** The state after applying the records that are committed and locally durable. */
   readonly state: AppliedState<M>;
   private readonly parts: GroupParts<C, M>;
   private readonly proposer: Proposer<C, M>;
@@ -55,7 +55,7 @@ export class Group<C extends Command, M extends StateMachine> {
   private readonly deadline: Deadline;
   private readonly listeners: GroupListener[] = [];
   private readonly unreachable = new Set<ActorId>();
-  /** The records of the append that is being taken in. */
+  /** The records of the append message being processed. */
   private received: readonly LogRecord[] = [];
   private seenRole: { readonly role: Role['name']; readonly term: Term; readonly leader: ActorId | undefined };
   private stopped = false;
@@ -91,7 +91,7 @@ export class Group<C extends Command, M extends StateMachine> {
     this.parts.inbox.post();
   }
 
-  /** Before {@link start}. */
+  /** Must be called before {@link start}. */
   listen(listener: GroupListener): void {
     this.listeners.push(listener);
   }
@@ -118,8 +118,8 @@ export class Group<C extends Command, M extends StateMachine> {
   }
 
   /**
-   * This node leads, or knows who does and has a way there, and has heard of a commit of this term. A leader tells of
-   * commits only those that it hears: one that hears it and is not heard would miss them all.
+   * Whether this node is the leader or can reach it, and has seen a commit in the current term. The second check
+   * catches one-way links: a leader reports commits only to followers that it hears from.
    */
   get isInTouch(): boolean {
     const { leader, core } = this;
@@ -127,13 +127,13 @@ export class Group<C extends Command, M extends StateMachine> {
     return core.termAt(core.commitIndex) === core.term;
   }
 
-  /** This node leads, and knows all that was committed before it did. */
+  /** Whether this node is the leader and has committed its no-op, so that it knows all earlier commits. */
   get leadsWithCertainty(): boolean {
     const { role, commitIndex, noopIndex } = this.core;
     return role === 'leader' && commitIndex >= (noopIndex ?? Number.POSITIVE_INFINITY);
   }
 
-  /** What stands before the first record. */
+  /** The position just before the first retained record. */
   get begin(): LogTail {
     return this.parts.log.begin;
   }
@@ -154,17 +154,17 @@ export class Group<C extends Command, M extends StateMachine> {
     return this.core.isQuiesced;
   }
 
-  /** While heartbeats are sparse or none: the nodes that this one must hear, and be heard by. */
+  /** The nodes that this one must exchange node heartbeats with while Raft heartbeats are sparse or stopped. */
   get watchedPeers(): ActorId[] {
     return this.core.watchedPeers;
   }
 
-  /** The latest in this node's log, committed or not. */
+  /** The latest membership in this node's log, committed or not. */
   get membership(): Membership {
     return this.members.latest;
   }
 
-  /** What the leader knows each other member to hold durably; undefined on the others. */
+  /** Returns the match index of each other member, or undefined if this node is not the leader. */
   matchIndexes(): Map<ActorId, LogIndex> | undefined {
     return this.core.matchIndexes();
   }
@@ -172,19 +172,19 @@ export class Group<C extends Command, M extends StateMachine> {
   // Proposing
 
   /**
-   * Proposes a command from any node: it is passed on, once, to the leader. Resolves when it is committed and known to
-   * be so here. Rejects with NO_LEADER, NOT_LEADER, SHUTTING_DOWN or TOO_MANY_REQUESTS where it was certainly not
-   * proposed, with OUTCOME_UNKNOWN where that can't be said, and as the state machine refuses it.
+   * Proposes a command from any node, forwarding it to the leader at most once. Resolves when this node knows that it
+   * is committed. Rejects with NO_LEADER, NOT_LEADER, SHUTTING_DOWN or TOO_MANY_REQUESTS if it was definitely not
+   * proposed, with OUTCOME_UNKNOWN if that is uncertain, or with the state machine's error.
    */
   submit(command: C): Promise<Proposed> {
     if (this.stopped) return Promise.reject(nothingProposed());
     return this.proposer.takesOwn ? this.proposer.propose(command) : this.forward(command);
   }
 
-  /** Another node has said that this is committed; resolves when it is known here, and rejects with OUTCOME_UNKNOWN. */
+  /** Waits until a commit that another node reported is also known locally. Rejects with OUTCOME_UNKNOWN. */
   async hearCommitted({ index, term }: Pick<Proposed, 'index' | 'term'>): Promise<void> {
     const { core, inbox, committed } = this.parts;
-    // The leader's answer is news of the commit, sooner than any other.
+    // The leader's response is the earliest evidence of the commit.
     inbox.post(() => core.learnCommitted(index, term));
     await committed.reachedByProposal(index);
   }
@@ -201,12 +201,12 @@ export class Group<C extends Command, M extends StateMachine> {
     return proposed;
   }
 
-  /** As {@link submit}, on the leader only: the command is not passed on. */
+  /** Like {@link submit}, but only on the leader. The command is not forwarded. */
   propose(command: C): Promise<Proposed> {
     return this.proposer.propose(command);
   }
 
-  /** As {@link propose}; resolves when the command has taken effect here. */
+  /** Like {@link propose}, but resolves when the command has been applied locally. */
   async execute(command: C): Promise<Proposed> {
     const proposed = await this.propose(command);
     await this.state.reachedByProposal(proposed.index);
@@ -215,7 +215,7 @@ export class Group<C extends Command, M extends StateMachine> {
 
   // Reading
 
-  /** An index up to which a read sees everything acknowledged before this call; it has taken effect here. */
+  /** Returns a read index that covers every write acknowledged before this call, once it is applied locally. */
   async confirmReadIndex(): Promise<LogIndex> {
     const index = await this.parts.readIndexes.confirm();
     await this.parts.committed.reached(index);
@@ -224,27 +224,27 @@ export class Group<C extends Command, M extends StateMachine> {
     return index;
   }
 
-  /** Committed records from `from` on: what fits into `maxBytes`, at least one. POSITION_REMOVED: it was given up. */
+  /** Reads committed records up to `maxBytes`, at least one. Throws POSITION_REMOVED if `from` was deleted. */
   read(from: LogIndex, to: LogIndex, maxBytes: number): LogRecord[] | Promise<LogRecord[]> {
     return this.parts.log.read(from, logIndex(Math.min(to, this.core.commitIndex)), maxBytes);
   }
 
-  /** Resolves when `index` is committed here; rejects with CANCELLED on `signal`, and with SHUTTING_DOWN. */
+  /** Resolves when `index` is known to be committed. Rejects with CANCELLED on `signal`, or with SHUTTING_DOWN. */
   waitCommitted(index: LogIndex, signal?: AbortSignal): Promise<void> {
     return this.parts.committed.reached(index, signal);
   }
 
-  /** Index of the record that holds the event with this counter, committed or not; undefined where there is none. */
+  /** Returns the index of the record that contains this event counter, committed or not, or undefined if none does. */
   indexOfCounter(counter: Counter): Promise<LogIndex | undefined> {
     return this.parts.log.indexOfCounter(counter);
   }
 
-  /** That record itself, if it is in memory. */
+  /** Returns the record that contains this event counter, if it is cached. */
   cachedRecordOf(counter: Counter): LogRecord | undefined {
     return this.parts.log.cachedRecordOf(counter);
   }
 
-  /** Index of the first record at or behind a time, committed or not; undefined where there is none. */
+  /** Returns the index of the first record at or after a time, committed or not, or undefined if there is none. */
   indexOfTime(isLate: TimeBound): Promise<LogIndex | undefined> {
     return this.parts.log.indexOfTime(isLate);
   }
@@ -254,9 +254,9 @@ export class Group<C extends Command, M extends StateMachine> {
     return this.parts.roles.changed(signal);
   }
 
-  // What comes in
+  // Inputs
 
-  /** Throws INVALID_ARGUMENT, and changes nothing, where no member can have sent it. */
+  /** Throws INVALID_ARGUMENT, without changing any state, if no correct member could have sent the message. */
   onMessage(from: ActorId, message: Message, records: readonly LogRecord[]): void {
     const { core, clock, inbox, ids } = this.parts;
     if (!ids.accepts(from, message)) return;
@@ -292,19 +292,19 @@ export class Group<C extends Command, M extends StateMachine> {
     inbox.post(() => core.linkChanged(peer, state, clock.nowMs()));
   }
 
-  /** Nothing was heard of a node for an election time-out, or something was again. */
+  /** Called when a node has been silent for an election timeout, or is heard from again. */
   onPresence(peer: ActorId, state: 'present' | 'silent'): void {
     const { core, clock, inbox } = this.parts;
     inbox.post(() => core.peerPresence(peer, state, clock.nowMs()));
   }
 
-  /** How much the disk of this node takes from now on. */
+  /** Called when this node's disk pressure changes. */
   onDiskPressure(level: DiskPressure): void {
     const { core, clock, inbox } = this.parts;
     inbox.post(() => core.diskPressureChanged(level, clock.nowMs()));
   }
 
-  /** Clocks were compared: a leader that waited for that may stamp. */
+  /** Called after clocks were compared. A leader that was waiting for that can now assign timestamps. */
   onClocks(): void {
     if (this.core.role !== 'leader') return;
     this.parts.inbox.post(() => {
@@ -314,7 +314,7 @@ export class Group<C extends Command, M extends StateMachine> {
 
   // Stopping
 
-  /** Hands leadership over, to the member that can take it best or to `to`; resolves with whether that was in time. */
+  /** Transfers leadership to `to` or to the best successor. Resolves to whether this node stepped down in time. */
   async handOver(timeoutMs: number, to?: ActorId): Promise<boolean> {
     const { core, clock, inbox } = this.parts;
     if (this.stopped || !core.transferLeadership(to, clock.nowMs())) return false;
@@ -326,12 +326,12 @@ export class Group<C extends Command, M extends StateMachine> {
     return core.role !== 'leader';
   }
 
-  /** Before the last {@link handOver}, if any: what waits for a successor that does not come is refused. */
+  /** Call before the final leadership transfer at shutdown. Queued commands are rejected if that transfer fails. */
   leave(): void {
     this.proposer.leave();
   }
 
-  /** Takes part no more. What waits is told so; what was proposed has an unknown outcome. */
+  /** Stops this replica and rejects all waiters. Commands that were already proposed fail with OUTCOME_UNKNOWN. */
   stop(): void {
     if (this.stopped) return;
     this.stopped = true;
@@ -348,19 +348,19 @@ export class Group<C extends Command, M extends StateMachine> {
     for (const listener of this.listeners) listener.stopped?.();
   }
 
-  /** Stops, and gives up the tail of the log: its records are about to go from the disk. */
+  /** Stops this replica and frees its cache. Call it before its log is deleted from disk. */
   close(): void {
     this.stop();
     this.parts.log.close();
   }
 
-  // The turn
+  // Turn processing
 
   private get core(): RaftCore {
     return this.parts.core;
   }
 
-  /** Carries out everything that an input has led to. */
+  /** Executes all work that results from an input. */
   private turn(): void {
     this.carryOut();
     this.proposer.flush();
@@ -393,7 +393,7 @@ export class Group<C extends Command, M extends StateMachine> {
   private noticeCommit(): void {
     const { core, log, stored } = this.parts;
     const { commitIndex, durableIndex } = core;
-    // Above what is durable the storage may still hold another history, which it is about to truncate.
+    // Above the durable index, storage may still hold conflicting entries that it is about to truncate.
     const settledIndex = logIndex(Math.min(commitIndex, durableIndex));
     stored.noteCommitted(settledIndex);
     this.state.advance(settledIndex);

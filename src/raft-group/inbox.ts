@@ -1,15 +1,15 @@
 const NOTHING = (): void => undefined;
 
 interface Handlers {
-  /** Carries out what the input has led to. */
+  /** Executes the work that results from an input. */
   readonly turn: () => void;
-  /** Called once, with what went wrong: nothing is taken in any more. */
+  /** Called once with the first error, after the inbox has closed. */
   readonly failed: (error: unknown) => void;
 }
 
 /**
- * What a group takes in, one thing at a time: each input is followed by a turn, which carries out everything that it
- * has led to, and nothing comes between. What is posted in the midst of a turn is taken in right after it.
+ * Serializes a Raft group's inputs. Each input is immediately followed by a turn, which executes all resulting work. An
+ * input that is posted during a turn runs right after it.
  */
 export class Inbox {
   private readonly waiting: (() => void)[] = [];
@@ -20,20 +20,20 @@ export class Inbox {
     return this.handlers !== undefined;
   }
 
-  /** Begins to take things in. */
+  /** Starts accepting inputs. */
   open(handlers: Handlers): void {
     this.handlers = handlers;
   }
 
-  /** Takes nothing in from now on, nor what waits. */
+  /** Stops accepting inputs and discards the queued ones. */
   close(): void {
     this.handlers = undefined;
     this.waiting.length = 0;
   }
 
   /**
-   * `take` lets consensus, or another part of the group, know; without it there is only something to carry out. False
-   * where nothing is taken in any more: a caller that has promised something for it has to say so.
+   * Runs the input `take`, followed by a turn. Without `take`, only runs a turn. Returns false if the inbox is closed,
+   * in which case the caller must fail any request that depends on the input.
    */
   post(take: () => void = NOTHING): boolean {
     if (this.handlers === undefined) return false;
@@ -52,7 +52,7 @@ export class Inbox {
     return true;
   }
 
-  /** The first failure ends it. */
+  /** Closes the inbox and reports `error`, unless it is already closed. */
   fail(error: unknown): void {
     const { handlers } = this;
     this.close();

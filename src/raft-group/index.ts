@@ -1,3 +1,5 @@
+/** Runs Raft groups on top of the consensus core, and declares their storage, network and observer interfaces. */
+
 export type { StateMachine } from '../machine/index.js';
 export { Group } from './group.js';
 export type { ActiveVersion, OwnOptions } from './group-parts.js';

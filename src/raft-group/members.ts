@@ -11,17 +11,17 @@ import type { Membership } from '../wire/index.js';
 import type { GroupParts } from './group-parts.js';
 import { nothingProposed } from './requests/proposals.js';
 
-/** A node that has joined makes its replicas one after another, which may take some election time-outs. */
+/** A node that has joined creates its replicas one by one, which may take several election timeouts. */
 const STALLED_TIMEOUTS = 10;
 
-/** The members of one group, and the changes of them while this node leads. */
+/** Reports the membership of one Raft group, and changes it while this node is the leader. */
 export class Members {
   private readonly parts: Pick<
     GroupParts,
     'self' | 'instance' | 'core' | 'clock' | 'inbox' | 'committed' | 'roles' | 'stored' | 'settings' | 'ids' | 'state'
   >;
   private seen: Membership;
-  /** What was committed when a leader first sent this node records. */
+  /** The leader's commit index in the first append that this replica received. */
   private backlogIndex: LogIndex | undefined;
 
   constructor(parts: Members['parts']) {
@@ -30,7 +30,7 @@ export class Members {
     this.findSeat();
   }
 
-  /** In this node's log, committed or not. */
+  /** The latest membership in this node's log, committed or not. */
   get latest(): Membership {
     return membershipOf(this.parts.core.configuration);
   }
@@ -40,7 +40,7 @@ export class Members {
     return this.parts.core.configurations.all.map(({ configuration }) => membershipOf(configuration));
   }
 
-  /** The latest that is committed, as far as this node knows. */
+  /** The latest membership that this node knows to be committed. */
   get committed(): Membership {
     const { configurations, commitIndex } = this.parts.core;
     return membershipOf(configurations.asOf(commitIndex).configuration);
@@ -62,8 +62,8 @@ export class Members {
   }
 
   /**
-   * Those of `candidates`, in their order, that would take over from this leader at once and not hand back: they vote,
-   * hold what is committed, and have said that they have disk space, unless this node lacks it as well.
+   * Returns the candidates, in order, that could take over leadership immediately and would keep it. They must be
+   * voters, have all committed entries, and have reported free disk space, unless this node has none either.
    */
   successorsAmong(candidates: readonly ActorId[]): Seat[] {
     const { core } = this.parts;
@@ -77,7 +77,7 @@ export class Members {
     return candidates.filter(isReady).flatMap((ready) => members.filter(({ actor }) => actor === ready));
   }
 
-  /** A follower has told this leader that its disk is full, or has long been silent, as one that has no replica is. */
+  /** Whether a follower has reported a full disk or has been silent for a long time, as one without a replica is. */
   isStalled(actor: ActorId): boolean {
     const { core, clock, settings } = this.parts;
     const progress = core.progressOf(actor);
@@ -86,7 +86,7 @@ export class Members {
     return progress.diskPressure === 'full' || silentMs > STALLED_TIMEOUTS * settings.electionTimeoutMs;
   }
 
-  /** The log has taken this node in and, later, out again. Before the log's first record nobody was taken in. */
+  /** Whether the log added this replica and later removed it. The initial configuration at index 0 does not count. */
   get hasLeft(): boolean {
     const { core, instance, ids } = this.parts;
     const names = (configuration: Configuration): boolean =>
@@ -99,31 +99,31 @@ export class Members {
     return !this.parts.inbox.isOpen;
   }
 
-  /** This node will hear of no further leader or commit: it has left the group, or stopped its part in it. */
+  /** Whether this replica has been removed or stopped, so that it will see no further leaders or commits. */
   get isOut(): boolean {
     return this.isStopped || this.hasLeft;
   }
 
-  /** This node is a voter. A new replica is none until it has caught up. */
+  /** Whether this node is a voter. A new replica is not until it has caught up. */
   get votes(): boolean {
     return this.parts.core.mayCampaign;
   }
 
   /**
-   * This replica came after one that had moved away, and has yet to catch up. Its log names it as a voter for as long
-   * as it replays the time of the former one.
+   * Whether this replica succeeds one that was moved off this node and is still catching up. While it replays its
+   * predecessor's history, its log lists it as a voter.
    */
   get isReplaying(): boolean {
     const { core, stored } = this.parts;
     return stored.recovered.deletedLog !== undefined && core.commitIndex < (this.backlogIndex ?? 0);
   }
 
-  /** A leader has sent records, and said what is committed. */
+  /** Records the commit index of an append from the leader. */
   heardOfCommit(index: LogIndex): void {
     this.backlogIndex ??= index;
   }
 
-  /** This node leads, or a leader still speaks to it. A learner that is removed half-way never reads of its removal. */
+  /** Whether this node is the leader or still hears from one. A learner removed midway never receives its removal. */
   get takesPart(): boolean {
     const { core, clock } = this.parts;
     return core.leader !== undefined && !core.isLeaderOverdue(clock.nowMs()) && !this.hasLeft;
@@ -146,7 +146,7 @@ export class Members {
     return this.parts.ids.isAdmittedAt(this.parts.state.appliedIndex);
   }
 
-  /** Wakes those that wait for another membership, where there is one. */
+  /** Wakes the waiters if the membership has changed. */
   notice(): void {
     if (this.latest === this.seen) return;
     this.seen = this.latest;
@@ -154,7 +154,7 @@ export class Members {
     this.parts.roles.wake();
   }
 
-  /** An actor id may be given to another data directory, which then catches up on the time of the one before. */
+  /** Detects whether the configuration lists a predecessor, since a new data directory may reuse an actor id. */
   private findSeat(): void {
     const { core, self, instance, ids } = this.parts;
     const seat = this.latest.members.find((member) => member.actor === self);
@@ -163,10 +163,10 @@ export class Members {
   }
 
   /**
-   * Changes the members, through a joint configuration where that is needed. `introduced`: the seats of actors that
-   * were no members before. Resolves when all of the change is committed; a learner votes later, once it has caught up.
-   * Rejects with INVALID_ARGUMENT where the change makes no sense, with OUTCOME_UNKNOWN where it has not ended in time,
-   * and with other codes where it was not begun.
+   * Changes the membership, using a joint configuration if needed. `introduced` identifies the nodes of new members.
+   * Resolves when the whole change is committed. A learner is promoted later, once it has caught up. Rejects with
+   * INVALID_ARGUMENT if the change is invalid, with OUTCOME_UNKNOWN if it does not finish in time, and with other codes
+   * if it had no effect.
    */
   async change(changes: readonly MemberChange[], introduced: readonly Seat[] = []): Promise<Membership> {
     const { core, clock, inbox } = this.parts;
@@ -177,7 +177,7 @@ export class Members {
           if (typeof index === 'string') reject(refusedChange(index));
           else resolve({ index, term: core.term });
         } catch (error) {
-          // A change that makes no sense is its caller's failure, and none of the group.
+          // An invalid change fails only its caller, not the Raft group.
           reject(error);
         }
       });
@@ -209,17 +209,14 @@ export class Members {
     throw new FlotillaError('NOT_LEADER', 'another leader took over; the members were not changed');
   }
 
-  /**
-   * What to wait for where a change has not ended: its next configuration, which another leader may be the one to
-   * append.
-   */
+  /** Returns the next index to wait for in an unfinished change. Another leader may append its next configuration. */
   private nextStep(): LogIndex {
     const { commitIndex, configurations } = this.parts.core;
     return logIndex(Math.max(configurations.latest.index, commitIndex + 1));
   }
 }
 
-/** Only tests of consensus alone leave out the nodes. */
+/** Asserts that the configuration has member identities, which only tests of the consensus core omit. */
 export function membershipOf(configuration: Configuration): Membership {
   assert(isMembership(configuration), 'the Raft configuration has no member identities');
   return configuration;

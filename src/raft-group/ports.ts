@@ -4,55 +4,55 @@ import type { HardState, LastEntry, Message, TermStart } from '../raft/index.js'
 import type { Checkpoint, ClockMessage, IndexedMembership, LogRecord, LogTail, Membership } from '../wire/index.js';
 
 /**
- * One group's share of a write. Applied in this order: hard state, checkpoint, snapshot,
- * truncate, append, cut; a log with a later term than its hard state is damage.
+ * One Raft group's part of a write. It is applied in this order: hard state, checkpoint, snapshot, truncation, append,
+ * compaction. A log with a later term than its hard state would look corrupt.
  */
 export interface PersistRequest {
   readonly group: GroupId;
-  /** The log is replaced by an empty one that builds on this. A crash leaves the old one or the new. */
+  /** Replaces the log with an empty one that starts at this snapshot. A crash leaves either the old or the new log. */
   readonly snapshot?: Checkpoint | undefined;
   /** Remove every record above this index first. */
   readonly truncateAfter?: LogIndex | undefined;
-  /** Consecutive records; the first follows the log's (truncated) end. */
+  /** Consecutive records that continue the log, after any truncation. */
   readonly records: readonly LogRecord[];
   readonly hardState?: HardState | undefined;
-  /** Give up the records up to this one: a {@link GroupLog.cutPoint}. */
+  /** Deletes the records up to this index, which must be a {@link GroupLog.cutPoint}. */
   readonly cutThrough?: LogIndex;
-  /** Of the segment that {@link GroupLog.checkpointDue} has named. */
+  /** The checkpoint that {@link GroupLog.checkpointDue} requested. */
   readonly checkpoint?: IndexedState;
 }
 
-/** The encoded state of what runs on the group, when the record of this index was the last to be applied. */
+/** The encoded state machine after applying the record at `index`. */
 export interface IndexedState {
   readonly index: LogIndex;
   readonly state: Uint8Array;
 }
 
-/** What runs on a group, as far as its storage goes: it makes states of records and of encoded states. */
+/** The part of a state machine kind that storage needs: creating an initial state and decoding a stored one. */
 export type StoredMachine = Pick<MachineKind<never, StateMachine>, 'initial' | 'decode'>;
 
-/** The kinds of state machine that this version knows, by the names that the groups' files give them. */
+/** The state machine kinds that this version supports, keyed by the name stored on disk. */
 export type MachineKinds = Readonly<Record<string, StoredMachine>>;
 
-/** What a group's log was found to hold when it was opened and verified. */
+/** The state of a Raft group's log after it was opened and verified. */
 export interface RecoveredGroup {
   readonly hardState: HardState;
-  /** What stands before the first record: index 0 until something is dropped. */
+  /** The position just before the first retained record. Its index is 0 until the log is compacted. */
   readonly begin: LogTail;
   readonly tail: LogTail;
-  /** The first index of each term above `begin`, ascending. */
+  /** The first index of each term after `begin`, in ascending order. */
   readonly termStarts: readonly TermStart[];
-  /** Configurations in force, ascending by index; the first is the one as of `begin` or before. */
+  /** The configurations, in index order. The first is the one in effect at `begin`. */
   readonly memberships: readonly IndexedMembership[];
-  /** An index known to be committed: at least what the last run had noted. */
+  /** An index known to be committed, at least as high as the one that the previous run recorded. */
   readonly commitIndex: LogIndex;
-  /** The encoded state of what runs on the group, as of `commitIndex`. */
+  /** The encoded state machine at `commitIndex`. */
   readonly state: Uint8Array;
   /** 32 hexadecimal digits. */
   readonly incarnation: string;
   /** The kind of state machine that the group runs. */
   readonly machine: string;
-  /** Where the log of an earlier replica on this node ended: see {@link GroupFolder.retireGroup}. */
+  /** The last entry of an earlier replica's log on this node. See {@link GroupFolder.retireGroup}. */
   readonly deletedLog?: LastEntry | undefined;
   /** The replica id. Absent for this node's original replica. */
   readonly replica?: number | undefined;
@@ -62,85 +62,78 @@ export interface RecoveredGroup {
 export interface GroupLog {
   readonly recovered: RecoveredGroup;
   /**
-   * Persisted records from `from` to `to` (both included), verified; as many
-   * as fit into `maxBytes`, at least one. Throws DATA_LOSS on damage, and
-   * POSITION_REMOVED where `from` lies before the log's begin.
+   * Reads and verifies the persisted records from `from` to `to` inclusive that fit in `maxBytes`, but at least one.
+   * Throws DATA_LOSS on corruption, and POSITION_REMOVED if `from` is before the start of the log.
    */
   read(from: LogIndex, to: LogIndex, maxBytes: number): Promise<LogRecord[]>;
-  /** Index of the persisted events record that holds `counter`; undefined where there is none. */
+  /** Returns the index of the persisted record that contains `counter`, or undefined if there is none. */
   indexOfCounter(counter: Counter): Promise<LogIndex | undefined>;
-  /** Index of the first persisted record at or behind a time; undefined where there is none. */
+  /** Returns the index of the first persisted record at or after a time, or undefined if there is none. */
   indexOfTime(isLate: TimeBound): Promise<LogIndex | undefined>;
   /**
-   * Index of the first persisted record from which on all records with events
-   * have at most so many bytes together; undefined where all of the log's have.
-   * Where something was truncated, too many by what one short read brings.
+   * Returns the first index from which the persisted event records total at most `maxBytes`, or undefined if the whole
+   * log fits. After a truncation, the result may exceed the limit by the size of one short read.
    */
   indexOfBytes(maxBytes: number): Promise<LogIndex | undefined>;
-  /** Of the records that are stored. */
+  /** The total size of the stored records. */
   readonly storedBytes: number;
   /**
-   * The last place at or below `index` where the log can be made to begin, or where it begins:
-   * records are given up by whole segments, up to one that has its checkpoint.
+   * Returns the highest index up to `index` through which the log can be compacted, or its current start. Records are
+   * deleted in whole segments, and the first remaining segment must have a checkpoint.
    */
   cutPoint(index: LogIndex): LogIndex;
-  /** Makes an applied record a cut point, if the log after it is small enough to be copied. Rejects as a read does. */
+  /** Makes an applied record a cut point, if the log after it is small enough to copy. Rejects like `read`. */
   addCutPoint?(index: LogIndex): Promise<void>;
   /**
-   * All that a log which begins after `index` builds on. `index` is where this
-   * log begins, or a cut point of it; POSITION_REMOVED where it was given up.
-   * Throws DATA_LOSS where it is damaged and can't be made again.
+   * Returns the checkpoint that a log starting after `index` needs. `index` must be the start of this log or a cut
+   * point. Throws POSITION_REMOVED if it was deleted, and DATA_LOSS if it is corrupt and cannot be rebuilt.
    */
   checkpointAt(index: LogIndex): Promise<Checkpoint>;
   /**
-   * The record behind which the state has to be stored next, from `from` on: the
-   * first one before a segment that has no checkpoint. A record behind it becomes
-   * durable only when this tells of it, so who applies what is durable never goes
-   * past it unawares.
+   * Returns the first index from `from` on that precedes a segment without a checkpoint. The state must be stored after
+   * applying it. It is reported before any later record becomes durable, so a caller that applies only durable records
+   * cannot miss it.
    */
   checkpointDue(from: LogIndex): LogIndex | undefined;
-  /** Lets the next marker tell how far the log is known to be committed; `index` is durable here. Never waits. */
+  /** Records the commit index for the next marker write. `index` must be locally durable. Never blocks. */
   noteCommitted(index: LogIndex): void;
 }
 
-/** A group that a node begins to keep. */
+/** A Raft group to create on this node. */
 export interface NewGroup {
   readonly group: GroupId;
   /** 32 hexadecimal digits. */
   readonly incarnation: string;
-  /** The kind of state machine that it runs: a name among {@link MachineKinds}. */
+  /** The kind of state machine that it runs, as a key of {@link MachineKinds}. */
   readonly machine: string;
-  /** The membership in force before the first record. */
+  /** The initial membership, in effect before the first record. */
   readonly membership: Membership;
 }
 
-/**
- * Durable state of all of a node's groups. After the first failed write every
- * further call fails: the node must stop.
- */
+/** The durable state of all Raft groups of a node. After a failed write, all calls fail and the node must stop. */
 export interface Storage {
-  /** Resolves when everything is fsynced. Calls are carried out in order. */
+  /** Resolves when everything is fsynced. Calls are executed in order. */
   persist(requests: readonly PersistRequest[]): Promise<void>;
   group(id: GroupId): GroupLog;
   close(): Promise<void>;
 }
 
-/** Storage that groups come to and go from. */
+/** Storage in which Raft groups can be created and deleted. */
 export interface GroupFolder {
   /** Absent if this storage cannot detect corruption. */
   readonly quarantine?: ReplicaQuarantine;
-  /** Ascending. */
+  /** Returns the ids in ascending order. */
   groups(): readonly GroupId[];
-  /** Makes an empty group, durably: a crash leaves all of it, or nothing. */
+  /** Creates an empty Raft group, durably and atomically. */
   createGroup(created: NewGroup): Promise<unknown>;
   /**
-   * Deletes the log of a group that goes on elsewhere, and keeps a tombstone: a later replica on this node begins with
-   * its term and vote, and is told where its log ended.
+   * Deletes the log of a Raft group that continues on other nodes, and keeps a tombstone. A later replica on this node
+   * inherits its term, its vote and the position of its last entry.
    */
   retireGroup(id: GroupId): Promise<void>;
-  /** The groups that have a tombstone. */
+  /** Returns the Raft groups that have a tombstone. */
   retiredGroups(): readonly GroupId[];
-  /** Gives up all that is stored of a group that has ended, its tombstone too. A crash leaves all of a log, or none. */
+  /** Deletes all data of a deleted Raft group, including its tombstone. A crash leaves the whole log or none of it. */
   removeGroup(id: GroupId): Promise<void>;
 }
 
@@ -172,95 +165,90 @@ export interface ReplicaQuarantine {
   release(group: GroupId): Promise<void>;
 }
 
-/** Storage that takes in a group as it was elsewhere, beside those that it has. */
+/** Storage that can restore a Raft group from elsewhere, alongside its existing ones. */
 export interface GroupRestoring {
   restoreGroup(created: NewGroup): Promise<UnfinishedGroup>;
 }
 
-/** A group that is there once it is finished: a crash before leaves nothing of it. */
+/** A Raft group being restored. It exists only after `finish`, and an earlier crash leaves no trace of it. */
 export interface UnfinishedGroup {
-  /** As `Storage.persist`, of this group. Where it fails, only this group is lost. */
+  /** Like `Storage.persist`, for this Raft group. A failure affects only this group. */
   persist(write: Omit<PersistRequest, 'group'>): Promise<void>;
-  /** Durable when it resolves; all that was written counts as committed. */
+  /** Makes the Raft group durable. All written records count as committed. */
   finish(): Promise<void>;
-  /** Removes what was written. */
+  /** Deletes everything written so far. */
   abandon(): Promise<void>;
 }
 
-/** Messages to the other nodes. Nothing here waits for the receiver, and everything may be lost. */
+/** Sends messages to other nodes. It never waits for the receiver, and any message may be lost. */
 export interface PeerTransport {
-  /** False where the link is down: the message is dropped. `records` belong to an append. */
+  /** Returns false if the message was dropped, for example because the link is down. Only appends have `records`. */
   send(to: ActorId, group: GroupId, message: Message, records: readonly LogRecord[]): boolean;
 }
 
-/** Commands to the leaders on other nodes. */
+/** Forwards commands to leaders on other nodes. */
 export interface CommandTransport<C extends Command> {
   /**
-   * Hands a command to the leader. Rejects with NOT_LEADER, NO_LEADER, SHUTTING_DOWN or TOO_MANY_REQUESTS where it was
-   * certainly not proposed, and with OUTCOME_UNKNOWN where that can't be said.
+   * Sends a command to the leader. Rejects with NOT_LEADER, NO_LEADER, SHUTTING_DOWN or TOO_MANY_REQUESTS if it was
+   * definitely not proposed, and with OUTCOME_UNKNOWN if that is uncertain.
    */
   forward(to: ActorId, group: GroupId, command: C): Promise<Proposed>;
 }
 
-/** What a node says to another beside the messages of its groups. */
+/** Adds the node-level messages that belong to no Raft group. */
 export interface GroupsTransport extends PeerTransport {
-  /** Asks for the time, or tells it, where the link stands. */
+  /** Sends a clock request or response, if the link is open. */
   tellClock(to: ActorId, message: ClockMessage): void;
-  /** Says that this node is alive, where the link stands. */
+  /** Sends a node heartbeat, if the link is open. */
   heartbeat(to: ActorId): void;
 }
 
 /**
- * How a link to a peer stands: `open`; `closed` (lost, being dialled again);
- * `refused`: the peer's host answered that nothing listens there, so its
- * process is gone, unlike after a pause or a cut cable.
+ * The state of the link to a peer. `closed` means that it was lost and is reconnecting. `refused` means that the peer's
+ * host refused the connection, so its process is not running. A pause or a partition never causes `refused`.
  */
 export type LinkState = 'open' | 'closed' | 'refused';
 
-/** What the links bring in for the groups of a node. */
+/** The events that peer links deliver to a node's Raft groups. */
 export interface GroupsEvents {
-  /** Something has come from this node; called before what came is handed on. */
+  /** Called when traffic arrives from a node, before its messages are delivered. */
   onHeard(from: ActorId): void;
   onMessage(from: ActorId, group: GroupId, message: Message, records: readonly LogRecord[]): void;
-  /** The node that this node's log of the group means by an actor; undefined where it names none. */
+  /** Returns the node that the Raft group's local log maps this actor id to, or undefined if there is none. */
   seatOf(group: GroupId, actor: ActorId): Seat | undefined;
   onClock(from: ActorId, message: ClockMessage): void;
   onLink(peer: ActorId, state: LinkState): void;
   /**
-   * A member whose own copy is damaged wants committed records. None where `from` is not known to be committed here, or
-   * was given up.
+   * Serves committed records to a member whose copy is corrupt. Returns none if `from` was deleted or is not known to
+   * be committed.
    */
   onFetch(group: GroupId, from: LogIndex, to: LogIndex): Promise<LogRecord[]>;
 }
 
-/** Has of other nodes what this one's copy has lost. */
+/** Fetches records from other nodes to repair the local copy. */
 export interface RecordSource {
-  /** There are no other members. */
+  /** Whether there are no other members. */
   readonly isAlone: boolean;
   /**
-   * Consecutive committed records from `from` on, not beyond `to`, as many as
-   * fit into a message; empty where nobody who can be reached has the first one.
-   * Their envelopes are sound; that they continue what stands before them is for
-   * the caller to check.
+   * Fetches consecutive committed records from `from` up to `to`, as many as fit in one message. Returns none if no
+   * reachable node has the first one. Each record is verified individually, but the caller must check that they
+   * continue its log.
    */
   fetch(group: GroupId, from: LogIndex, to: LogIndex): Promise<readonly LogRecord[]>;
 }
 
-/** Time, as a group sees it; simulated in tests. */
+/** A Raft group's source of time and timers. Tests simulate it. */
 export interface Clock {
-  /** All members share this time of day and it is never wrong, as in a test cluster, so it needs no checks. */
+  /** Set if all members share this wall clock and it is never wrong, as in a test cluster, so it needs no checks. */
   readonly isExact?: boolean | undefined;
   /** A separate clock for retries, schedules and retention, which a test can advance without disturbing Raft. */
   readonly streamClock?: Clock | undefined;
-  /** Monotonic milliseconds: what time-outs are measured with. */
+  /** Monotonic time in milliseconds, for measuring timeouts. */
   nowMs(): number;
-  /**
-   * UTC milliseconds, as this machine's time of day says. It may be wrong: what counts is the time of a group,
-   * GroupTime.
-   */
+  /** This machine's wall clock, in Unix milliseconds. It may be wrong, so decisions use `GroupTime` instead. */
   utcMs(): number;
   after(delayMs: number, run: () => void): Timer;
-  /** Runs once the input that has already arrived was taken in. */
+  /** Runs `run` after the I/O that has already arrived is processed. */
   soon(run: () => void): void;
 }
 
@@ -268,27 +256,27 @@ export interface Timer {
   cancel(): void;
 }
 
-/** What a group tells of its work; telemetry counts it. Called on the hot path: must not throw and must be quick. */
+/** Receives a Raft group's events for telemetry. Methods are called on the hot path, and must be fast and not throw. */
 export interface GroupObserver {
   roleChanged(role: string, term: number, leader: ActorId | undefined): void;
   campaigned(): void;
-  /** A write group reached the disk. */
+  /** A write was fsynced. */
   persisted(seconds: number, records: number): void;
-  /** A batch of this leader was committed. */
+  /** A batch that this leader proposed was committed. */
   committed(seconds: number): void;
   outcomeUnknown(batches: number): void;
-  /** A batch was sent again, and answered with the ids that it has. */
+  /** A duplicate batch was detected and acknowledged with its original ids. */
   knownAgain?(): void;
   /** The replica has stopped. Without this method, a divergence fails an assertion, as the simulator requires. */
   diverged?(divergence: Divergence): void;
-  /** The front of the log could not be given up; it is tried again. */
+  /** Log compaction failed and will be retried. */
   cutFailed?(error: FlotillaError): void;
   /**
-   * A record entered this node's log, in place of whatever stood at its index and above. For an observer that checks
-   * the log: the simulator.
+   * A record was appended to this node's log, replacing any records from its index on. The simulator uses this to check
+   * the log.
    */
   appended?(record: LogRecord): void;
-  /** A snapshot took the log's place, which begins after this. For an observer that checks the log. */
+  /** A snapshot replaced the log, which now starts after `before`. The simulator uses this to check the log. */
   replaced?(before: LogTail): void;
 }
 
@@ -302,17 +290,16 @@ export interface Divergence {
 }
 
 /**
- * What a module writes its log to; telemetry implements it. `fields` are
- * machine-readable and become keys of the line: not `time`, `level`, `module`,
- * `actor` or `msg`, which are the line's own. An error goes under `error`.
+ * A structured logger, implemented in `src/telemetry`. `fields` become keys of the log line, and must not use the
+ * reserved keys `time`, `level`, `module`, `actor` or `msg`. Pass an error as `error`.
  */
 export interface Logger {
-  /** Steps that matter only while a fault is being looked for. */
+  /** Details that matter only for troubleshooting. */
   debug(fields: Record<string, unknown>, message: string): void;
-  /** What an operator wants to have in the record: starts, elections, links. */
+  /** Normal events that an operator wants recorded, such as starts, elections and link changes. */
   info(fields: Record<string, unknown>, message: string): void;
-  /** Something went wrong and the node helps itself. */
+  /** A problem from which the node recovers automatically. */
   warn(fields: Record<string, unknown>, message: string): void;
-  /** Something is wrong and an operator has to act. */
+  /** A problem that needs an operator. */
   error(fields: Record<string, unknown>, message: string): void;
 }

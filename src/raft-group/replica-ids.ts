@@ -11,7 +11,7 @@ import {
 import type { LogRecord } from '../wire/index.js';
 import type { PeerTransport, RecoveredGroup } from './ports.js';
 
-/** Stands for the absent id of an original replica in `ReplicaNotice.rejected`. */
+/** Represents an original replica, which has no id, in `ReplicaNotice.rejected`. */
 const ORIGINAL = 0;
 
 export interface ReplicaIdsOptions {
@@ -19,17 +19,17 @@ export interface ReplicaIdsOptions {
   readonly own: number | undefined;
   readonly core: Pick<RaftCore, 'configuration' | 'configurations' | 'role' | 'term'>;
   readonly transport: PeerTransport;
-  /** This leader has learned of a replica that waits to be admitted. */
+  /** Called when this leader learns of a replica that is waiting to be admitted. */
   readonly onWaiting: () => void;
 }
 
 /**
- * Keeps a replacement replica from being taken for its predecessor, whose votes and records it has lost. It adds
+ * Prevents a replacement replica from being mistaken for its predecessor, whose votes and records it has lost. It adds
  * replica ids to a Raft group's messages and checks them on receipt. ADR 23 has the safety argument.
  */
 export class ReplicaIds implements PeerTransport {
   private readonly options: ReplicaIdsOptions;
-  /** Replacements that rejected this node's messages, and the term in which it led then. */
+  /** Replacements that rejected this leader's messages, and the term in which they did. */
   private readonly replacements = new Map<ActorId, { readonly seat: ReplicaSeat; readonly term: Term }>();
   private readonly unlisted = new Set<ActorId>();
   private wasAdmitted: boolean;
@@ -72,7 +72,7 @@ export class ReplicaIds implements PeerTransport {
     return replicaSeat(node, seat !== undefined && sameSeat(seat, node) ? seat.replica : undefined);
   }
 
-  /** The members of the configuration that no longer exist. */
+  /** The members of the configuration whose replica has been replaced. */
   get replaced(): ReplicaSeat[] {
     const { members = [] } = this.options.core.configuration;
     return members.filter((seat) => this.currentOn(seat).replica !== seat.replica);
@@ -97,7 +97,7 @@ export class ReplicaIds implements PeerTransport {
     return transport.send(to, group, hasIds ? { ...message, fromReplica, toReplica } : message, records);
   }
 
-  /** Whether consensus may see a message. A leader or candidate that addresses another replica is notified. */
+  /** Whether to pass a message to the core. A leader or candidate that addresses another replica is notified. */
   accepts(from: ActorId, message: Message): boolean {
     if (isFromLeaderOrCandidate(message)) {
       if (message.toReplica === this.own) return true;
@@ -130,7 +130,7 @@ export class ReplicaIds implements PeerTransport {
   }
 }
 
-/** As {@link ReplicaIds.isAdmittedAt}, for a log that was just opened. */
+/** Like {@link ReplicaIds.isAdmittedAt}, for a log that was just opened. */
 export function isAdmitted({ replica, memberships, commitIndex }: RecoveredGroup): boolean {
   if (replica === undefined) return true;
   return memberships.some(({ index, membership }) => index <= commitIndex && lists(membership, replica));

@@ -1,4 +1,4 @@
-/** Runs at most so many actions at once. The others wait in the order in which they came, each with its caller. */
+/** Limits the number of concurrent actions. Further ones wait in FIFO order. */
 export class Semaphore {
   private free: number;
   private readonly waiting = new Set<() => void>();
@@ -17,7 +17,7 @@ export class Semaphore {
     }
   }
 
-  /** Whoever waits longest takes the place over: nobody else can come in between. */
+  /** Hands the slot directly to the oldest waiter, so that a new caller cannot take it first. */
   private release(): void {
     const [next] = this.waiting;
     if (next === undefined) {

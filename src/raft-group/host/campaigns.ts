@@ -1,25 +1,25 @@
 import { type GroupId, LIMITS } from '../../base/index.js';
 
 /**
- * Lets so many groups of a node campaign at a time, and the others wait for their turn. After the loss of a node, or a
- * start of all of them, every group wants a leader at once. If all campaigned, the answers would come when they have
- * given up, and the next attempts would queue behind those: none would ever be led.
+ * Limits how many Raft groups of a node campaign at once, and queues the rest. After a node failure or a cluster
+ * restart, every group needs a leader. Without a limit, votes would arrive after their elections had timed out and
+ * retries would queue behind them, so no group would ever elect one.
  */
 export class Campaigns {
   private readonly running = new Set<GroupId>();
-  /** In the order of their turns. */
+  /** Queued campaigns, in FIFO order. */
   private readonly waiting = new Map<GroupId, () => boolean>();
   private isStarting = false;
 
-  /** Lets a group's time pass: at once, or, where that begins a campaign, when it is its turn. */
+  /** Runs `tick` immediately, unless it would start a campaign, in which case it waits for a free slot. */
   tick(group: GroupId, isCampaign: boolean, tick: () => boolean): void {
     if (isCampaign) this.begin(group, tick);
     else tick();
   }
 
   /**
-   * Runs `campaign` when it is the group's turn, perhaps at once; it returns false where the group has stopped. A group
-   * that tries again goes behind those that wait.
+   * Runs `campaign` when a slot is free, possibly immediately. `campaign` returns false if the Raft group has stopped.
+   * A group that retries goes to the back of the queue.
    */
   private begin(group: GroupId, campaign: () => boolean): void {
     this.running.delete(group);
@@ -27,13 +27,13 @@ export class Campaigns {
     this.startNext();
   }
 
-  /** The group has a leader that can commit, waits for another's success, or is gone. */
+  /** Frees a Raft group's slot, because it has an established leader, has yielded to a candidate, or has stopped. */
   end(group: GroupId): void {
     if (this.running.delete(group)) this.startNext();
   }
 
   private startNext(): void {
-    // A campaign may end as soon as it has begun: all are started by one loop.
+    // A campaign may end synchronously and re-enter here, so only the outermost call runs the loop.
     if (this.isStarting) return;
     this.isStarting = true;
     for (const [group, campaign] of this.waiting) {

@@ -15,18 +15,18 @@ import { NodeHeartbeats } from './node-heartbeats.js';
 
 export interface GroupHostOptions
   extends Omit<SharedOptions, 'cache' | 'campaigns' | 'clocks' | 'deadlines' | 'transport'> {
-  /** Bound of the hot tails of all groups, in memory together. */
+  /** The memory limit for the cached log tails of all Raft groups together. */
   readonly cacheBytes: number;
   readonly transport: GroupsTransport;
   /** Default: {@link CLOCK_CHECKS}. */
   readonly clockChecks?: ClockChecks;
-  /** Where wrong clocks are told of; absent: nowhere. */
+  /** Receives warnings about clock skew. If absent, they are not logged. */
   readonly logger?: Logger;
-  /** Told of each message of a group that is not on this node: it is dropped, as if it had been lost. */
+  /** Called for each message to a Raft group that is not on this node. The message is dropped. */
   readonly onUnknownGroup: (group: GroupId) => void;
 }
 
-/** A group, whatever runs on it, as its node deals with it. */
+/** The part of a Raft group that its host uses, independent of the state machine. */
 export type HostedGroup = Pick<
   Group<never, StateMachine>,
   | ('id' | 'begin' | 'commitIndex' | 'tail' | 'time' | 'isQuiesced' | 'watchedPeers' | 'role' | 'term' | 'leader')
@@ -35,9 +35,8 @@ export type HostedGroup = Pick<
 > & { readonly members: Pick<Members, 'committed' | 'seatOf' | 'isAdmitted'> };
 
 /**
- * All Raft groups of a node, over its one pair of links to each other node and
- * on one timer. What comes in goes to its group; what concerns a node goes to
- * all. See docs/internals/multi-raft.md.
+ * Hosts all Raft groups of a node, which share its peer links and one timer. Routes each message to its group, and
+ * broadcasts node-level events to all groups. See docs/internals/multi-raft.md.
  */
 export class GroupHost implements GroupsEvents {
   private readonly options: GroupHostOptions;
@@ -80,7 +79,7 @@ export class GroupHost implements GroupsEvents {
       logger: options.logger,
     });
     this.clocks.listen((isNewPeer) => {
-      // While all clocks agree no group has anything to do, and a thousand quiesced ones are left alone.
+      // While the clocks agree there is nothing to do, so avoid running a turn in every quiesced group.
       if (this.clockWatch.check() || isNewPeer) for (const group of this.groups.values()) group.onClocks();
     });
   }
@@ -89,12 +88,12 @@ export class GroupHost implements GroupsEvents {
     return this.options.settings.electionTimeoutMs;
   }
 
-  /** What is wrong with the clocks, one sentence each. */
+  /** The current clock problems, one sentence each. */
   get clockWarnings(): readonly string[] {
     return this.clockWatch.warnings;
   }
 
-  /** Adds a group that is in the storage. It takes part from {@link start} on, or at once where that was called. */
+  /** Adds a Raft group that exists in storage. It starts with {@link start}, or immediately if that was called. */
   add<C extends Command, M extends StateMachine>(own: OwnOptions, machine: MachineOptions<C, M>): Group<C, M> {
     const { clocks, deadlines, campaigns, cache, diskPressure } = this;
     const node = { ...this.options, clocks, deadlines, campaigns, cache, diskPressure };
@@ -104,7 +103,7 @@ export class GroupHost implements GroupsEvents {
     return group;
   }
 
-  /** A group takes part no more, and nobody finds it here. */
+  /** Closes a Raft group and removes it from this host. */
   remove(id: GroupId): void {
     this.groups.get(id)?.close();
     this.groups.delete(id);
@@ -121,12 +120,12 @@ export class GroupHost implements GroupsEvents {
     for (const [peer, state] of this.links) group.onLink(peer, state);
   }
 
-  /** Undefined where the group is not on this node. */
+  /** Returns undefined if the Raft group is not on this node. */
   group(id: GroupId): HostedGroup | undefined {
     return this.groups.get(id);
   }
 
-  /** What the hot tails of all groups take in memory. */
+  /** The memory used by the cached log tails of all Raft groups. */
   get cachedBytes(): number {
     return this.cache.bytes;
   }
@@ -135,7 +134,7 @@ export class GroupHost implements GroupsEvents {
     return this.groups.values();
   }
 
-  // What the links bring in
+  // Peer events
 
   onHeard(from: ActorId): void {
     this.nodeHeartbeats.heard(from);
@@ -158,7 +157,7 @@ export class GroupHost implements GroupsEvents {
     else transport.tellClock(from, { type: 'clock-answer', requestId, utcMs: clock.utcMs() });
   }
 
-  /** Whether a group relies on this node. The first one says so, most often. */
+  /** Whether any Raft group relies on node heartbeats with this peer. Usually the first group checked does. */
   private isWatched(peer: ActorId): boolean {
     for (const group of this.groups.values()) if (group.watchedPeers.includes(peer)) return true;
     return false;
@@ -178,9 +177,9 @@ export class GroupHost implements GroupsEvents {
     for (const group of this.groups.values()) group.onLink(peer, state);
   }
 
-  // What the disk brings in
+  // Disk events
 
-  /** How much the disk of this node takes from now on. */
+  /** Notifies all Raft groups of this node's new disk pressure. */
   diskPressureChanged(level: DiskPressure): void {
     this.diskPressure = level;
     for (const group of this.groups.values()) group.onDiskPressure(level);

@@ -2,29 +2,29 @@ import type { ActorId } from '../../base/index.js';
 import type { Clock } from '../ports.js';
 import { type Deadline, type Deadlines, nextTogetherMs } from '../time/deadlines.js';
 
-/** So many heartbeats of a node may be lost before it counts as silent. */
+/** The number of consecutive heartbeats that a node may miss before it counts as silent. */
 const HEARTBEATS_PER_SILENCE = 3;
 
 export interface NodeHeartbeatsOptions {
   readonly clock: Pick<Clock, 'nowMs' | 'utcMs'>;
   readonly deadlines: Deadlines;
-  /** A node that is not heard for so long has fallen silent. */
+  /** A node counts as silent after this long without a message. */
   readonly silenceMs: number;
-  /** The nodes with replicas of this node's groups whose heartbeats are sparse or none: they must hear it. */
+  /** Returns the nodes that need heartbeats, because they share a quiesced or sparse Raft group with this node. */
   readonly watched: () => Iterable<ActorId>;
   readonly heartbeat: (to: ActorId) => void;
   readonly onPresence: (peer: ActorId, state: 'present' | 'silent') => void;
 }
 
 /**
- * The heartbeat between nodes that stands for those that groups leave out. It goes only to nodes with replicas of such
- * a group: otherwise the groups' own messages say that a node is up. Only such a node can be known to
- * understand it. Whatever else comes from a node says as much as its heartbeat.
+ * Node-level heartbeats, which replace those that quiesced and sparse Raft groups omit. They are sent only to nodes
+ * that share such a group: other nodes get enough Raft messages, and may run a version that does not understand them.
+ * Any other message from a node also counts as a heartbeat.
  */
 export class NodeHeartbeats {
   private readonly options: NodeHeartbeatsOptions;
   private readonly deadline: Deadline;
-  /** When each node that is not silent was heard last. */
+  /** When each node was last heard from. Silent nodes have no entry. */
   private readonly heardMs = new Map<ActorId, number>();
 
   constructor(options: NodeHeartbeatsOptions) {
@@ -49,14 +49,13 @@ export class NodeHeartbeats {
     const { clock, silenceMs, watched, heartbeat, onPresence } = this.options;
     const nowMs = clock.nowMs();
     for (const [peer, heardMs] of this.heardMs) {
-      // The same sum as below: a difference may be rounded to the other side, and a node that is due would never be
-      // silent.
+      // Use the same sum as the deadline below. A subtraction could round differently and never mark the node silent.
       if (heardMs + silenceMs > nowMs) continue;
       this.heardMs.delete(peer);
       onPresence(peer, 'silent');
     }
     for (const peer of watched()) heartbeat(peer);
-    // No node is heard: no group has quiesced, and there is nothing to watch.
+    // All peers are silent, so no group is quiesced and there is nothing to monitor.
     if (this.heardMs.size === 0) return;
     const silentMs = Math.min(...this.heardMs.values()) + silenceMs;
     this.deadline.set(Math.min(silentMs, nextTogetherMs(clock, silenceMs / HEARTBEATS_PER_SILENCE)));

@@ -6,7 +6,7 @@ import type { Clock, GroupLog, IndexedState, RecoveredGroup, Storage } from '../
 import { IndexWaiters } from '../requests/waiters.js';
 import type { HotLog } from './hot-log.js';
 
-/** A checkpoint on its way: the state as of a record, whatever is applied meanwhile. */
+/** A checkpoint being encoded. It captures the state at `index`, even if more records are applied meanwhile. */
 interface Encoding {
   readonly index: LogIndex;
   readonly steps: Generator<void, Uint8Array>;
@@ -23,23 +23,22 @@ export interface AppliedStateOptions<M extends StateMachine> {
 }
 
 /**
- * What the committed records of this node's log have led to. A record takes
- * effect once it is committed and durable here: then no crash takes it back, and
- * the state goes past the end of a segment only when the storage knows where the
- * next one begins, which gets the state as of there.
+ * Applies this node's log to the state machine. A record is applied once it is committed and locally durable, so a
+ * crash cannot undo it. The state also passes the end of a segment only after storage knows where the next one starts,
+ * so that the segment gets its checkpoint.
  */
 export class AppliedState<M extends StateMachine> {
   private readonly options: AppliedStateOptions<M>;
-  /** The size of the records that were applied since the start. */
+  /** The total size of the records applied since startup. */
   appliedBytes = 0;
   private current: M;
   private readonly waiters: IndexWaiters;
   private settledIndex: LogIndex;
-  /** What a restarted node had not known to be committed is on disk only. */
+  /** Set while reading from disk, which is needed for records that a restarted node did not know were committed. */
   private isReading = false;
-  /** The last checkpoint that was handed to the storage. */
+  /** The index of the last checkpoint that was started. */
   private checkpointIndex: LogIndex;
-  /** The last one that is durable. */
+  /** The index of the last durable checkpoint. */
   private storedCheckpointIndex: LogIndex;
   private encoding: Encoding | undefined;
 
@@ -57,34 +56,33 @@ export class AppliedState<M extends StateMachine> {
     return this.current;
   }
 
-  /** Up to this record the log has taken effect. */
   get appliedIndex(): LogIndex {
     return this.current.appliedIndex;
   }
 
-  /** The last one that a checkpoint of the state is stored of: the log may begin there. */
+  /** The index of the last durable checkpoint. The log can be compacted up to it. */
   get durableCheckpointIndex(): LogIndex {
     return this.storedCheckpointIndex;
   }
 
-  /** Resolves when a record has taken effect here; rejects with SHUTTING_DOWN when the node stops. */
+  /** Resolves when `index` has been applied. Rejects with SHUTTING_DOWN if the node stops. */
   reached(index: LogIndex): Promise<void> {
     return this.waiters.reached(index);
   }
 
-  /** As {@link reached}, for what this node has proposed: rejects with OUTCOME_UNKNOWN. */
+  /** Like {@link reached}, but for an entry that this node proposed, so it rejects with OUTCOME_UNKNOWN. */
   reachedByProposal(index: LogIndex): Promise<void> {
     return this.waiters.reachedByProposal(index);
   }
 
-  /** Everything up to `index` is committed, and durable here. */
+  /** Applies records up to `index`, which must be committed and locally durable. */
   advance(index: LogIndex): void {
     this.settledIndex = index;
     while (!this.isReading && this.appliedIndex < index) this.applySome();
     this.waiters.advance(this.appliedIndex);
   }
 
-  /** A snapshot has taken the place of the log. Throws before anything is changed where it is of a newer version. */
+  /** Decodes a snapshot's state without installing it. Throws if it is corrupt or from a newer version. */
   decode({ before, state }: Checkpoint): M {
     const machine = this.options.kind.decode(state);
     if (machine.appliedIndex === before.index) return machine;
@@ -94,7 +92,7 @@ export class AppliedState<M extends StateMachine> {
     );
   }
 
-  /** The log is replaced by a snapshot, which holds this state. */
+  /** Installs the state of a snapshot that has replaced the log. */
   replaceWith(machine: M): void {
     this.current = machine;
     this.encoding = undefined;
@@ -115,7 +113,7 @@ export class AppliedState<M extends StateMachine> {
     else this.apply(records);
   }
 
-  /** Stores the state where that is due here; how far to go until it may be due again. */
+  /** Starts a checkpoint if one is due, and returns the last index to apply before checking again. */
   private nextStop(): LogIndex {
     const { appliedIndex } = this;
     const { stored } = this.options;
@@ -126,7 +124,7 @@ export class AppliedState<M extends StateMachine> {
   }
 
   private encodeCheckpoint(): void {
-    // Checkpoints are stored in the order of the log.
+    // Finish the previous checkpoint first, because checkpoints must be stored in log order.
     while (this.encoding !== undefined) this.encodeStep(this.encoding);
     const { current, appliedIndex } = this;
     this.checkpointIndex = appliedIndex;
@@ -139,9 +137,9 @@ export class AppliedState<M extends StateMachine> {
     this.encodeOn(this.encoding);
   }
 
-  /** A large state takes several turns, between which the group goes on. */
+  /** Encodes one step per turn, so that a large state does not block the Raft group. */
   private encodeOn(encoding: Encoding): void {
-    // Another checkpoint was due, a snapshot has taken the place of the log, or the group has stopped.
+    // A later checkpoint has finished this one, a snapshot has replaced the log, or the group has stopped.
     if (this.encoding !== encoding) return;
     this.encodeStep(encoding);
     const { clock, inbox } = this.options;
@@ -178,7 +176,7 @@ export class AppliedState<M extends StateMachine> {
       const records = await log.read(from, this.nextStop(), LIMITS.readChunkBytes);
       inbox.post(() => {
         this.isReading = false;
-        // Unless a snapshot has taken its place.
+        // Skip the records if a snapshot has replaced the state meanwhile.
         if (current === this.current) this.apply(records);
       });
     } catch (error) {

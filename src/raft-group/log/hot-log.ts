@@ -11,10 +11,7 @@ import {
 import type { GroupLog, GroupObserver } from '../ports.js';
 import { type CacheBudget, RecordCache } from './record-cache.js';
 
-/**
- * The log as the group works on it: its end, which may be ahead of the disk,
- * its hot tail in memory, and behind that the stored records.
- */
+/** A Raft group's view of its log: a cached tail, which may be ahead of the disk, on top of the stored records. */
 export class HotLog {
   private readonly stored: GroupLog;
   private readonly cache: RecordCache;
@@ -31,7 +28,7 @@ export class HotLog {
     this.cache = new RecordCache(budget, logIndex(this.end.index + 1));
   }
 
-  /** What stands before the first record. */
+  /** The position just before the first retained record. */
   get begin(): LogTail {
     return this.start;
   }
@@ -40,18 +37,18 @@ export class HotLog {
     return this.end;
   }
 
-  /** Nothing is read from now on. */
+  /** Frees the cache. Later reads fail. */
   close(): void {
     this.isClosed = true;
     this.cache.close();
   }
 
-  /** Size of the records above `index`, which must be in memory. */
+  /** Returns the size of the records after `index`, which must be cached. */
   bytesAfter(index: LogIndex): number {
     return this.cache.bytesAfter(index);
   }
 
-  /** Makes the next record and appends it. */
+  /** Builds the next record and appends it. */
   seal(record: UnsealedRecord, fill?: (payload: Buffer, tail: LogTail) => void): LogRecord {
     const tail = this.end;
     const sealed = sealRecord(tail, record, fill === undefined ? undefined : (payload) => fill(payload, tail));
@@ -59,7 +56,7 @@ export class HotLog {
     return sealed;
   }
 
-  /** Takes over a leader's records, in place of whatever stood there. */
+  /** Appends a leader's records, truncating any existing records at those indexes. */
   replaceFrom(records: readonly LogRecord[]): void {
     for (const record of withOwnMemory(records)) {
       if (record.index <= this.end.index) this.truncateBefore(record);
@@ -73,7 +70,7 @@ export class HotLog {
     }
   }
 
-  /** A snapshot takes the log's place: nothing stands in it yet. */
+  /** Resets to an empty log that starts after a snapshot. */
   replaceWith(tail: LogTail): void {
     this.cache.clear(logIndex(tail.index + 1));
     this.start = tail;
@@ -81,7 +78,7 @@ export class HotLog {
     this.observer.replaced?.(tail);
   }
 
-  /** The records up to `begin` are given up. */
+  /** Records that the log has been compacted up to `begin`. */
   beginAfter(begin: LogTail): void {
     this.start = begin;
   }
@@ -92,7 +89,7 @@ export class HotLog {
     this.observer.appended?.(record);
   }
 
-  /** The record itself tells what it builds on; storage compares that with what it holds when it writes. */
+  /** If the previous record is not cached, derives it from `record`. Storage verifies that link when it writes. */
   private truncateBefore(record: LogRecord): void {
     const before = logIndex(record.index - 1);
     const kept = this.cache.get(before);
@@ -109,16 +106,15 @@ export class HotLog {
         : tailAfter(kept);
   }
 
-  /** Records that are in memory; undefined where `from` is not. */
+  /** Returns cached records, or undefined if `from` is not cached. */
   hot(from: LogIndex, to: LogIndex, maxBytes: number): LogRecord[] | undefined {
     return this.cache.slice(from, to, maxBytes);
   }
 
   /**
-   * Records from memory, else from disk: only indexes that are durable or in
-   * memory. From disk none that is in memory: there it may still be what another
-   * leader wrote, which this history is about to replace. Throws
-   * POSITION_REMOVED where `from` was given up, and SHUTTING_DOWN where the whole log was.
+   * Reads records from the cache, or else from disk. They must be cached or durable. Cached indexes are never read from
+   * disk, which may still hold a previous leader's conflicting records. Throws POSITION_REMOVED if `from` was deleted,
+   * and SHUTTING_DOWN if the log is closed.
    */
   read(from: LogIndex, to: LogIndex, maxBytes: number): LogRecord[] | Promise<LogRecord[]> {
     if (this.isClosed) throw new FlotillaError('SHUTTING_DOWN', 'this node is removing its replica of the log');
@@ -132,13 +128,13 @@ export class HotLog {
     return hot ?? this.stored.read(from, logIndex(Math.min(to, this.cache.beginIndex - 1)), maxBytes);
   }
 
-  /** The record that holds the event with this counter, if it is in memory. */
+  /** Returns the record that contains this event counter, if it is cached. */
   cachedRecordOf(counter: Counter): LogRecord | undefined {
     const index = this.cache.indexOfCounter(counter);
     return index === undefined ? undefined : this.cache.get(index);
   }
 
-  /** Index of the record that holds the event with this counter; undefined where there is none. */
+  /** Returns the index of the record that contains this event counter, or undefined if there is none. */
   async indexOfCounter(counter: Counter): Promise<LogIndex | undefined> {
     const hot = this.cache.indexOfCounter(counter);
     if (hot !== undefined) return hot;
@@ -147,11 +143,11 @@ export class HotLog {
     return stored !== undefined && stored < beginIndex ? stored : undefined;
   }
 
-  /** Index of the first record above the log's begin at or behind a time; undefined where there is none. */
+  /** Returns the index of the first retained record at or after a time, or undefined if there is none. */
   async indexOfTime(isLate: TimeBound): Promise<LogIndex | undefined> {
     const { beginIndex } = this.cache;
     const hot = this.cache.firstThat(isLate);
-    // Where the oldest record in memory is late enough, one behind it may be, too.
+    // If the oldest cached record matches, an earlier one on disk may match too.
     const stored = hot === undefined || hot === beginIndex ? await this.stored.indexOfTime(isLate) : undefined;
     const found = stored !== undefined && stored < beginIndex ? stored : hot;
     const first = Math.max(found ?? Number.POSITIVE_INFINITY, this.start.index + 1);

@@ -2,7 +2,7 @@ import { FlotillaError, LIMITS, type LogIndex } from '../../base/index.js';
 import type { GroupParts } from '../group-parts.js';
 import type { Timer } from '../ports.js';
 
-/** Gives up the front of the log, as far as it is not needed. */
+/** Deletes leading segments that are no longer needed and that a checkpoint covers. */
 export class LogCutter {
   private readonly parts: Pick<
     GroupParts,
@@ -10,14 +10,14 @@ export class LogCutter {
   >;
   private isCutting = false;
   private reclaimTimer: Timer | undefined;
-  /** What the log could be cut by when that was looked at last. */
+  /** The indexes that limited compaction at the last check. */
   private seen = { expendableIndex: -1, checkpointIndex: -1 };
 
   constructor(parts: LogCutter['parts']) {
     this.parts = parts;
   }
 
-  /** Gives up whole segments that are no longer needed, where more may go than before. Called in each turn. */
+  /** Starts a compaction if the expendable index or the durable checkpoint has changed. Called in every turn. */
   cut(): void {
     const { state } = this.parts;
     const { durableCheckpointIndex: checkpointIndex } = state;
@@ -48,8 +48,8 @@ export class LogCutter {
   }
 
   /**
-   * Never rejects. What a segment builds on is read before the ones below it go: there would be nothing left to make it
-   * from.
+   * Never rejects. Reads a segment's checkpoint before deleting the earlier segments, because a corrupt checkpoint
+   * cannot be rebuilt without them.
    */
   private async cutWhatMay(wantedCutPoint?: LogIndex): Promise<void> {
     const { core, log, stored, group, storage, observer, inbox } = this.parts;
@@ -59,14 +59,14 @@ export class LogCutter {
       for (let through = this.cutPoint(); through > core.beginIndex; through = this.cutPoint()) {
         const { before } = await stored.checkpointAt(through);
         if (!inbox.isOpen) break;
-        // A snapshot may have taken the log's place meanwhile.
+        // A snapshot may have replaced the log meanwhile.
         if (through <= core.beginIndex) continue;
         core.cutThrough(through);
         log.beginAfter(before);
         storage.persist([{ group, records: [], cutThrough: through }]).catch((error: unknown) => inbox.fail(error));
       }
     } catch (error) {
-      // The next begin of the log is another occasion.
+      // The next compaction will try again.
       if (error instanceof FlotillaError) observer.cutFailed?.(error);
       else inbox.fail(error);
     }

@@ -2,14 +2,13 @@ import { assert, type Counter, type LogIndex, logIndex, present } from '../../ba
 import type { LogRecord } from '../../wire/index.js';
 
 /**
- * The bound in bytes that all hot tails of a node share. Where it is exceeded, the tail that was neither written nor
- * read for the longest time gives first: a group in which nothing happens gives way to those that are busy. What is not
- * yet durable stays whatever the bound says, because it stands nowhere else; LIMITS.unpersistedBytes bounds that, for
- * each group.
+ * The memory limit shared by all record caches of a node. Eviction starts with the least recently used cache, so idle
+ * Raft groups yield memory to busy ones. Records that are not yet durable have no other copy and are never evicted.
+ * `LIMITS.unpersistedBytes` limits them per group.
  */
 export class CacheBudget {
   private readonly capacityBytes: number;
-  /** Those that may have something to give, the least recently used first. */
+  /** Caches that may have evictable records, least recently used first. */
   private readonly caches = new Set<RecordCache>();
   private latest: RecordCache | undefined;
   private size = 0;
@@ -18,7 +17,7 @@ export class CacheBudget {
     this.capacityBytes = capacityBytes;
   }
 
-  /** What all tails weigh. */
+  /** The memory used by all caches. */
   get bytes(): number {
     return this.size;
   }
@@ -30,23 +29,23 @@ export class CacheBudget {
     this.caches.add(cache);
   }
 
-  /** A tail has nothing to give until it is used again, or more of it is durable. */
+  /** Excludes a cache from eviction until it is used again or more of its records become durable. */
   left(cache: RecordCache): void {
     if (this.latest === cache) this.latest = undefined;
     this.caches.delete(cache);
   }
 
-  /** More of a tail is durable. */
+  /** Makes a cache evictable again after more of its records became durable. */
   mayGive(cache: RecordCache): void {
     if (!this.caches.has(cache)) this.used(cache);
   }
 
-  /** A tail has grown, or shrunk by itself. */
+  /** Records a change of a cache's size that was not caused by eviction. */
   changed(bytes: number): void {
     this.size += bytes;
   }
 
-  /** Lets caches give up what is above the bound, as far as they can. */
+  /** Evicts records until the total is within the limit or nothing is evictable. */
   enforce(): void {
     if (this.size <= this.capacityBytes) return;
     for (const cache of this.caches) {
@@ -56,35 +55,35 @@ export class CacheBudget {
         this.size -= freed;
       }
       const isKept = this.size <= this.capacityBytes;
-      // Or each turn of each group would ask hundreds of tails that wait for their writes.
+      // Drop exhausted caches, or every turn would scan hundreds that are waiting for their writes.
       if (!isKept || cache.bytes === 0) this.left(cache);
       if (isKept) return;
     }
   }
 }
 
-/** What a record takes in memory beside its bytes: its object and numbers, two views and their buffer. */
+/** The memory overhead of a record: its object and numbers, two views and their buffer. */
 const RECORD_OBJECT_BYTES = 700;
 
-/** What a record with so many bytes takes in memory. */
+/** Returns the memory used by a record, including its overhead. */
 export function weightOf({ bytes }: Pick<LogRecord, 'bytes'>): number {
   return bytes.byteLength + RECORD_OBJECT_BYTES;
 }
 
 /**
- * The hot tail of a log: the newest records without a gap, shared by all its readers, within a bound that all of a
- * node's groups share. What is not yet durable stays whatever the bound says, because it stands nowhere else.
+ * Caches the newest records of a log, without gaps, for all of its readers. It shares a {@link CacheBudget} with the
+ * node's other Raft groups. Records that are not yet durable have no other copy and are never evicted.
  */
 export class RecordCache {
   private readonly budget: CacheBudget;
-  /** By index, from `firstIndex` on. */
+  /** Consecutive records, starting at `firstIndex`. */
   private readonly records = new Map<LogIndex, LogRecord>();
   private firstIndex: LogIndex;
   private size = 0;
-  /** Up to here a record may go. */
+  /** Records up to this index may be evicted. */
   private durableIndex: LogIndex;
 
-  /** `nextIndex` is that of the first record that will be appended. */
+  /** `nextIndex` is the index of the first record that will be appended. */
   constructor(budget: CacheBudget, nextIndex: LogIndex) {
     this.budget = budget;
     this.firstIndex = nextIndex;
@@ -92,12 +91,12 @@ export class RecordCache {
     budget.used(this);
   }
 
-  /** What it takes in memory. */
+  /** The memory used by this cache. */
   get bytes(): number {
     return this.size;
   }
 
-  /** Index of the oldest record here, or of the next one that will be appended. */
+  /** The index of the oldest cached record, or of the next record if the cache is empty. */
   get beginIndex(): LogIndex {
     return this.firstIndex;
   }
@@ -116,14 +115,14 @@ export class RecordCache {
     return bytes;
   }
 
-  /** Index of the record that holds the event with this counter, where that is in memory. */
+  /** Returns the index of the record that contains this event counter, if it is cached. */
   indexOfCounter(sought: Counter): LogIndex | undefined {
     const index = this.firstThat(({ firstCounter, eventCount }) => sought < firstCounter + eventCount);
     const record = index === undefined ? undefined : this.get(index);
     return record !== undefined && record.firstCounter <= sought ? index : undefined;
   }
 
-  /** Index of the first record here for which something holds; it holds of all behind that, too. */
+  /** Returns the index of the first cached record that satisfies `holds`, which all later ones must satisfy too. */
   firstThat(holds: (record: LogRecord) => boolean): LogIndex | undefined {
     let low: number = this.firstIndex;
     let high: number = this.lastIndex;
@@ -142,14 +141,14 @@ export class RecordCache {
     this.budget.used(this);
   }
 
-  /** Forgets everything; `nextIndex` is that of the first record that will be appended. */
+  /** Removes all records. `nextIndex` is the index of the next record that will be appended. */
   clear(nextIndex: LogIndex): void {
     this.records.clear();
     this.resize(-this.size);
     this.firstIndex = nextIndex;
   }
 
-  /** Gives its share of the bound free, for good. */
+  /** Permanently returns this cache's memory to the budget. */
   close(): void {
     this.clear(this.firstIndex);
     this.budget.left(this);
@@ -171,8 +170,8 @@ export class RecordCache {
   }
 
   /**
-   * Records from `from` to `to` (both included), as many as fit into `maxBytes`,
-   * at least one; undefined where `from` is not here.
+   * Returns the records from `from` to `to` inclusive that fit in `maxBytes`, but at least one. Returns undefined if
+   * `from` is not cached.
    */
   slice(from: LogIndex, to: LogIndex, maxBytes: number): LogRecord[] | undefined {
     if (from < this.firstIndex || from > this.lastIndex) return undefined;
@@ -189,14 +188,14 @@ export class RecordCache {
     return records;
   }
 
-  /** The records up to this one are durable: here, and in the other groups, the oldest go until the bound is kept. */
+  /** Marks records up to `durableIndex` as evictable, then enforces the budget across all caches. */
   evict(durableIndex: LogIndex): void {
     if (durableIndex > this.durableIndex) this.budget.mayGive(this);
     this.durableIndex = durableIndex;
     this.budget.enforce();
   }
 
-  /** Lets go of the oldest record that it need not keep, and returns what that weighed; 0 where there is none. */
+  /** Evicts the oldest record if it is durable. Returns the memory freed, or 0. */
   evictOldest(): number {
     const oldest = this.get(this.firstIndex);
     if (oldest === undefined || oldest.index > this.durableIndex) return 0;

@@ -7,8 +7,8 @@ import type { Deadline } from '../time/deadlines.js';
 import type { Snapshots } from './snapshots.js';
 
 /**
- * Brings the log to the disks: to this node's, one write at a time, and to each follower what it lacks, as far as its
- * window allows: from memory at once, from disk one read at a time.
+ * Writes the log to the local disk, one write at a time, and sends each follower its missing records within its
+ * replication window. Cached records are sent immediately, and others with one disk read at a time per follower.
  */
 export class Replicator {
   private readonly parts: Pick<
@@ -29,7 +29,7 @@ export class Replicator {
     });
   }
 
-  /** Makes the record of an entry that consensus has appended by itself. */
+  /** Builds the record for an entry that the consensus core generated. */
   sealOwn({ configuration }: OwnEntry): void {
     const { core, log, noOpPayload = Buffer.alloc(0) } = this.parts;
     const body = configuration === undefined ? noOpPayload : encodeMembership(membershipOf(configuration));
@@ -37,7 +37,7 @@ export class Replicator {
     log.seal({ kind, term: core.term, eventCount: 0, payloadBytes: body.byteLength }, (payload) => payload.set(body));
   }
 
-  /** Takes over the leader's records from an index on, in place of whatever stood there. */
+  /** Appends the leader's records starting at `from`, replacing any conflicting ones. */
   accept(received: readonly LogRecord[], from: LogIndex): void {
     const { core, log } = this.parts;
     log.replaceFrom(received.filter(({ index }) => index >= from && index <= core.lastIndex));
@@ -47,15 +47,15 @@ export class Replicator {
     for (const peer of this.parts.core.followers) this.sendTo(peer);
   }
 
-  /** Begins the next write that consensus wants on disk, where one is due and none is under way. */
+  /** Starts the next write, if there is something to persist and no write is in progress. */
   persist(): void {
     const step = this.parts.core.takePersistStep();
     if (step !== undefined) void this.write(step);
   }
 
   /**
-   * Followers learn of commits with the next append, which under load is at once. When none follows they are told a
-   * little later: as much as a message to each for every entry would cost, and no receipt waits for it.
+   * Followers learn of commits from the next append, which under load follows immediately. If there is none, they get a
+   * commit notice after a short delay. A message per entry would be expensive, and no receipt waits for the notice.
    */
   planCommitNotices(): void {
     const { core, clock, deadlines } = this.parts;
@@ -113,19 +113,19 @@ export class Replicator {
       dropped = !this.sendAppend(plan, records);
     } catch (error) {
       const code = error instanceof FlotillaError ? error.code : undefined;
-      // What is damaged here may be had from another member, or may be repaired later, and a full disk may get space
-      // again: the other followers go on meanwhile.
+      // Corrupt records may be repaired and a full disk may get space, so retry later. Other followers are not
+      // affected.
       unreadable = code === 'DATA_LOSS' || code === 'DISK_NEARLY_FULL';
-      // The log was cut meanwhile: the follower gets a snapshot.
+      // POSITION_REMOVED means that the log was compacted meanwhile, so the follower will get a snapshot.
       if (!unreadable && code !== 'POSITION_REMOVED') inbox.fail(error);
     }
     if (unreadable) await new Promise<void>((resolve) => clock.after(LIMITS.repairRetryMs, resolve));
     this.reading.delete(plan.to);
-    // Where the link takes nothing, the next input is soon enough: at once would read the same records over and over.
+    // If the link dropped the message, wait for the next input. Retrying now would reread the same records in a loop.
     if (!dropped) inbox.post();
   }
 
-  /** False where nothing more can be sent to this follower for now. */
+  /** Returns false if nothing more can be sent to this follower for now. */
   private sendAppend(plan: AppendPlan, records: readonly LogRecord[]): boolean {
     const { group, core, clock, transport } = this.parts;
     const message = core.fillAppend(plan, records.map(entryInfoOf), clock.nowMs());

@@ -4,9 +4,9 @@ import type { Output, SnapshotChunk, SnapshotPlan } from '../../raft/index.js';
 import { type Checkpoint, decodeCheckpoint, encodeCheckpoint } from '../../wire/index.js';
 import type { GroupParts } from '../group-parts.js';
 
-/** Lets followers that lack what the log no longer holds begin where it does, and begins so where the leader's does. */
+/** Sends snapshots to followers that need compacted records, and installs the snapshots that a leader sends. */
 export class Snapshots {
-  /** The one that the log was replaced by last. */
+  /** The most recently installed snapshot. */
   installed: Checkpoint | undefined;
   private readonly parts: Pick<GroupParts, 'group' | 'core' | 'log' | 'stored' | 'transport' | 'inbox' | 'state'>;
   private readonly sender: SnapshotSender;
@@ -17,9 +17,7 @@ export class Snapshots {
     this.sender = new SnapshotSender(parts);
   }
 
-  /**
-   * Sends a follower what stands before the log's begin. Never rejects: what can't be loaded is this node's failure.
-   */
+  /** Starts sending a snapshot to a follower. Never rejects: a failure to load it is fatal for this replica. */
   async begin(plan: SnapshotPlan): Promise<void> {
     const { core, stored, inbox } = this.parts;
     const { to, index, term } = plan;
@@ -29,7 +27,7 @@ export class Snapshots {
       if (isWanted()) this.sender.begin(plan, whole);
     } catch (error) {
       if (!(error instanceof FlotillaError) || error.code !== 'POSITION_REMOVED') inbox.fail(error);
-      // The log begins later by now: the follower is due for that.
+      // The log has been compacted further, so the follower needs the newer snapshot.
       else if (isWanted()) core.appendDropped(to);
     }
   }
@@ -81,7 +79,7 @@ export interface SnapshotSenderOptions extends Pick<GroupParts, 'group' | 'core'
   readonly chunkBytes?: number;
 }
 
-/** Sends followers what stands before the log's begin, piece by piece: the next one when the last has been taken in. */
+/** Sends snapshots to followers one chunk at a time, each after the previous one is acknowledged. */
 export class SnapshotSender {
   private readonly options: SnapshotSenderOptions;
   private readonly transfers = new Map<ActorId, Transfer>();
@@ -97,7 +95,7 @@ export class SnapshotSender {
     this.sendFrom(plan.to, 0);
   }
 
-  /** A follower has so much of it. Where that is all of it, what it says next is that the whole is durable. */
+  /** Sends the next chunk, if any. After the last one, the follower reports when the snapshot is durable. */
   answered({ from, index, receivedBytes }: Output['snapshotResults'][number]): void {
     const transfer = this.transfers.get(from);
     if (transfer?.plan.index !== index || transfer.plan.term !== this.options.core.term) return;
@@ -123,7 +121,7 @@ export class SnapshotSender {
   }
 }
 
-/** Puts the pieces of a snapshot together. One at a time: another one takes the place of what had come. */
+/** Assembles the chunks of one snapshot. A chunk of another snapshot discards the partial one. */
 export class SnapshotReceiver {
   private index: LogIndex | undefined;
   private digest = '';
@@ -131,9 +129,8 @@ export class SnapshotReceiver {
   private receivedBytes = 0;
 
   /**
-   * Takes in one piece. Returns how much is here now, for the leader to go on
-   * from, and the whole once it is here and its digest is right; where that is
-   * wrong, everything is asked for again.
+   * Adds a chunk, and returns the offset from which the leader should continue. Also returns the snapshot once it is
+   * complete and its digest matches. On a mismatch, the transfer restarts at offset 0.
    */
   take(chunk: SnapshotChunk): { readonly receivedBytes: number; readonly whole?: Uint8Array } {
     if (chunk.index !== this.index || chunk.digest !== this.digest) this.expect(chunk.index, chunk.digest);

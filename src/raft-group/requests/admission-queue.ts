@@ -4,13 +4,13 @@ import type { GroupParts } from '../group-parts.js';
 import { nothingProposed, notLeader, type Proposal } from './proposals.js';
 
 /**
- * Commands that have no place in the leader's log yet, in the order in which they came. The state machine admits
- * them: it lets one in, or answers or refuses it without, or has it wait for a record that is to take effect first.
+ * The FIFO queue of commands that are not yet in the leader's log. For each one, the state machine decides whether to
+ * append it, acknowledge it as a duplicate, reject it, or defer it until a certain record is applied.
  */
 export class AdmissionQueue<C extends Command, M extends StateMachine> {
   private readonly parts: Pick<GroupParts<C, M>, 'kind' | 'core' | 'inbox' | 'observer' | 'state' | 'readIndexes'>;
   private readonly waiting = new BoundedQueue<Proposal<C>>(LIMITS.pendingProposals);
-  /** They can be decided about when a record has taken effect. */
+  /** Commands that are decided once the record at `index` is applied. */
   private deferred: { readonly proposal: Proposal<C>; readonly index: LogIndex }[] = [];
   private admission: Admission<C, M>;
   private term: Term | undefined;
@@ -25,7 +25,7 @@ export class AdmissionQueue<C extends Command, M extends StateMachine> {
     return this.waiting.length === 0;
   }
 
-  /** Whether commands wait because their answer depends on what is not committed. */
+  /** Whether any commands are waiting for an earlier record to commit and be applied. */
   get hasDeferred(): boolean {
     return this.deferred.length > 0;
   }
@@ -34,7 +34,7 @@ export class AdmissionQueue<C extends Command, M extends StateMachine> {
     assert(this.waiting.push(proposal), 'the admission queue overflowed');
   }
 
-  /** The first that is to have a place in the log. Those before it get their answer without one, or wait elsewhere. */
+  /** Returns the next command to append. Commands ahead of it are acknowledged, rejected or deferred. */
   next(): Proposal<C> | undefined {
     for (let next = this.waiting.peek(); next !== undefined; next = this.waiting.peek()) {
       const decision = this.decide(next);
@@ -48,31 +48,31 @@ export class AdmissionQueue<C extends Command, M extends StateMachine> {
     return undefined;
   }
 
-  /** What {@link next} has returned stands in the log. */
+  /** Dequeues the command that {@link next} returned, after it was appended. */
   appended(proposal: Proposal<C>, place: CommandPlace): void {
     this.waiting.shift();
     this.admission.appended(proposal.command, place);
   }
 
-  /** What {@link next} has returned is not appended. */
+  /** Dequeues and rejects the command that {@link next} returned. */
   refuse(proposal: Proposal<C>, error: FlotillaError): void {
     this.waiting.shift();
     proposal.reject(error);
   }
 
-  /** Records up to `index` have taken effect. True where more can be decided by that. */
+  /** Records that the log is applied up to `index`. Returns true if any deferred commands were requeued. */
   applied(index: LogIndex): boolean {
     if (index !== this.appliedIndex) this.admission.applied(index);
     this.appliedIndex = index;
     if (!this.deferred.some((each) => each.index <= index)) return false;
     const ready = this.deferred.filter((each) => each.index <= index);
     this.deferred = this.deferred.filter((each) => each.index > index);
-    // They came before what waits now.
+    // Requeue them at the front, because they arrived earlier.
     for (const proposal of [...ready.map((each) => each.proposal), ...this.waiting.drain()]) this.push(proposal);
     return true;
   }
 
-  /** Everything that has no place in the log: what was not looked at yet, and what waits for what may never commit. */
+  /** Removes and returns all commands, including deferred ones, whose awaited record may never commit. */
   drain(): Proposal<C>[] {
     return [...this.deferred.splice(0).map(({ proposal }) => proposal), ...this.waiting.drain()];
   }
@@ -86,19 +86,19 @@ export class AdmissionQueue<C extends Command, M extends StateMachine> {
     if (command.isUnconditional === true || core.role !== 'leader') return { kind: 'append' };
     const { noopIndex } = core;
     assert(noopIndex !== undefined, 'the leader has not appended its no-op entry');
-    // Before that it does not know all that is committed.
+    // Until its no-op is applied, the leader's state may miss committed records.
     if (state.appliedIndex < noopIndex) return { kind: 'wait', index: noopIndex };
     return this.admission.decide(command, state.machine);
   }
 
-  /** That something is not there is certain once a majority confirms this leader. Then it is decided again. */
+  /** Confirms leadership with a majority and then decides again, because a stale leader could wrongly reject. */
   private async confirm(proposal: Proposal<C>): Promise<void> {
     const { core, inbox, readIndexes } = this.parts;
     try {
       const index = await readIndexes.confirm();
       if (core.role !== 'leader') return proposal.reject(notLeader());
       const confirmed = { ...proposal, isConfirmed: true };
-      // It may have come to an end between the answer and now.
+      // The group may have stopped since the confirmation.
       if (!inbox.post(() => this.deferred.push({ proposal: confirmed, index }))) proposal.reject(nothingProposed());
     } catch (cause) {
       const message = `the leader could not confirm that it still leads; nothing was proposed: ${messageOf(cause)}`;

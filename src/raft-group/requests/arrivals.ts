@@ -6,7 +6,7 @@ import type { Deadline, Deadlines } from '../time/deadlines.js';
 import { IndexWaiters } from './waiters.js';
 
 export interface ArrivalsOptions {
-  /** It has not begun. */
+  /** Must not be started yet. */
   readonly group: Pick<Group<Command, StateMachine>, 'commitIndex' | 'isInTouch' | 'listen'>;
   readonly clock: Clock;
   readonly deadlines: Deadlines;
@@ -14,8 +14,8 @@ export interface ArrivalsOptions {
 }
 
 /**
- * Tails wait here for what is committed next. Once this node has been out of touch with a leader for longer than an
- * election takes, they are told so: the others may go on without it, and only the reader can go there.
+ * Lets tailing reads wait for the next commit. If this node has no contact with a leader for longer than an election
+ * takes, they fail, because the other nodes may be committing without it and the reader should move to one of them.
  */
 export class Arrivals {
   private readonly options: ArrivalsOptions;
@@ -39,7 +39,7 @@ export class Arrivals {
     await this.waiters.reached(index, signal);
   }
 
-  /** Something may have changed. Called often. */
+  /** Called after every turn of the Raft group. */
   private notice(): void {
     const { group, clock, electionTimeoutMs } = this.options;
     this.waiters.advance(group.commitIndex);

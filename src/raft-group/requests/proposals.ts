@@ -1,12 +1,12 @@
 import { type Counter, counter, type ErrorCode, FlotillaError, type LogIndex, type Term } from '../../base/index.js';
 import type { Command, Proposed } from '../../machine/index.js';
 
-/** A command on its way into the log, and its proposer, which waits for the outcome. */
+/** A pending command and the callbacks for its outcome. */
 export interface Proposal<C extends Command> {
   readonly command: C;
-  /** A majority has followed this leader since the command arrived. */
+  /** Whether a majority has confirmed this leader since the command arrived. */
   readonly isConfirmed: boolean;
-  /** Monotonic. */
+  /** Monotonic time. */
   readonly arrivedMs: number;
   readonly resolve: (proposed: Proposed) => void;
   readonly reject: (error: FlotillaError) => void;
@@ -17,7 +17,7 @@ const UNKNOWN = [
   'leadership was lost after the proposal: it may have been appended, or may still be',
 ] as const;
 
-/** Another leader's entry is committed in its place, so this one never will be. */
+/** Another leader's entry was committed at the same index, so this one never will be. */
 const REPLACED = [
   'NOT_LEADER',
   'leadership was lost and another entry took the place of the proposal: it was not appended; send it again',
@@ -46,14 +46,13 @@ interface PendingEntry<C extends Command> {
 }
 
 /**
- * Entries that this node proposed and whose fate is open. What was proposed is
- * settled by what is committed at its index and by nothing else: neither a
- * truncation here nor a lost leadership proves that it will never commit.
+ * Entries that this node proposed and whose outcome is not yet known. Only the entry committed at the same index
+ * decides the outcome. Neither a local truncation nor a lost leadership proves that an entry will never commit.
  */
 export class PendingProposals<C extends Command> {
   /**
-   * In the order of their proposal. After a lost leadership its successor's indexes may lie below those of the entries
-   * before them.
+   * In proposal order, which is not always index order: after a leadership change, newer entries may have lower
+   * indexes.
    */
   private entries: PendingEntry<C>[] = [];
 
@@ -66,8 +65,8 @@ export class PendingProposals<C extends Command> {
   }
 
   /**
-   * Everything up to `commitIndex` is committed; `termAt` tells which entry won each place. False where it was not
-   * always the one proposed.
+   * Settles all entries up to `commitIndex`. `termAt` returns the term of the entry committed at an index. Returns
+   * false if any of them was replaced or has an unknown outcome.
    */
   settle(
     commitIndex: LogIndex,
@@ -81,7 +80,7 @@ export class PendingProposals<C extends Command> {
     for (const entry of decided) {
       const term = termAt(entry.index);
       if (term === entry.term) commit(entry, onCommitted);
-      // A snapshot took its place, which does not tell.
+      // A snapshot now covers this index, so the outcome cannot be determined.
       else if (term === undefined) reject(entry, ...UNKNOWN);
       else reject(entry, ...REPLACED);
       areAllCommitted &&= term === entry.term;
@@ -89,7 +88,7 @@ export class PendingProposals<C extends Command> {
     return areAllCommitted;
   }
 
-  /** Gives up waiting for what was proposed before `term`; returns how many commands that were. */
+  /** Fails the entries proposed before `term` with OUTCOME_UNKNOWN. Returns the number of their commands. */
   giveUpBefore(term: number): number {
     const old = this.entries.filter((entry) => entry.term < term);
     this.entries = this.entries.filter((entry) => entry.term >= term);

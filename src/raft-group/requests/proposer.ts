@@ -8,8 +8,8 @@ import type { AdmissionQueue } from './admission-queue.js';
 import { noLeader, nothingProposed, notLeader, PendingProposals, type Proposal } from './proposals.js';
 
 /**
- * Takes commands into the leader's log, and tells what became of them. Those of a shared kind that arrive within one
- * turn of the event loop share an entry; nothing waits for more to come.
+ * Appends commands to the leader's log and reports their outcomes. If their kind allows it, commands that arrive in one
+ * event loop iteration share an entry. There is no linger timer.
  */
 export class Proposer<C extends Command, M extends StateMachine> {
   private readonly parts: Pick<
@@ -18,14 +18,14 @@ export class Proposer<C extends Command, M extends StateMachine> {
   >;
   private readonly queue: AdmissionQueue<C, M>;
   private readonly pending = new PendingProposals<C>();
-  /** Commands whose fate is open, in the log or on their way there. */
+  /** The number of unsettled commands, whether queued or in the log. */
   private openCommands = 0;
   private openBytes = 0;
   private flushPlanned = false;
   private isHandingOver = false;
-  /** Commands of this node wait for the next leader: leadership was handed over, or the last leader is not heard. */
+  /** Set while local commands wait for the next leader, after a leadership transfer or while the leader is overdue. */
   private awaitsSuccessor = false;
-  /** Refuses them where no leader is heard. */
+  /** Rejects those commands if no leader appears in time. */
   private waitTimer: Timer | undefined;
   private isLeaving = false;
   private stopped = false;
@@ -35,15 +35,15 @@ export class Proposer<C extends Command, M extends StateMachine> {
     this.queue = queue;
   }
 
-  /** Whether a command of this node is for {@link propose}, rather than to be passed on. */
+  /** Whether local commands should go to {@link propose} instead of being forwarded. */
   get takesOwn(): boolean {
     return this.parts.core.role === 'leader' || this.awaitsSuccessor;
   }
 
   /**
-   * Resolves when the command is committed. Rejects with NOT_LEADER, SHUTTING_DOWN, TOO_MANY_REQUESTS,
-   * DISK_NEARLY_FULL or UPGRADE_NEEDED where it was certainly not proposed, with OUTCOME_UNKNOWN where that can't be
-   * said, and as the state machine refuses it.
+   * Resolves when the command is committed. Rejects with NOT_LEADER, SHUTTING_DOWN, TOO_MANY_REQUESTS, DISK_NEARLY_FULL
+   * or UPGRADE_NEEDED if it was definitely not proposed, with OUTCOME_UNKNOWN if that is uncertain, or with the state
+   * machine's error.
    */
   async propose(command: C): Promise<Proposed> {
     const refusal = this.refusalOf(command);
@@ -79,12 +79,12 @@ export class Proposer<C extends Command, M extends StateMachine> {
     );
   }
 
-  /** Why a command is not taken for want of disk space. */
+  /** Returns the error for a command that must be rejected because of disk pressure, if any. */
   private pressureRefusal({ kind }: C): FlotillaError | undefined {
     if (traitsOf(kind).isTakenUnderPressure === true) return undefined;
     const refusal = this.parts.core.refusalOfEvents();
     if (refusal === undefined) return undefined;
-    // Leadership may be on its way to a node with more space, and the other nodes are asked how their disks stand.
+    // Run a turn, because the check may have started a leadership transfer or woken the leader to poll the disks.
     this.planFlush();
     if (refusal === 'yielding') return notLeader();
     const disks =
@@ -107,8 +107,8 @@ export class Proposer<C extends Command, M extends StateMachine> {
   }
 
   /**
-   * Turns what waits into entries, as long as the disk keeps up; the rest follows when a write has ended. While
-   * leadership is handed over all of it waits, and then goes to the successor, so that none of it is refused.
+   * Turns queued commands into entries while the disk keeps up. The rest follow when a write completes. During a
+   * leadership transfer, commands stay queued so that they can go to the successor instead of being rejected.
    */
   flush(): void {
     const { queue } = this;
@@ -119,7 +119,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
     if (this.isHandingOver) return;
     if (wasHandingOver && this.isLeaving) this.refuseWaiting(nothingProposed());
     if (this.flushPlanned) return;
-    // What is not durable yet waits in memory: more is taken in once it is little enough.
+    // Records stay in memory until they are durable, so limit their total size.
     while (!queue.isEmpty && log.bytesAfter(core.durableIndex) < LIMITS.unpersistedBytes) {
       const first = queue.next();
       if (first === undefined) return;
@@ -130,7 +130,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
       }
       const { time } = traitsOf(first.command.kind);
       const stamp = time === undefined ? undefined : this.parts.time.stamp();
-      // A new leader that has not seen the clocks of a majority yet can't tell what time it is: it takes a round trip.
+      // A new leader cannot assign timestamps until it has measured a majority's clocks, which takes a round trip.
       if (stamp === undefined && time === 'needed') return;
       const index = core.propose(clock.nowMs());
       if (index === undefined) this.refuseWaiting(notLeader());
@@ -138,7 +138,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
     }
   }
 
-  /** What fits into one entry: at least one command, and more where they share it. */
+  /** Dequeues the commands for one entry: `first`, plus as many as fit if their kind can share an entry. */
   private takeEntry(first: Proposal<C>, index: LogIndex): Proposal<C>[] {
     const { queue } = this;
     const { kind } = first.command;
@@ -160,7 +160,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
     return taken;
   }
 
-  /** All of them become one record. */
+  /** Appends the proposals as one record. */
   private append(index: LogIndex, proposals: readonly Proposal<C>[], stamp: TimeStamp | undefined): void {
     const { core, log, kind: machine } = this.parts;
     const commands = proposals.map(({ command }) => command);
@@ -179,7 +179,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
     this.pending.add({ index, term: core.term, firstCounter, proposals });
   }
 
-  /** Records up to `index` have taken effect: more can be decided. */
+  /** Called when the log is applied up to `index`, which may unblock deferred commands. */
   applied(index: LogIndex): void {
     if (this.queue.applied(index)) this.planFlush();
   }
@@ -197,16 +197,16 @@ export class Proposer<C extends Command, M extends StateMachine> {
     if (!areAllCommitted) this.refuseWaiting(notLeader());
   }
 
-  /** `lost`: the term in which this node led, where that is over. */
+  /** `lost` is set to this node's former term if it has just lost leadership. */
   roleChanged(lost: Term | undefined): void {
     if (lost !== undefined) this.leadershipLost(lost);
     if (this.parts.core.role === 'leader') this.endWait();
   }
 
   /**
-   * The leader is overdue: what it was sent might be lost with it, and nobody could say so. The next leader gets the
-   * command, which may be this node, or the same one once it is heard again. Rejects with NO_LEADER where that takes
-   * longer than an election.
+   * Holds a command while the leader is overdue, because forwarding it to a dead leader would leave its outcome
+   * unknown. It goes to the next leader, which may be this node, or to the same one if that responds again. Rejects
+   * with NO_LEADER after two election timeouts.
    */
   awaitLeader(command: C): Promise<Proposed> {
     const { clock, settings } = this.parts;
@@ -220,7 +220,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
     return this.propose(command);
   }
 
-  /** What has waited for a leader that is heard now. */
+  /** Removes and returns the held commands once there is a leader to forward them to. */
   passOn(): readonly Proposal<C>[] {
     const { core, clock } = this.parts;
     if (!this.awaitsSuccessor || core.role === 'leader') return [];
@@ -235,17 +235,17 @@ export class Proposer<C extends Command, M extends StateMachine> {
   }
 
   /**
-   * What is in the log may still be committed by the next leader; for a while that is waited for. What is not, never
-   * was proposed.
+   * Waits a while for the outcome of appended entries, which the next leader may still commit. Queued commands were
+   * never proposed, so they can be rejected or kept for the successor.
    */
   private leadershipLost(lost: Term): void {
     const { core, self, clock } = this.parts;
-    // Nothing may overtake what came before it and is open. And a node that votes no more hears of no successor.
+    // A command must not overtake an unsettled earlier one, and a removed voter never hears from a successor.
     const isAllSettled = this.pending.isEmpty && !this.queue.hasDeferred;
     this.awaitsSuccessor = this.isHandingOver && isAllSettled && isVoter(core.configuration, self);
     this.isHandingOver = false;
     this.refuseWaiting(notLeader(), ({ command }) => !this.awaitsSuccessor || command.actor !== self);
-    // In the same term none but this node itself has ended it.
+    // If the term is unchanged, this node stepped down on its own and may not hear from another leader.
     const isHeard = core.term !== lost || this.awaitsSuccessor;
     clock.after(isHeard ? LIMITS.outcomeWaitMs : LIMITS.outcomeWaitUnheardMs, () => {
       if (this.stopped) return;
@@ -255,7 +255,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
     });
   }
 
-  /** The node is about to stop: what waits for a successor that does not come has no other chance here. */
+  /** Marks the node as shutting down, so that queued commands are rejected if the leadership transfer fails. */
   leave(): void {
     this.isLeaving = true;
   }
@@ -272,7 +272,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
     if (unknown > 0) this.parts.observer.outcomeUnknown(unknown);
   }
 
-  /** None of them was proposed. */
+  /** Rejects queued commands, none of which has been proposed. */
   private refuseWaiting(why: FlotillaError, isRefused: (proposal: Proposal<C>) => boolean = () => true): void {
     for (const proposal of this.queue.drain()) {
       if (isRefused(proposal)) {

@@ -4,7 +4,7 @@ import type { Inbox } from '../inbox.js';
 import type { Clock, Timer } from '../ports.js';
 import { stopping } from './waiters.js';
 
-/** How long to wait for one answer before asking again: the request or its answer may be lost. */
+/** The time after which a request is resent, since it or its response may have been lost. */
 const ASK_AGAIN_MS = 200;
 
 interface ReadIndexParts {
@@ -20,14 +20,14 @@ interface Waiter {
 }
 
 /**
- * Reads that want to be certain. All that arrive while a question to the leader
- * is open share the next one: an answer covers only what was asked before it.
+ * Obtains read indexes for linearizable reads. Reads that arrive while a request is in flight share the next request,
+ * because a response covers only the reads that arrived before it was sent.
  */
 export class ReadIndexes {
   private readonly parts: ReadIndexParts;
-  /** Number of the last asking. */
+  /** The id of the most recent attempt. */
   private requestId: number;
-  /** Number of the first asking of the question that is open. */
+  /** The id of the first attempt of the request in flight. */
   private firstRequestId: number;
   private asked: Waiter[] = [];
   private next: Waiter[] = [];
@@ -35,8 +35,8 @@ export class ReadIndexes {
   private stopped = false;
 
   /**
-   * `firstRequestId` differs from one process of this node to the next: a leader may still hold a question of the last
-   * one, and the answer to that knows less than this one's question demands.
+   * `firstRequestId` must differ between restarts. The leader may still hold a request from the previous process, and
+   * its response would be too old for a new read.
    */
   constructor(parts: ReadIndexParts, firstRequestId: number) {
     this.parts = parts;
@@ -44,10 +44,7 @@ export class ReadIndexes {
     this.firstRequestId = firstRequestId;
   }
 
-  /**
-   * An index such that a read up to it sees everything acknowledged before this call. Rejects with NO_LEADER when none
-   * can be had in time.
-   */
+  /** Returns a read index that covers every write acknowledged before this call. Rejects with NO_LEADER on timeout. */
   confirm(): Promise<LogIndex> {
     return new Promise((resolve, reject) => {
       if (this.stopped) return reject(stopping());
@@ -59,10 +56,7 @@ export class ReadIndexes {
     });
   }
 
-  /**
-   * The answer to a question; 0 where it could not be confirmed. One to an earlier asking of the same question serves
-   * as well.
-   */
+  /** Handles a response, where index 0 means unconfirmed. A response to any attempt of the current request is valid. */
   settled(requestId: number, index: LogIndex): void {
     const isOpen = requestId >= this.firstRequestId && requestId <= this.requestId;
     if (!isOpen || this.asked.length === 0 || index === 0) return;
@@ -73,7 +67,7 @@ export class ReadIndexes {
     this.askNext();
   }
 
-  /** Another node leads: what the last one has not answered is asked there at once. */
+  /** Resends the request in flight to the new leader immediately. */
   leaderChanged(): void {
     if (this.asked.length === 0) return;
     this.timer?.cancel();
@@ -100,7 +94,7 @@ export class ReadIndexes {
     const { clock, core, inbox } = this.parts;
     const requestId = ++this.requestId;
     this.timer = clock.after(ASK_AGAIN_MS, () => this.askAgain());
-    // Where there is no leader to ask, it is asked again.
+    // If no leader is known, the timer retries.
     inbox.post(() => core.readIndex(requestId, clock.nowMs()));
   }
 

@@ -6,7 +6,7 @@ interface Waiter {
   readonly reject: (error: FlotillaError) => void;
 }
 
-/** Callers that wait until the log has come to an index: until a record is committed, or has taken effect. */
+/** Lets callers wait until the commit index or applied index reaches a given value. */
 export class IndexWaiters {
   private reachedIndex: LogIndex;
   private readonly waiters = new Set<Waiter>();
@@ -30,7 +30,7 @@ export class IndexWaiters {
     for (const waiter of this.waiters) if (waiter.index <= index) waiter.resolve();
   }
 
-  /** Rejects with CANCELLED when `signal` is aborted first, with SHUTTING_DOWN when the node stops. */
+  /** Rejects with CANCELLED if `signal` is aborted first, or with SHUTTING_DOWN if the node stops. */
   async reached(index: LogIndex, signal?: AbortSignal): Promise<void> {
     if (index <= this.reachedIndex) return;
     if (this.stopped) throw stopping();
@@ -48,7 +48,7 @@ export class IndexWaiters {
     });
   }
 
-  /** As {@link reached}, for what the leader has taken into its log: rejects with OUTCOME_UNKNOWN. */
+  /** Like {@link reached}, but for an entry that the leader has appended, so it rejects with OUTCOME_UNKNOWN. */
   async reachedByProposal(index: LogIndex): Promise<void> {
     try {
       await this.reached(index);
@@ -71,7 +71,7 @@ export class IndexWaiters {
   }
 }
 
-/** Callers that wait for the next change of a group's role, term, leader or members. */
+/** Lets callers wait for the next change of a Raft group's role, term, leader or members. */
 export class RoleWaiters {
   private readonly waiters = new Set<() => void>();
 
@@ -79,7 +79,7 @@ export class RoleWaiters {
     return this.waiters.size;
   }
 
-  /** Resolves as well when `signal` is aborted: a role may stay for months, and its waiters must not pile up. */
+  /** Also resolves when `signal` is aborted, so that waiters do not accumulate while a role lasts for months. */
   changed(signal?: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
       const wake = (): void => {

@@ -3,19 +3,19 @@ import type { Logger } from '../ports.js';
 import type { GroupTime } from './group-time.js';
 import type { PeerClocks } from './peer-clocks.js';
 
-/** A group, as far as its time goes. */
+/** The time-related part of a Raft group. */
 interface Timed {
   readonly time: GroupTime;
   readonly tail: { readonly timeMs: number };
 }
 
 interface Finding {
-  /** What it is about: numbers change from look to look. */
+  /** A stable key for the finding, since the numbers in `text` change between checks. */
   readonly subject: string;
   readonly text: string;
 }
 
-/** Finds out which node's clock is wrong, for its operator to set it right: says so once, and again when it is over. */
+/** Detects which node's clock is wrong. Logs each problem once, and logs again when the clocks agree. */
 export class ClockWatch {
   private readonly options: {
     readonly clocks: PeerClocks;
@@ -28,12 +28,12 @@ export class ClockWatch {
     this.options = options;
   }
 
-  /** One sentence each. */
+  /** The current problems, one sentence each. */
   get warnings(): string[] {
     return this.findings().map(({ text }) => text);
   }
 
-  /** Returns whether something is wrong with the clocks, or was the last time. */
+  /** Logs new problems. Returns whether there is a problem now or was one at the previous check. */
   check(): boolean {
     const { logger } = this.options;
     const findings = this.findings();
@@ -46,7 +46,7 @@ export class ClockWatch {
 
   private findings(): Finding[] {
     const findings: Finding[] = [];
-    // All groups of a node have it from the same clocks: the first that complains speaks for all.
+    // All Raft groups use the same clocks, so report only the first one with findings.
     for (const group of latestByVoters(this.options.groups())) {
       findings.push(...this.findingsOf(group));
       if (findings.length > 0) break;
@@ -94,7 +94,7 @@ export class ClockWatch {
   }
 }
 
-/** Of the groups that have the same voters, that with the latest log time: it finds all that the others would. */
+/** For each set of voters, returns the Raft group with the latest log time, whose findings include the others'. */
 function latestByVoters(groups: Iterable<Timed>): Iterable<Timed> {
   const latest = new Map<string, Timed>();
   for (const group of groups) {
@@ -104,7 +104,7 @@ function latestByVoters(groups: Iterable<Timed>): Iterable<Timed> {
   return latest.values();
 }
 
-/** Such as `12 s ahead`. */
+/** Formats an offset, such as `12 s ahead`. */
 function offset(ms: number): string {
   return `${duration(Math.abs(ms))} ${ms > 0 ? 'ahead' : 'behind'}`;
 }

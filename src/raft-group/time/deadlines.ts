@@ -1,21 +1,21 @@
 import { LIMITS } from '../../base/index.js';
 import type { Clock, Timer } from '../ports.js';
 
-/** One of those that share a timer: called back when its time has come. */
+/** A resettable callback on the shared timer. */
 export interface Deadline {
-  /** Replaces the time that was set before. Infinity: never. */
+  /** Replaces the previous due time. Infinity disarms the deadline. */
   set(dueMs: number): void;
-  /** It never fires again. */
+  /** Disables the deadline permanently. */
   cancel(): void;
 }
 
 /**
- * The next multiple of a period by the time of day, as a time of the monotonic clock. All nodes do their regular work
- * at these moments: an idle process pays more for waking up than for the work, and wakes once for all of it.
+ * Returns the next wall-clock multiple of `periodMs`, as a monotonic time. All nodes align their periodic work to these
+ * moments, because waking an idle process costs more than the work itself.
  */
 export function nextTogetherMs(clock: Pick<Clock, 'nowMs' | 'utcMs'>, periodMs: number): number {
   const utcMs = clock.utcMs();
-  // A timer that was set for this very multiple may fire a little early by the time of day.
+  // A timer set for the current multiple may fire slightly early by the wall clock.
   const nextMs = (Math.floor(utcMs / periodMs + 0.1) + 1) * periodMs;
   return clock.nowMs() + Math.ceil(nextMs - utcMs - 0.01);
 }
@@ -27,19 +27,19 @@ interface Entry {
 }
 
 /**
- * The deadlines of all groups of a node, on one timer. Most are put off again and again, each by a message of its
- * leader, so the timer that runs is kept, and the deadlines are looked through only when it fires. Those of quiesced
- * groups are infinite, and are not among them.
+ * Runs the deadlines of all Raft groups of a node on one timer. Most deadlines are postponed by every message from a
+ * leader, so the timer is not reset, and the deadlines are scanned only when it fires. Quiesced groups have infinite
+ * deadlines, which are not stored.
  */
 export class Deadlines {
   private readonly clock: Clock;
-  /** A timer that fires later than this was held up, and with it the process. */
+  /** A timer that fires later than this indicates that the process was stalled. */
   private readonly lateMs: number;
-  /** Those that are due at some time. */
+  /** The entries with a finite deadline. */
   private readonly entries = new Set<Entry>();
   private running: { readonly timer: Timer; readonly firesMs: number } | undefined;
   private runsDue = false;
-  /** Groups whose consensus has a deadline. */
+  /** The number of Raft groups with a pending heartbeat or election deadline. */
   private groupsDue = 0;
 
   constructor(clock: Clock, lateMs: number) {
@@ -52,14 +52,13 @@ export class Deadlines {
   }
 
   /**
-   * Puts a time off to the next multiple of a period where many groups are awake. What they send is then due together,
-   * and shares its frames.
+   * Rounds `dueMs` up to a multiple of `periodMs` if many Raft groups are awake, so that their messages share frames.
    */
   gathered(dueMs: number, periodMs: number): number {
     return this.groupsDue > LIMITS.awakeGroups ? Math.ceil(dueMs / periodMs) * periodMs : dueMs;
   }
 
-  /** `isOfGroup`: it is that of a group's consensus, and not of what runs on the group. */
+  /** `isOfGroup` marks a Raft group's heartbeat or election deadline, which counts towards `awakeGroups`. */
   add(onDue: () => void, { isOfGroup = false } = {}): Deadline {
     const entry: Entry = { dueMs: Number.POSITIVE_INFINITY, onDue, isOfGroup };
     let isCancelled = false;
@@ -104,9 +103,8 @@ export class Deadlines {
   }
 
   /**
-   * A timer that fires late says that this process was held up, and then the
-   * heartbeats that prove a leader's health may be waiting unread: they are
-   * taken in before the time counts.
+   * If the timer is late, the process was stalled and heartbeats from a healthy leader may still be unread. They are
+   * processed before any deadline expires.
    */
   private onTimer(): void {
     this.running = undefined;
@@ -115,11 +113,11 @@ export class Deadlines {
     else this.clock.soon(() => this.clock.soon(() => this.runDue()));
   }
 
-  /** All that are due in one turn, so that what they send travels together. */
+  /** Runs all due entries in one event loop iteration, so that their messages share frames. */
   private runDue(): void {
     const nowMs = this.clock.nowMs();
     this.runsDue = true;
-    // A copy: one that sets itself anew is not met again.
+    // Iterate over a copy, so that an entry that re-arms itself is not visited again.
     for (const entry of [...this.entries]) {
       if (entry.dueMs > nowMs) continue;
       this.move(entry, Number.POSITIVE_INFINITY);

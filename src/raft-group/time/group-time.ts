@@ -3,31 +3,31 @@ import { type Configuration, majorityOf } from '../../raft/index.js';
 import type { Clock } from '../ports.js';
 import type { ClockReading, ClockReadings } from './peer-clocks.js';
 
-/** What a leader puts into the log as the time, UTC milliseconds. */
+/** The times that a leader writes to the log, in Unix milliseconds. */
 export interface TimeStamp {
-  /** What events bear. */
+  /** The timestamp of the events. */
   readonly timestampMs: number;
-  /** What is certainly not earlier, as long as a majority's clocks are right: log time. */
+  /** The log time. It is not earlier than the true time, provided that a majority's clocks are correct. */
   readonly appendedMs: number;
 }
 
 const RECENT_MS = 100;
 
-/** How this node's clock stands to those of a group's voters. */
+/** How this node's clock compares with those of a Raft group's voters. */
 export type ClockVerdict =
-  /** Fewer than a majority could be asked lately. */
+  /** Fewer than a majority were measured recently. */
   | { readonly kind: 'unknown' }
   | { readonly kind: 'agreed' }
-  /** It is off the time that a majority agrees on by so much; positive: ahead. */
+  /** This node's clock differs from the majority's time by `byMs`, which is positive if it is ahead. */
   | { readonly kind: 'off'; readonly byMs: number }
-  /** Those that could be asked are so far apart that no majority agrees on a time. */
+  /** The measured clocks are so far apart that no majority agrees on a time. */
   | { readonly kind: 'divided'; readonly apartMs: number };
 
 /**
- * The time of one group, by the clocks of its voters as this node has measured them. As with a commit index, a majority
- * decides: it is at least what a majority's clocks have reached, and at most what a majority's have not passed. Voters
- * that could not be asked count on neither side. As long as every majority has one right clock in it, the time is
- * between the two, whatever the other clocks say. See docs/adr/0001-clocks.md.
+ * The time of one Raft group, derived from this node's measurements of the voters' clocks. As with a commit index, a
+ * majority decides: the lower bound is the time that a majority has reached, and the upper bound is the time that a
+ * majority has not passed. Unmeasured voters count for neither. If every majority includes one correct clock, the true
+ * time is within these bounds. See docs/adr/0001-clocks.md.
  */
 export class GroupTime {
   private readonly options: {
@@ -53,13 +53,13 @@ export class GroupTime {
     return this.options.clocks.toleranceMs;
   }
 
-  /** Groups of a node that have the same text here have the same time. */
+  /** A key for the set of voters. Raft groups on a node with the same key have the same time. */
   get voters(): string {
     const { voters, outgoing } = this.options.core.configuration;
     return `${voters} ${outgoing}`;
   }
 
-  /** Undefined where fewer than a majority of the voters were measured lately. */
+  /** Returns undefined if fewer than a majority of the voters were measured recently. */
   now(): ClockReading | undefined {
     const { voters, outgoing } = this.options.core.configuration;
     const incoming = this.agreedBy(voters);
@@ -73,9 +73,8 @@ export class GroupTime {
   }
 
   /**
-   * What the leader stamps with now; undefined where {@link now} is. Events bear its
-   * own time unless that is off. Where the clocks do not agree, log time goes by
-   * the latest: what counts as younger than it is, is kept longer, and no harm is done.
+   * Returns the times for a new record, or undefined if {@link now} is unknown. Events get the leader's own time unless
+   * it is skewed. If the clocks disagree, log time follows the latest one, which at worst retains events longer.
    */
   stamp(): TimeStamp | undefined {
     const ownMs = this.options.clock.utcMs();
@@ -88,9 +87,9 @@ export class GroupTime {
   }
 
   /**
-   * The time that it certainly is by now, for giving up what is older than `maxAgeMs`; undefined where nothing may be
-   * given up. A sole voter has no other node to ask: its clock has to have gone steadily for as long as the age, or
-   * {@link LIMITS.clockTrustMs}.
+   * Returns a time that has definitely passed, for expiring data older than `maxAgeMs`, or undefined if nothing may
+   * expire. A sole voter has no other clock to check, so its own must have run without a jump for `maxAgeMs` or {@link
+   * LIMITS.clockTrustMs}, whichever is less.
    */
   reachedMs(maxAgeMs: number): number | undefined {
     const { voters, outgoing } = this.options.core.configuration;
@@ -110,7 +109,7 @@ export class GroupTime {
     return apartMs > this.toleranceMs ? { kind: 'divided', apartMs } : { kind: 'agreed' };
   }
 
-  /** The same as {@link now}, found out anew a few times a second only: it is asked for each entry. */
+  /** Like {@link now}, but recomputed only a few times per second, because it is called for every entry. */
   private recently(ownMs: number): ClockReading | undefined {
     const { recent } = this;
     const atMs = this.options.clock.nowMs();
@@ -141,10 +140,7 @@ export class GroupTime {
   }
 }
 
-/**
- * How long what can't be checked against another clock has to stay as it is before something irreversible is done by
- * it.
- */
+/** How long a time that no other clock can confirm must be stable before an irreversible action relies on it. */
 export function trustMs(maxAgeMs: number = LIMITS.clockTrustMs): number {
   return Math.min(maxAgeMs, LIMITS.clockTrustMs);
 }

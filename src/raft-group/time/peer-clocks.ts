@@ -3,16 +3,16 @@ import type { ClockMessage } from '../../wire/index.js';
 import type { Clock, LinkState } from '../ports.js';
 import { type Deadline, type Deadlines, nextTogetherMs } from './deadlines.js';
 
-/** A clock's time of day, UTC milliseconds: no earlier and no later than this. */
+/** The lower and upper bounds of a wall clock's current time, in Unix milliseconds. */
 export interface ClockReading {
   readonly earliestMs: number;
   readonly latestMs: number;
 }
 
-/** What a node knows of the clocks of its cluster, its own included. */
+/** A node's measurements of its own and its peers' clocks. */
 export type ClockReadings = Pick<PeerClocks, 'toleranceMs' | 'readingOf' | 'steadyMs'>;
 
-/** How clocks are compared, where nobody says otherwise. */
+/** The default settings for comparing clocks. */
 export const CLOCK_CHECKS = {
   askMs: LIMITS.clockAskMs,
   readingMs: LIMITS.clockReadingMs,
@@ -22,23 +22,20 @@ export const CLOCK_CHECKS = {
 
 export type ClockChecks = Readonly<Record<keyof typeof CLOCK_CHECKS, number>>;
 
-/** Peers that have not been measured are asked so many times as often. */
+/** The polling rate is multiplied by this while any peer is unmeasured. */
 const HASTE = 4;
 
 interface Peer {
-  /** When each question was sent (monotonic), by its id. */
+  /** The monotonic send time of each pending request, by id. */
   readonly asked: Map<number, number>;
-  /** What its clock said, at a time of this node's monotonic one, and how far off that may be. */
+  /** The peer's wall-clock time at the local monotonic time `atMs`, and its error bound. */
   measured?: { readonly utcMs: number; readonly atMs: number; readonly errorMs: number };
 }
 
 /**
- * Measures the clocks of the peers with an open link as NTP does: asks for the
- * time, and takes the answer for that of half the round trip ago, give or take as
- * much. A peer's time is kept against this node's monotonic clock, so that setting
- * this node's own time of day changes nothing of it. It is forgotten when the
- * link is lost, and when it was not measured for a while: a clock that can't be
- * asked may have been set.
+ * Measures the clocks of connected peers as NTP does: a response is assumed to be half a round trip old, with an error
+ * of the same size. Measurements are stored relative to the local monotonic clock, so adjusting the local wall clock
+ * does not affect them. They expire when the link is lost or after a while, since the peer's clock may have been set.
  */
 export class PeerClocks {
   private readonly options: {
@@ -51,28 +48,28 @@ export class PeerClocks {
   private toldMs = Number.NEGATIVE_INFINITY;
   private readonly peers = new Map<ActorId, Peer>();
   private lastQuestion: number;
-  /** Own time of day less monotonic time, when it was looked at last, and since when it has been that. */
+  /** The last observed offset of the local wall clock from the monotonic clock, and since when it has been stable. */
   private own: { readonly offsetMs: number; readonly sinceMs: number };
   private step: { readonly byMs: number; readonly atMs: number } | undefined;
 
   constructor(options: PeerClocks['options'] & { readonly deadlines: Deadlines }) {
     this.options = options;
     const nowMs = options.clock.nowMs();
-    // An answer that was meant for an earlier process of this node has another id.
+    // Seed the ids with the time, so that responses meant for a previous process do not match.
     this.lastQuestion = options.clock.utcMs();
     this.own = { offsetMs: options.clock.utcMs() - nowMs, sinceMs: nowMs };
     this.deadline = options.deadlines.add(() => this.onDue());
   }
 
   /**
-   * Calls `listener` when a peer is measured that was not before, and else only as often as answers grow old: it looks
-   * at all groups. There is one listener.
+   * Sets the only listener. It is called when a peer is first measured, and otherwise only once per measurement
+   * lifetime, because it visits all Raft groups.
    */
   listen(listener: (isNewPeer: boolean) => void): void {
     this.listener = listener;
   }
 
-  /** Clocks that are further apart do not agree. */
+  /** Clocks that differ by more than this are considered to disagree. */
   get toleranceMs(): number {
     return this.options.checks.toleranceMs;
   }
@@ -103,15 +100,15 @@ export class PeerClocks {
     peer.asked.delete(requestId);
     const atMs = this.options.clock.nowMs();
     const halfMs = (atMs - sentMs) / 2;
-    // One of the two stood still meanwhile: what is so uncertain tells nothing, and is asked again.
+    // One of the nodes stalled during the round trip, so the sample is too imprecise. A later request replaces it.
     if (halfMs > this.toleranceMs) return;
     const wasUnknown = this.readingOf(from) === undefined;
-    // A clock is read in whole milliseconds.
+    // Add 1 ms for the resolution of the clock.
     peer.measured = { utcMs: utcMs + halfMs, atMs, errorMs: halfMs * (1 + 2 * this.options.checks.driftRate) + 1 };
     if (wasUnknown) this.tell(true);
   }
 
-  /** How a peer's clock stands now; undefined where it was not measured lately. */
+  /** Estimates a peer's current time. Returns undefined if it was not measured recently. */
   readingOf(peer: ActorId): ClockReading | undefined {
     const { clock, checks } = this.options;
     if (clock.isExact === true) return { earliestMs: clock.utcMs(), latestMs: clock.utcMs() };
@@ -124,7 +121,7 @@ export class PeerClocks {
     return { earliestMs: utcMs - errorMs, latestMs: utcMs + errorMs };
   }
 
-  /** How far the peers' clocks are ahead of this node's own, as far as they were measured. */
+  /** Returns how far each measured peer's clock is ahead of this node's. */
   skewsMs(): Map<ActorId, number> {
     const ownMs = this.options.clock.utcMs();
     const skews = new Map<ActorId, number>();
@@ -135,7 +132,7 @@ export class PeerClocks {
     return skews;
   }
 
-  /** So long this node's own clock has gone as its monotonic one does: since it was set last, or the process began. */
+  /** Returns the time since the local wall clock last jumped, or since the process started. */
   steadyMs(): number {
     if (this.options.clock.isExact === true) return Number.POSITIVE_INFINITY;
     const nowMs = this.options.clock.nowMs();
@@ -143,12 +140,12 @@ export class PeerClocks {
     const byMs = offsetMs - this.own.offsetMs;
     const wasSet = Math.abs(byMs) > this.toleranceMs;
     if (wasSet) this.step = { byMs, atMs: nowMs };
-    // What an NTP client corrects little by little is no step.
+    // Gradual NTP slewing does not count as a jump.
     this.own = { offsetMs, sinceMs: wasSet ? nowMs : this.own.sinceMs };
     return nowMs - this.own.sinceMs;
   }
 
-  /** When this node's own clock was set last, and by how much: positive where ahead. */
+  /** The last jump of the local wall clock. `byMs` is positive if it was set forward. */
   get lastStep(): { readonly byMs: number; readonly agoMs: number } | undefined {
     return this.step && { byMs: this.step.byMs, agoMs: this.options.clock.nowMs() - this.step.atMs };
   }

@@ -1,9 +1,9 @@
 import type { Clock } from '../ports.js';
 
-/** Node takes a longer time for none at all. */
+/** Node.js fires a timer with a longer delay immediately. */
 const LONGEST_DELAY_MS = 2 ** 31 - 1;
 
-/** The clocks of the host. */
+/** The host's real clocks and timers. */
 export const systemClock: Clock = {
   nowMs: () => performance.now(),
   utcMs: () => Date.now(),
