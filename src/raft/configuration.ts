@@ -12,15 +12,15 @@ export function replicaSeat({ actor, instance }: Seat, replica: number | undefin
 }
 
 /**
- * The members, by their parts. While `outgoing` is not empty the configuration is joint:
- * every decision needs a majority of `voters` and one of `outgoing`
- * (dissertation, section 4.3). Learners receive the log and count in no majority.
+ * The members of a Raft group, by role. While `outgoing` is not empty the configuration is joint, and every decision
+ * needs a majority of both `voters` and `outgoing` (dissertation, section 4.3). Learners receive the log but do not
+ * count towards any majority.
  */
 export interface Configuration {
   readonly voters: readonly ActorId[];
   readonly outgoing: readonly ActorId[];
   readonly learners: readonly ActorId[];
-  /** Which node each of them is, ascending by actor; absent: the driver does not tell them apart. */
+  /** The node identity of each member, sorted by actor id. Absent if the driver does not track identities. */
   readonly members?: readonly ReplicaSeat[];
 }
 
@@ -28,7 +28,7 @@ export function isVoter(configuration: Configuration, actor: ActorId): boolean {
   return configuration.voters.includes(actor) || configuration.outgoing.includes(actor);
 }
 
-/** Whether no other server has a say: this one's log is the majority. */
+/** Whether `actor` is the only voter, and therefore a majority on its own. */
 export function isOnlyVoter(configuration: Configuration, actor: ActorId): boolean {
   return configuration.voters.length === 1 && configuration.outgoing.length === 0 && isVoter(configuration, actor);
 }
@@ -41,7 +41,7 @@ export function isMember(configuration: Configuration, actor: ActorId): boolean 
   return isVoter(configuration, actor) || configuration.learners.includes(actor);
 }
 
-/** Between two configurations: decisions need a majority of both. */
+/** Whether the configuration is in a transition, in which decisions need majorities of both the old and new voters. */
 export function isJoint(configuration: Configuration): boolean {
   return configuration.outgoing.length > 0;
 }
@@ -50,32 +50,31 @@ function sameActors(first: readonly ActorId[], second: readonly ActorId[]): bool
   return first.length === second.length && first.every((actor) => second.includes(actor));
 }
 
-/** All servers that receive the log, each once. */
+/** Returns all voters and learners, without duplicates. */
 export function membersOf(configuration: Configuration): ActorId[] {
   return [...new Set([...configuration.voters, ...configuration.outgoing, ...configuration.learners])];
 }
 
-/** A configuration and the log index that put it in force. */
+/** A configuration and the index of the entry that introduced it. */
 export interface IndexedConfiguration {
   readonly index: LogIndex;
   readonly configuration: Configuration;
 }
 
 /**
- * What records of the log have put in force one after another, each with its
- * record's index: the log's fate is theirs. A truncated one gives way to the one
- * before it, and what was replaced below the log's begin is forgotten.
+ * A sequence of values set by log records, each with its record's index. It is truncated and compacted along with the
+ * log: truncation restores the previous value, and compaction drops superseded ones.
  */
 export class IndexedHistory<Indexed extends { readonly index: LogIndex }> {
   private history: Indexed[];
 
-  /** `history` is ascending by index; its first one stands at or below the log's begin and is never truncated. */
+  /** `history` is sorted by index. Its first element is at or before the start of the log and is never truncated. */
   constructor(history: readonly Indexed[]) {
     assert(history.length > 0, 'the history must have an initial entry');
     this.history = [...history];
   }
 
-  /** Those that the log still tells of, the latest last. */
+  /** All retained values, oldest first. */
   get all(): readonly Indexed[] {
     return this.history;
   }
@@ -84,12 +83,12 @@ export class IndexedHistory<Indexed extends { readonly index: LogIndex }> {
     return present(this.history.at(-1), 'the history is empty');
   }
 
-  /** What was in force as of an index that is not below the first one's. */
+  /** Returns the value in effect at `index`, or the oldest one if `index` precedes it. */
   asOf(index: LogIndex): Indexed {
     return present(this.history.findLast((each) => each.index <= index) ?? this.history[0], 'the history is empty');
   }
 
-  /** What was in force as of an index, and all that came after it. */
+  /** Returns the value in effect at `index` and all later ones. */
   since(index: LogIndex): Indexed[] {
     return this.history.slice(this.history.indexOf(this.asOf(index)));
   }
@@ -103,30 +102,29 @@ export class IndexedHistory<Indexed extends { readonly index: LogIndex }> {
     while (this.history.length > 1 && this.latest.index > index) this.history.pop();
   }
 
-  /** The log begins after `index` from now on. */
+  /** Drops the values that were superseded at or before `index`, after the log was compacted. */
   cutThrough(index: LogIndex): void {
     this.history = this.since(index);
   }
 
-  /** The log is replaced by a snapshot, as of which this one is in force. */
+  /** Resets to the value in effect at a snapshot that replaced the log. */
   replaceWith(inForce: Indexed): void {
     this.history = [inForce];
   }
 }
 
-/** One step of a change: what an actor is to be from now on. */
+/** One part of a membership change: the new role of an actor. */
 export interface MemberChange {
   readonly actor: ActorId;
   readonly to: 'voter' | 'learner' | 'removed';
 }
 
 /**
- * The configuration that `changes` lead to, all at once. Where they change the voters it is joint (dissertation,
- * section 4.3): until it is left, decisions need a majority of the voters before and one of those after. Learners alone
- * change at once, because they count for nothing.
+ * Returns the configuration that results from applying all `changes` at once. It is joint if the voters change
+ * (dissertation, section 4.3). A change of learners alone needs no joint phase, because they count in no majority.
  *
- * Throws INVALID_ARGUMENT where `current` is joint itself, where nothing would change, where an actor is named twice or
- * is no member, and where no server would be left to vote.
+ * Throws INVALID_ARGUMENT if `current` is already joint, nothing would change, an actor is listed twice, a removed
+ * actor is not a member, or no voter would remain.
  */
 export function changeConfiguration(current: Configuration, changes: readonly MemberChange[]): Configuration {
   if (isJoint(current)) throw invalidArgument('another membership change is in progress');
@@ -151,19 +149,19 @@ export function changeConfiguration(current: Configuration, changes: readonly Me
   return { ...next, outgoing: sameVoters ? [] : current.voters };
 }
 
-/** What follows a joint configuration once that is committed. */
+/** Returns the configuration that follows a committed joint configuration. */
 export function leaveJoint({ voters, learners }: Configuration): Configuration {
   return { voters, outgoing: [], learners };
 }
 
-/** The configuration with the seats of its members, by those before and, first, `introduced`. */
+/** Adds the members' node identities to `configuration`, taking them from `introduced` or else from `before`. */
 export function seated(
   configuration: Configuration,
   before: Configuration,
   introduced: readonly ReplicaSeat[],
 ): Configuration {
   if (before.members === undefined) return configuration;
-  // Without further keys, such as an address: the leader must hold exactly what its followers decode.
+  // Strip extra keys such as the address, because the leader must hold exactly what its followers decode.
   const known = new Map(
     [...before.members, ...introduced].map((seat) => [seat.actor, replicaSeat(seat, seat.replica)]),
   );

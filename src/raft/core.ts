@@ -36,14 +36,12 @@ import { type LinkChange, linkChanged, requirePlausible, step } from './step.js'
 import { startTransfer } from './transfer.js';
 
 /**
- * Raft for one group, as a state machine without clock, entropy, disk or
- * network: it is given what happens and hands out what to do (Ongaro,
- * "Consensus: Bridging Theory and Practice", 2014).
+ * The Raft algorithm for one group, as a pure state machine with no clock, entropy source, disk or network. A driver
+ * feeds it events and executes its output (Ongaro, "Consensus: Bridging Theory and Practice", 2014).
  *
- * Inputs: {@link step} a message, {@link tick} the passing of time,
- * {@link propose} an entry, {@link persisted} a finished write, {@link linkChanged}, {@link peerPresence}.
+ * Inputs: {@link step}, {@link tick}, {@link propose}, {@link persisted}, {@link linkChanged}, {@link peerPresence}.
  * Outputs: {@link takeOutput}, {@link takePersistStep}, {@link planAppend}.
- * The driver passes its monotonic clock along as `nowMs`.
+ * The driver passes its monotonic clock as `nowMs`.
  */
 export class RaftCore {
   private readonly server: ServerState;
@@ -53,7 +51,7 @@ export class RaftCore {
     this.server = new ServerState(options);
     const { settings, begin, commitIndex, lastIndex } = options;
     assert(commitIndex >= begin.index && commitIndex <= lastIndex, `commit index ${commitIndex} outside the log`);
-    // No leader is known yet. A running leader is heard long before this, and pre-vote keeps an early campaign
+    // Use a short first timeout. A live leader makes contact well before it, and pre-vote makes an early campaign
     // harmless.
     this.server.resetElectionDeadline(settings.electionTimeoutMs / 4, settings.electionTimeoutMs / 2);
     if (this.server.mayCampaign && isOnlyVoter(this.configuration, this.server.self))
@@ -68,7 +66,7 @@ export class RaftCore {
     return this.server.role.name;
   }
 
-  /** The leader of this term, where it is known. */
+  /** The leader of the current term, if known. */
   get leader(): ActorId | undefined {
     return this.server.leader;
   }
@@ -77,7 +75,7 @@ export class RaftCore {
     return this.server.commitIndex;
   }
 
-  /** The log holds the entries after this one. */
+  /** The index just before the first retained entry. */
   get beginIndex(): LogIndex {
     return this.server.log.beginIndex;
   }
@@ -90,12 +88,12 @@ export class RaftCore {
     return this.server.durability.durableIndex;
   }
 
-  /** The latest in the log, committed or not. */
+  /** The latest configuration in the log, committed or not. */
   get configuration(): Configuration {
     return this.server.configuration;
   }
 
-  /** Those that the log still tells of. */
+  /** The configurations of the retained log. */
   get configurations(): Pick<IndexedHistory<IndexedConfiguration>, 'all' | 'asOf' | 'latest'> {
     return this.server.configurations;
   }
@@ -104,12 +102,12 @@ export class RaftCore {
     return this.server.log.termAt(index);
   }
 
-  /** A leader's first entry in its term: only when this is committed does it know what is. Others have none. */
+  /** The index of the leader's first entry in its term, which must commit first. Undefined on other servers. */
   get noopIndex(): LogIndex | undefined {
     return this.leading?.noopIndex;
   }
 
-  /** Whether the configurations mean another server by this one's name; see `ServerState.mayCampaign`. */
+  /** Whether this actor id in the configurations refers to a predecessor. See `ServerState.mayCampaign`. */
   set hasStaleIdentity(hasStaleIdentity: boolean) {
     this.server.hasStaleIdentity = hasStaleIdentity;
   }
@@ -118,14 +116,14 @@ export class RaftCore {
     return this.server.mayCampaign;
   }
 
-  /** What the leader knows each other member to hold; undefined where this server does not lead. */
+  /** Returns the match index of each other member, or undefined if this server is not the leader. */
   matchIndexes(): Map<ActorId, LogIndex> | undefined {
     const { leading } = this;
     if (leading === undefined) return undefined;
     return new Map([...leading.progress.keys()].map((actor) => [actor, matchIndexOf(this.server, leading, actor)]));
   }
 
-  /** The servers that get the log from this one now; none where it does not lead. */
+  /** The servers that this one replicates to. Empty if it is not the leader. */
   get followers(): ActorId[] {
     return [...(this.leading?.progress.keys() ?? [])];
   }
@@ -134,14 +132,14 @@ export class RaftCore {
     return this.server.diskPressure;
   }
 
-  /** What this server knows of a follower; undefined where it does not lead one of that id. */
+  /** Returns a follower's progress, or undefined if this server is not its leader. */
   progressOf(
     actor: ActorId,
   ): Readonly<Pick<Progress, 'matchIndex' | 'confirmedRound' | 'diskPressure' | 'lastHeardMs'>> | undefined {
     return this.leading?.progress.get(actor);
   }
 
-  /** When {@link tick} has something to do next, unless other input comes before. */
+  /** When {@link tick} should next be called, unless other input arrives first. */
   get nextDeadlineMs(): number {
     const { role } = this.server;
     if (this.isQuiesced) return Number.POSITIVE_INFINITY;
@@ -150,30 +148,30 @@ export class RaftCore {
     return this.server.mayCampaign ? this.server.campaignDueMs : Number.POSITIVE_INFINITY;
   }
 
-  /** Nothing happens in the group: this server sends no heartbeats, and awaits none. */
+  /** Whether the Raft group is idle, so that this server neither sends nor expects heartbeats. */
   get isQuiesced(): boolean {
     return isQuiesced(this.server);
   }
 
-  /** The peers whose nodes this server's node must hear, and be heard by, between rare heartbeats. */
+  /** The peers that need node heartbeats while Raft heartbeats are sparse or stopped. */
   get watchedPeers(): ActorId[] {
     return watchedPeers(this.server);
   }
 
-  /** The next {@link tick} begins a campaign that may be won. */
+  /** Whether the next {@link tick} would start a campaign that can be won. */
   isCampaignDue(nowMs: number): boolean {
     const { role, campaignDueMs } = this.server;
     return role.name !== 'leader' && !this.isQuiesced && nowMs >= campaignDueMs && this.mayWin;
   }
 
-  /** This server stands for election and may win, or has won and not committed anything yet. */
+  /** Whether this server is in a winnable election, or has won one and not yet committed its no-op. */
   get isCampaigning(): boolean {
     const { role, commitIndex } = this.server;
     if (role.name === 'leader') return commitIndex < role.noopIndex;
     return role.name !== 'follower' && this.mayWin;
   }
 
-  /** Lets time pass: heartbeats, elections, time-outs. Many `awakeGroups` on the node make heartbeats sparse. */
+  /** Advances time for heartbeats, elections and timeouts. A high `awakeGroups` makes heartbeats sparse. */
   tick(nowMs: number, awakeGroups = 0): void {
     this.observe(nowMs);
     this.server.awakeGroups = awakeGroups;
@@ -183,25 +181,25 @@ export class RaftCore {
     else if (this.server.mayCampaign && nowMs >= this.server.campaignDueMs) startPreVote(this.server);
   }
 
-  /** See {@link contradictedIndex}. Stepping such a message in fails an assertion. */
+  /** See {@link contradictedIndex}. Passing such a message to {@link step} fails an assertion. */
   contradictedIndex(message: Message): LogIndex | undefined {
     return contradictedIndex(this.server, message);
   }
 
-  /** Takes in a message of another member; {@link requirePlausible} has let it through before. */
+  /** Processes a message from another member. It must have passed {@link requirePlausible}. */
   step(from: ActorId, message: Message, nowMs: number): void {
     this.observe(nowMs);
     step(this.server, from, message);
   }
 
-  /** While this is so, nothing is proposed. */
+  /** Whether a leadership transfer is in progress, which blocks proposals. */
   get isHandingOver(): boolean {
     return this.leading?.transfer !== undefined;
   }
 
   /**
-   * Appends an entry to the leader's log. Undefined where this server does not lead, or is handing leadership over:
-   * then nothing was proposed.
+   * Appends an entry to the leader's log and returns its index. Returns undefined, without proposing anything, if this
+   * server is not the leader or is transferring leadership.
    */
   propose(nowMs: number): LogIndex | undefined {
     this.observe(nowMs);
@@ -214,9 +212,9 @@ export class RaftCore {
   }
 
   /**
-   * Begins to change the members: the first configuration of the change is appended (see the output's `ownEntries`);
-   * what follows from it the leader does by itself. `introduced`: the seats of actors that were no members before.
-   * Throws INVALID_ARGUMENT where the change makes no sense.
+   * Starts a membership change by appending its first configuration, which appears in the output's `ownEntries`. The
+   * leader performs the remaining steps automatically. `introduced` identifies the nodes of new members. Throws
+   * INVALID_ARGUMENT if the change is invalid.
    */
   changeMembers(
     changes: readonly MemberChange[],
@@ -234,18 +232,18 @@ export class RaftCore {
     return appendConfiguration(server, role, configuration, introduced);
   }
 
-  /** The leader is about to be sent a command: a follower that has quiesced counts on hearing it again. */
+  /** Call before forwarding a command to the leader. A quiesced follower wakes and expects heartbeats again. */
   expectLeader(nowMs: number): void {
     this.observe(nowMs);
     expectLeader(this.server);
   }
 
-  /** The leader should have been heard by now. It may be gone, and with it what is sent there. */
+  /** Whether the leader has been silent for so long that commands sent to it may be lost. */
   isLeaderOverdue(nowMs: number): boolean {
     return isLeaderOverdue(this.server, nowMs);
   }
 
-  /** Asks for an index that is safe to read at, for the output's `reads`. False where no leader is known. */
+  /** Requests a read index, which later appears in the output's `reads`. Returns false if no leader is known. */
   readIndex(requestId: number, nowMs: number): boolean {
     this.observe(nowMs);
     const { server } = this;
@@ -257,17 +255,17 @@ export class RaftCore {
     return true;
   }
 
-  /** The next write for the storage; none while one is under way. */
+  /** Returns the next write for storage, or undefined if there is none or one is in progress. */
   takePersistStep(): PersistStep | undefined {
     return this.server.durability.takeStep(this.server.log.lastIndex, this.server.currentHardState);
   }
 
-  /** The step is on disk. */
+  /** Reports that `step` is durable. */
   persisted(step: PersistStep, nowMs: number): void {
     this.observe(nowMs);
     const { server } = this;
     server.durability.stepCompleted(step);
-    // What was promised in a term that has passed since is kept back: its entries may have been cut off.
+    // Drop held messages from an earlier term, because the entries that they refer to may have been truncated.
     const free = server.durability.release().filter(({ message }) => message.term >= server.term);
     server.output.messages.push(...free);
     if (step.hardState !== undefined && server.durability.hardStateIsDurable) hardStatePersisted(server);
@@ -275,19 +273,19 @@ export class RaftCore {
     acknowledgeDurable(server);
   }
 
-  /** The link to a peer opened or was lost. */
+  /** Reports that the link to a peer has opened or was lost. */
   linkChanged(peer: ActorId, state: LinkChange, nowMs: number): void {
     this.observe(nowMs);
     linkChanged(this.server, peer, state);
   }
 
-  /** Nothing was heard of the peer's node for an election time-out, whatever the group; or something was again. */
+  /** Reports that a peer's node has been silent in all Raft groups for an election timeout, or is back. */
   peerPresence(peer: ActorId, state: 'present' | 'silent', nowMs: number): void {
     this.observe(nowMs);
     peerPresenceChanged(this.server, peer, state);
   }
 
-  /** How much this server's disk takes from now on. A leader whose disk runs low looks for a successor at once. */
+  /** Reports this server's disk pressure. A leader that runs low on space immediately looks for a successor. */
   diskPressureChanged(level: DiskPressure, nowMs: number): void {
     this.observe(nowMs);
     const { server, leading } = this;
@@ -295,23 +293,23 @@ export class RaftCore {
     server.diskPressure = level;
   }
 
-  /** Why events may not be proposed, as far as disks go; undefined where they may. Wakes a leader that refuses. */
+  /** Returns why disk pressure prevents proposing events, or undefined if it does not. A rejection wakes the leader. */
   refusalOfEvents(): EventRefusal | undefined {
     return refusalOfEvents(this.server);
   }
 
-  /** The followers to which something may be sent now, with where to begin. */
+  /** Returns where the next append to a follower starts, or undefined if none may be sent now. */
   planAppend(to: ActorId): AppendPlan | undefined {
     return this.server.role.name === 'leader' ? planAppend(this.server, this.server.role, to) : undefined;
   }
 
-  /** Turns a plan and the entries after its `previousIndex` into a message; undefined where it is out of date. */
+  /** Builds a message from a plan and the entries after its `previousIndex`. Returns undefined if the plan is stale. */
   fillAppend(plan: AppendPlan, entries: readonly EntryInfo[], nowMs: number): Append | undefined {
     this.observe(nowMs);
     return this.server.role.name === 'leader' ? fillAppend(this.server, this.server.role, plan, entries) : undefined;
   }
 
-  /** The snapshot that a follower needs, if it needs one and none is under way. From here on it is. */
+  /** Returns the snapshot that a follower needs and marks it as in flight. Undefined if it needs none or has one. */
   takeSnapshotPlan(to: ActorId): SnapshotPlan | undefined {
     const { log, term, nowMs } = this.server;
     const progress = this.leading?.progress.get(to);
@@ -320,25 +318,25 @@ export class RaftCore {
     return { to, term, index: log.beginIndex, indexTerm: log.termOrZero(log.beginIndex) };
   }
 
-  /** Whether this follower still waits for the snapshot that ends with this entry. */
+  /** Whether the snapshot with this index is still in flight to the follower. */
   isTakingSnapshot(to: ActorId, index: LogIndex): boolean {
     return this.leading?.progress.get(to)?.isTakingSnapshot(index) === true;
   }
 
-  /** So much is here now of the snapshot whose piece was taken in: the leader goes on from there. */
+  /** Reports how much of a snapshot has been received, so that the leader continues from that offset. */
   snapshotReceived(from: ActorId, index: LogIndex, receivedBytes: number): void {
     this.server.send(from, { type: 'snapshot-result', term: this.server.term, index, receivedBytes });
   }
 
   /**
-   * All pieces of a snapshot have come (see the output's `snapshotChunk`): the log gives way to it. Call before any
-   * other input.
+   * Replaces the log with a fully received snapshot (see the output's `snapshotChunk`). Must be called before any other
+   * input.
    */
   installSnapshot(begin: TermStart, inForce: IndexedConfiguration): void {
     installSnapshot(this.server, begin, inForce);
   }
 
-  /** The log begins after `index` from now on: it is committed, and the storage can tell what stands before it. */
+  /** Compacts the log up to `index`, which must be committed, durable and covered by a checkpoint. */
   cutThrough(index: LogIndex): void {
     const { commitIndex, durability, log, configurations } = this.server;
     assert(
@@ -349,30 +347,30 @@ export class RaftCore {
     configurations.cutThrough(index);
   }
 
-  /** An append or a piece of a snapshot that was to be sent was dropped. */
+  /** Reports that an append or snapshot chunk could not be sent. */
   appendDropped(to: ActorId): void {
     this.leading?.progress.get(to)?.restart();
   }
 
-  /** Whether some follower holds a committed entry and has not been told that it is. */
+  /** Whether any connected follower has an entry that it does not yet know to be committed. */
   get owesCommitNotices(): boolean {
     for (const { linkOpen, matchIndex, commitIndexSent } of this.leading?.progress.values() ?? [])
       if (linkOpen && Math.min(matchIndex, this.server.commitIndex) > commitIndexSent) return true;
     return false;
   }
 
-  /** Tells the followers of commits that no append has told them of. */
+  /** Sends the commit index to followers that have not received it with an append. */
   sendCommitNotices(): void {
     if (this.server.role.name === 'leader') sendCommitNotices(this.server, this.server.role);
   }
 
-  /** The leader says that this entry is committed: if it is in this log, it is committed here (log matching). */
+  /** Commits an entry that the leader reported as committed, if it is in this log. Log matching makes this safe. */
   learnCommitted(index: LogIndex, entryTerm: Term): void {
     if (this.server.log.matches(index, entryTerm))
       this.server.commitIndex = logIndex(Math.max(this.server.commitIndex, index));
   }
 
-  /** Hands leadership over. False where this server does not lead or there is no one to take it. */
+  /** Starts a leadership transfer. Returns false if this server is not the leader or there is no successor. */
   transferLeadership(to: ActorId | undefined, nowMs: number): boolean {
     this.observe(nowMs);
     const { role } = this.server;
@@ -387,7 +385,7 @@ export class RaftCore {
     return output;
   }
 
-  /** A quorum can hear this server, as far as the driver has told. */
+  /** Whether this server may campaign and can reach a quorum, according to the driver. */
   private get mayWin(): boolean {
     const { mayCampaign, configuration, self, openLinks, silentPeers } = this.server;
     const hears = (actor: ActorId): boolean => actor === self || (openLinks.has(actor) && !silentPeers.has(actor));

@@ -8,27 +8,29 @@ import { isAnswering } from './sparse-heartbeats.js';
 import { bestSuccessor, startTransfer } from './transfer.js';
 
 /*
- * What becomes of a group when a server's disk runs full. Nothing here bears on
- * safety: it only decides which server takes which entries, and which had better lead.
+ * Handles servers that run out of disk space. This does not affect safety. It only decides which entries a server
+ * accepts, and which server should lead.
  *
- * `low`: the server takes no new events as a leader, and hands over to a voter whose disk is `ok`; without a leader it
- * lets other servers stand first. As a follower it goes on: what was proposed before is still to be held by a majority.
- * `full`: as a follower it accepts no events either. Whatever else is in the log, such as the no-op of a new leader, it
- * accepts as before, so that elections, reads and changes of the members go on. It reports its disk in each answer to a
- * heartbeat; a leader sends it no entry that it has refused until its disk has recovered, and takes no events where a
- * majority would refuse them.
+ * - `low`: as a leader, the server accepts no new events and transfers leadership to a voter whose disk is `ok`. In an
+ *   election, it lets others campaign first. As a follower it keeps accepting entries, so that earlier proposals still
+ *   reach a majority.
+ * - `full`: as a follower, it also rejects events. It still accepts other entries, such as a new leader's no-op, so
+ *   elections, reads and membership changes keep working.
+ *
+ * A follower reports its pressure in every heartbeat response. The leader does not resend a rejected entry until the
+ * follower's disk recovers, and accepts no events that a majority would reject.
  */
 
-/** How this server's disk stands, as its answers to heartbeats report it. */
+/** Returns the disk pressure field for this server's heartbeat responses. */
 export function reportedPressure({ diskPressure }: ServerState): Pick<HeartbeatResult, 'diskPressure'> {
   return diskPressure === 'ok' ? {} : { diskPressure };
 }
 
-// The follower
+// Follower
 
 /**
- * The entries of an append that this server takes: where its disk is full, none from the first on that holds events
- * and is not here yet.
+ * Returns the entries of an append that this server accepts. If its disk is full, it stops at the first new entry that
+ * contains events.
  */
 export function takenEntries(server: ServerState, leader: ActorId, message: Append): readonly EntryInfo[] {
   if (server.diskPressure !== 'full') return message.entries;
@@ -36,17 +38,17 @@ export function takenEntries(server: ServerState, leader: ActorId, message: Appe
     ({ holdsEvents, index, term }) => holdsEvents === true && !server.log.matches(index, term),
   );
   if (refused === -1) return message.entries;
-  // The refusal leaves before the acknowledgement of what is taken, which would ask for more.
+  // Send the rejection before the acknowledgement, which would otherwise make the leader send more.
   const result = { type: 'heartbeat-result', term: server.term, round: 0, quiesced: false } as const;
   server.send(leader, { ...result, diskPressure: 'full' });
   return message.entries.slice(0, refused);
 }
 
-// The leader
+// Leader
 
-/** A follower reports its disk. */
+/** Records the disk pressure in a follower's heartbeat response. */
 export function notePressure(progress: Progress, { diskPressure, round }: HeartbeatResult): void {
-  // An answer to no round that reports no pressure is only a wish to hear the leader.
+  // A round 0 response without disk pressure is only a request for a heartbeat.
   if (round === 0 && diskPressure === undefined) return;
   progress.diskPressure = diskPressure ?? 'ok';
   if (progress.diskPressure === 'full' && round === 0) progress.entryRefused();
@@ -54,14 +56,13 @@ export function notePressure(progress: Progress, { diskPressure, round }: Heartb
 }
 
 /**
- * Called with each heartbeat: a leader under disk pressure hands over to a voter whose disk is ok. False where there is
- * none.
+ * Called on each heartbeat. A leader under disk pressure transfers leadership to a voter whose disk is `ok`. Returns
+ * whether a transfer is in progress.
  */
 export function yieldUnderPressure(server: ServerState, role: LeaderRole): boolean {
   if (role.transfer !== undefined) return true;
   if (server.diskPressure === 'ok') return false;
-  // It has reported its disk as ok since this server leads: two leaders under pressure would otherwise hand over to
-  // each other for ever.
+  // The successor must have reported `ok` in this term, or two servers under pressure could trade leadership forever.
   const successor = bestSuccessor(
     server,
     role,
@@ -73,17 +74,17 @@ export function yieldUnderPressure(server: ServerState, role: LeaderRole): boole
   return startTransfer(server, role, successor);
 }
 
-/** Why a leader takes no events now. `yielding`: it is handing over to a server that does. */
+/** Why a leader currently rejects events. `yielding` means that it is transferring leadership to another server. */
 export type EventRefusal = 'yielding' | 'own disk' | 'majority';
 
-/** Undefined where events may be proposed, as far as disks go. */
+/** Returns undefined if disk pressure does not prevent proposing events. */
 export function refusalOfEvents(server: ServerState): EventRefusal | undefined {
   const { role } = server;
   if (role.name !== 'leader') return undefined;
   const takes = (actor: ActorId): boolean => actor === server.self || role.progress.get(actor)?.diskPressure !== 'full';
   const isUnderPressure = server.diskPressure !== 'ok';
   if (!isUnderPressure && isQuorum(server.configuration, takes)) return undefined;
-  // Followers report their disks with heartbeats, which a leader sends only while it is awake.
+  // Followers report their disks in heartbeat responses, so the leader must be awake.
   wakeLeader(server, role);
   if (!isUnderPressure) return 'majority';
   return yieldUnderPressure(server, role) ? 'yielding' : 'own disk';

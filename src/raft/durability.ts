@@ -1,25 +1,25 @@
 import { type ActorId, assert, type LogIndex, logIndex, type Term } from '../base/index.js';
 import type { Message } from './messages.js';
 
-/** What must be on disk before a vote or an acknowledgement leaves (dissertation, figure 3.1). */
+/** The state that must be durable before a vote or an acknowledgement is sent (dissertation, figure 3.1). */
 export interface HardState {
   readonly term: Term;
-  /** The candidate that got this node's vote in `term`, or none. */
+  /** The candidate that this node voted for in `term`, if any. */
   readonly vote: ActorId | undefined;
 }
 
 /**
- * One write for the storage: the hard state, then the snapshot, then truncate, then append, and all of it on disk
- * before it counts.
+ * One write for storage, in this order: hard state, snapshot, truncation, append. It is complete only when all parts
+ * are durable.
  */
 export interface PersistStep {
-  /** The log is replaced by the snapshot that ends with this entry; there is no truncation then. */
+  /** If set, the snapshot with this index replaces the log, and there is no truncation. */
   readonly snapshotIndex: LogIndex | undefined;
   /** Remove every stored entry above this index first. */
   readonly truncateAfter: LogIndex | undefined;
-  /** Entries to append: the first … */
+  /** The first entry to append. */
   readonly fromIndex: LogIndex;
-  /** … and the last; none where it is `fromIndex` - 1. */
+  /** The last entry to append, or `fromIndex` - 1 if there are none. */
   readonly throughIndex: LogIndex;
   readonly hardState: HardState | undefined;
 }
@@ -30,18 +30,17 @@ export interface Outbound {
 }
 
 /**
- * Knows what is on disk and what is still on its way there, and holds back each
- * message until the term and vote that it speaks of are durable (dissertation,
- * section 3.8: a server that forgets its vote may give a second one).
+ * Tracks which state is durable and which is still being written. Holds back each message until the term and vote that
+ * it depends on are durable, since a server that forgets its vote could vote twice (dissertation, section 3.8).
  */
 export class Durability {
-  /** Entries up to here are on disk, in this very history. */
+  /** The current log's entries are durable up to this index. */
   durableIndex: LogIndex;
-  /** Entries up to here are on disk or in the step under way. */
+  /** Entries up to this index are durable or in the write in progress. */
   private handedOutIndex: LogIndex;
   private truncateAfter: LogIndex | undefined;
   private snapshotIndex: LogIndex | undefined;
-  /** Versions of the hard state: as it is now, in the last step handed out, and on disk. */
+  /** Versions of the hard state: the current one, the one in the last issued write, and the durable one. */
   private version = 0;
   private handedOutVersion = 0;
   private durableVersion = 0;
@@ -68,7 +67,7 @@ export class Durability {
     if (this.durableIndex > index) this.durableIndex = index;
   }
 
-  /** A snapshot takes the log's place. Only what is committed, of all that is on disk, is of the same history. */
+  /** Records that a snapshot has replaced the log. Only the committed part of the old log still counts as durable. */
   replacedBy(snapshotIndex: LogIndex, commitIndex: LogIndex): void {
     this.snapshotIndex = snapshotIndex;
     this.truncateAfter = undefined;
@@ -77,8 +76,8 @@ export class Durability {
   }
 
   /**
-   * The next write, or none where nothing is to be written or one is under way: what comes meanwhile goes together into
-   * the next.
+   * Returns the next write, or undefined if there is nothing to write or a write is in progress. Changes that arrive
+   * during a write are batched into the next one.
    */
   takeStep(lastIndex: LogIndex, hardState: HardState): PersistStep | undefined {
     if (this.stepUnderWay !== undefined) return undefined;
@@ -104,20 +103,20 @@ export class Durability {
     assert(step === this.stepUnderWay, 'writes completed out of order');
     this.stepUnderWay = undefined;
     this.durableVersion = this.handedOutVersion;
-    // A snapshot decided meanwhile replaces all of it.
+    // A snapshot installed during the write supersedes all of its entries.
     if (this.snapshotIndex !== undefined) return;
-    // A truncation decided meanwhile lies below; what it cuts must not count.
+    // Entries truncated during the write must not count as durable.
     this.durableIndex = logIndex(Math.min(step.throughIndex, this.handedOutIndex));
   }
 
-  /** Gives the message back at once where it may leave now, else keeps it until {@link release}. */
+  /** Returns the message if it may be sent now. Otherwise holds it until {@link release}. */
   hold(outbound: Outbound): Outbound | undefined {
     if (this.hardStateIsDurable) return outbound;
     this.held.push({ version: this.version, outbound });
     return undefined;
   }
 
-  /** The messages that may leave by now, oldest first. */
+  /** Returns the held messages that may now be sent, oldest first. */
   release(): Outbound[] {
     const free = this.held.filter(({ version }) => version <= this.durableVersion);
     if (free.length > 0) this.held = this.held.filter(({ version }) => version > this.durableVersion);

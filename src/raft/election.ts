@@ -6,9 +6,8 @@ import { voteOutcome } from './quorum.js';
 import type { ServerState } from './server-state.js';
 
 /**
- * Asks whether a campaign could be won before it raises its term, so that a
- * server that was cut off does not depose a healthy leader on its return
- * (pre-vote, dissertation section 9.6).
+ * Checks whether an election can be won before increasing the term, so that a partitioned server does not depose a
+ * healthy leader when it returns (pre-vote, dissertation section 9.6).
  */
 export function startPreVote(server: ServerState): void {
   server.output.campaigns++;
@@ -19,7 +18,7 @@ export function startPreVote(server: ServerState): void {
   else requestVotes(server, true, false);
 }
 
-/** Campaigns (section 3.4). The own vote counts once it is on disk: see {@link hardStatePersisted}. */
+/** Starts an election (section 3.4). The server's own vote counts once durable: see {@link hardStatePersisted}. */
 export function startElection(server: ServerState, leadershipTransfer: boolean): void {
   if (leadershipTransfer) server.output.campaigns++;
   server.setHardState({ term: term(server.term + 1), vote: server.self });
@@ -28,7 +27,7 @@ export function startElection(server: ServerState, leadershipTransfer: boolean):
   requestVotes(server, false, leadershipTransfer);
 }
 
-/** The latest term and vote are on disk. */
+/** Called when the latest term and vote are durable. */
 export function hardStatePersisted(server: ServerState): void {
   server.restartElectionTimer();
   if (server.role.name !== 'candidate') return;
@@ -36,10 +35,7 @@ export function hardStatePersisted(server: ServerState): void {
   countVote(server, server.role.votes, server.self, true);
 }
 
-/**
- * Every election that this server may lose is tried again soon, at a random time, or two candidates could split the
- * votes for ever.
- */
+/** Schedules the next attempt after a short random delay, so that two candidates cannot split the vote forever. */
 function retryLater(server: ServerState): void {
   const { electionTimeoutMs } = server.settings;
   server.resetElectionDeadline(electionTimeoutMs / 4, electionTimeoutMs / 2);
@@ -59,13 +55,13 @@ function requestVotes(server: ServerState, preVote: boolean, leadershipTransfer:
   }
 }
 
-/** Call only after the message's term has been taken over where it must be (`RaftCore.step`). */
+/** The caller must first adopt the message's term if required, as `RaftCore.step` does. */
 export function handleVoteRequest(server: ServerState, from: ActorId, request: VoteRequest): void {
   const upToDate = server.log.isUpToDate(request.lastIndex, request.lastTerm) && !server.isBehindDeletedLog(request);
   if (request.preVote) {
     const granted = upToDate && request.term > server.term && !server.hearsLeader();
     server.send(from, { type: 'vote-response', term: granted ? request.term : server.term, granted, preVote: true });
-    // Of two that ask each other at once only one goes on, or they would split the votes.
+    // If two servers pre-vote at once, the lower id yields, to avoid a split vote.
     if (granted && server.role.name === 'pre-candidate' && from > server.self) backDown(server);
     if (!upToDate && blocksElection(server)) startPreVote(server);
     return;
@@ -80,10 +76,10 @@ export function handleVoteRequest(server: ServerState, from: ActorId, request: V
 }
 
 /**
- * Whether this server, which is no voter and has refused a candidate for its older log, campaigns itself. The candidate
- * counts it as a voter, and the other voters may all have less than that candidate: then no other server can win. This
- * server can't know that, so it may cost one election more than needed. It needs a majority of its own configuration,
- * leads until its first entry is committed, and hands over, as a leader does that was removed (section 4.2.2).
+ * Whether this non-voter should campaign after rejecting a candidate with an older log. The candidate counts it as a
+ * voter, and if the other voters are even further behind, no other server can win. This server cannot know that, so it
+ * may cause one unnecessary election. It needs a majority of its own configuration, leads until its first entry
+ * commits, and then transfers leadership like a removed leader (section 4.2.2).
  */
 function blocksElection(server: ServerState): boolean {
   if (server.mayCampaign || !server.mayCampaignIfNeeded) return false;
@@ -105,8 +101,8 @@ export function handleVoteResponse(server: ServerState, from: ActorId, response:
 }
 
 /**
- * The votes of this server's election in this term, while that is neither won nor lost. They still count when it asks
- * about the next term already: a voter with a slow disk answers late, and would do so in each term.
+ * Returns the votes of this server's undecided election in the current term. They still count during the next pre-vote,
+ * because a voter with a slow disk would otherwise be too late in every term.
  */
 function undecidedVotes({ role }: ServerState): Map<ActorId, boolean> | undefined {
   if (role.name === 'candidate') return role.votes;
@@ -120,7 +116,7 @@ function countVote(server: ServerState, votes: Map<ActorId, boolean>, from: Acto
   else if (outcome === 'lost' && server.role.name === 'candidate') backDown(server);
 }
 
-/** Waits for another's success; the deadline of the next attempt stays as it was drawn. */
+/** Yields to another candidate, keeping the deadline for the next attempt. */
 function backDown(server: ServerState): void {
   server.role = { name: 'follower', leader: undefined, quiescence: 'awake' };
 }

@@ -6,12 +6,12 @@ import type { Append, EntryInfo, Heartbeat, SnapshotChunk } from './messages.js'
 import { agreesToQuiesce, isQuiesced, reliesOnNode } from './quiescence.js';
 import type { ServerState } from './server-state.js';
 
-/** AppendEntries at the receiver (dissertation, figure 3.1). The message's term is this server's. */
+/** Handles AppendEntries (dissertation, figure 3.1). The message's term must equal this server's. */
 export function handleAppend(server: ServerState, from: ActorId, message: Append): void {
   followLeader(server, from);
   const { log } = server;
   if (message.previousIndex < log.beginIndex) {
-    // What lies below the log's begin was committed, and is the same in every leader's log.
+    // Entries before the start of the log are committed, so they match every leader's log.
     acknowledge(server, from, true);
     return;
   }
@@ -44,8 +44,8 @@ function refuse(server: ServerState, leader: ActorId, message: Append): void {
 }
 
 /**
- * Keeps what matches: a late, duplicated message must not cut off what came
- * after it. Only a conflicting entry is removed, with all that follow.
+ * Keeps matching entries, so that a delayed duplicate cannot truncate later ones. Only a conflicting entry and its
+ * successors are removed.
  */
 function appendMissing(server: ServerState, entries: readonly EntryInfo[]): void {
   const { log } = server;
@@ -67,11 +67,11 @@ function truncateAfter(server: ServerState, index: LogIndex): void {
   server.durability.truncatedAfter(index);
 }
 
-/** InstallSnapshot at the receiver (section 5.2). The message's term is this server's. */
+/** Handles InstallSnapshot (section 5.2). The message's term must equal this server's. */
 export function handleSnapshotChunk(server: ServerState, from: ActorId, message: SnapshotChunk): void {
   followLeader(server, from);
   if (server.log.matches(message.index, message.indexTerm) || message.index <= server.commitIndex) {
-    // Everything that the snapshot stands for is here: what follows it stays.
+    // The log already covers the snapshot, so keep it and the entries that follow.
     server.matchedIndex = logIndex(Math.max(server.matchedIndex, message.index));
     advanceCommit(server, message.index);
     acknowledge(server, from, true);
@@ -81,8 +81,8 @@ export function handleSnapshotChunk(server: ServerState, from: ActorId, message:
 }
 
 /**
- * The whole snapshot has come: the log, none of which reaches it in the leader's
- * history, gives way to it. Call in the turn in which its last piece was taken in.
+ * Replaces the log with a complete snapshot whose last entry the log does not contain. Must be called in the turn that
+ * processed the last chunk.
  */
 export function installSnapshot(server: ServerState, begin: TermStart, inForce: IndexedConfiguration): void {
   assert(server.role.name === 'follower', 'only a follower can install a snapshot');
@@ -99,16 +99,16 @@ export function installSnapshot(server: ServerState, begin: TermStart, inForce: 
 }
 
 export function handleHeartbeat(server: ServerState, from: ActorId, message: Heartbeat): void {
-  // The message may have been late: a leader that has quiesced must hear that this server is awake again.
+  // The heartbeat may have been delayed, so a quiesced leader must be notified that this server has woken.
   const wasQuiesced = isQuiesced(server);
   followLeader(server, from);
   if (message.round > 0) notePace(server, message.sparse === true);
-  // A late heartbeat may speak of the log that this server has deleted.
+  // A delayed heartbeat may refer to the log that this server has deleted.
   const commitIndex = server.isBehindDeletedLog(server.log)
     ? logIndex(Math.min(message.commitIndex, server.matchedIndex))
     : message.commitIndex;
-  // The leader names only what this server once acknowledged. If it is not here any more, acknowledged data is lost,
-  // and no vote of this server may be trusted.
+  // The leader sends only indexes that this server has acknowledged. If one is missing, acknowledged data was lost and
+  // this server's votes cannot be trusted.
   assert(
     commitIndex <= server.log.lastIndex,
     `entry ${commitIndex} was acknowledged here, but the log ends at ${server.log.lastIndex}`,
@@ -132,15 +132,15 @@ function notePace(server: ServerState, isSparse: boolean): void {
   server.awaitLeader();
 }
 
-/** Tells the leader what has become durable here since it was last told. */
+/** Acknowledges entries that have become durable since the last acknowledgement. */
 export function acknowledgeDurable(server: ServerState): void {
   if (server.role.name === 'follower' && server.role.leader !== undefined)
     acknowledge(server, server.role.leader, false);
 }
 
 /**
- * Promises what is on disk and matches the leader's log, and no more. `asked`:
- * the leader sent something and waits, unless a write under way will answer it.
+ * Acknowledges only entries that are durable and match the leader's log. If `asked` is set, the leader expects a
+ * response even without progress, unless a write in progress will produce one.
  */
 export function acknowledge(server: ServerState, leader: ActorId, asked: boolean): void {
   const index = logIndex(Math.min(server.durability.durableIndex, server.matchedIndex));
@@ -164,7 +164,7 @@ export function followLeader(server: ServerState, leader: ActorId): void {
   server.leaderHeardMs = server.nowMs;
 }
 
-/** Whether the leader should have been heard by now. */
+/** Whether a message from the leader is overdue. */
 export function isLeaderOverdue(server: ServerState, nowMs: number): boolean {
   const { role, leaderHeardMs, settings } = server;
   if (role.name !== 'follower' || role.leader === undefined || reliesOnNode(server)) return false;

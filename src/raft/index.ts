@@ -1,3 +1,5 @@
+/** The Raft consensus algorithm, as a pure state machine without I/O or timers. */
+
 export * from './configuration.js';
 export * from './core.js';
 export type { EventRefusal } from './disk-pressure.js';

@@ -26,27 +26,25 @@ import type { LeaderRole, ServerState, WaitingRead } from './server-state.js';
 import { isAnswering, isSparse, trustsQuorum, wasSparse } from './sparse-heartbeats.js';
 import { handOverWhenCaughtUp, startTransfer } from './transfer.js';
 
-/** The place at which the next append to a follower begins. The driver adds as many entries as it likes to carry. */
+/** The start of the next append to a follower. The driver chooses how many entries to include. */
 export interface AppendPlan {
   readonly to: ActorId;
   readonly term: number;
   readonly previousIndex: LogIndex;
-  /** The last entry there is. */
+  /** The last index of the leader's log. */
   readonly lastIndex: LogIndex;
 }
 
-/** A follower lacks what the leader's log does not hold any more: it gets what stands before its begin. */
+/** A snapshot to send to a follower that needs compacted entries. */
 export interface SnapshotPlan {
   readonly to: ActorId;
   readonly term: Term;
-  /** The entry that the log begins after. */
+  /** The last index that the snapshot covers. */
   readonly index: LogIndex;
   readonly indexTerm: Term;
 }
 
-/**
- * Opens the term with a no-op: only an entry of its own term tells a leader what is committed (sections 3.6.2 and 6.4).
- */
+/** Starts the term with a no-op, which establishes the commit index once it commits (sections 3.6.2 and 6.4). */
 export function becomeLeader(server: ServerState): void {
   const noopIndex = logIndex(server.log.lastIndex + 1);
   const role: LeaderRole = {
@@ -78,7 +76,7 @@ function followMembers(server: ServerState, role: LeaderRole): void {
   }
 }
 
-/** A server that has left gets the log until its leaving is committed, so that it may know. */
+/** Stops replicating to removed members. They get the log until their removal commits, so that they learn of it. */
 function forgetFormerMembers(server: ServerState, role: LeaderRole): void {
   const former = [...role.progress.keys()].filter((actor) => !isMember(server.configuration, actor));
   if (former.length === 0) return;
@@ -86,16 +84,15 @@ function forgetFormerMembers(server: ServerState, role: LeaderRole): void {
   for (const actor of former) role.progress.delete(actor);
 }
 
-/** Why the members can't be changed now; undefined where they can. */
+/** The reason why a membership change cannot start now. */
 export type ChangeRefusal =
   | 'leadership transfer in progress'
   | 'no entry committed in this term yet'
   | 'another change is in progress';
 
 /**
- * A change begins where the one before it is committed, and only a leader that
- * has committed an entry of its own term knows that (section 4.1, and Ongaro's
- * correction of it, "bug in single-server membership changes", raft-dev 2015).
+ * A change may start only after the previous one is committed, which a leader knows only after committing an entry in
+ * its own term (section 4.1, and Ongaro's correction, "bug in single-server membership changes", raft-dev 2015).
  */
 export function refusalOfChange(server: ServerState, role: LeaderRole): ChangeRefusal | undefined {
   if (role.transfer !== undefined) return 'leadership transfer in progress';
@@ -104,7 +101,7 @@ export function refusalOfChange(server: ServerState, role: LeaderRole): ChangeRe
   return index > server.commitIndex || isJoint(configuration) ? 'another change is in progress' : undefined;
 }
 
-/** Puts a configuration in force from now on, committed or not (section 4.1). */
+/** Appends a configuration, which takes effect immediately, before it commits (section 4.1). */
 export function appendConfiguration(
   server: ServerState,
   role: LeaderRole,
@@ -121,8 +118,8 @@ export function appendConfiguration(
 }
 
 /**
- * Goes on with a change whose last step is committed: leaves a joint configuration, or the cluster; makes voters of
- * learners.
+ * Takes the next step once the latest configuration is committed: leaves a joint configuration, steps down if this
+ * server was removed, or promotes learners that have caught up.
  */
 export function goOnWithChange(server: ServerState, role: LeaderRole): void {
   const { index, configuration } = server.configurations.latest;
@@ -142,25 +139,24 @@ export function goOnWithChange(server: ServerState, role: LeaderRole): void {
   }
 }
 
-/** A voter that is not there would only raise the number that a majority needs. */
+/** Requires recent contact, because an unreachable voter would only increase the size of a majority. */
 function isReadyToVote(server: ServerState, progress: Progress | undefined): boolean {
   if (progress === undefined || !progress.linkOpen || !progress.keepsUp) return false;
   return progress.lastHeardMs > server.nowMs - server.settings.electionTimeoutMs;
 }
 
 /**
- * A leader that votes no more has led until that was committed (section 4.2.2).
- * It hands over to one that has everything, and steps down: a server that campaigned
- * before might lose, and all would wait for a time-out.
+ * Steps down after this leader's removal has committed (section 4.2.2). It transfers leadership to a voter with the
+ * whole log, because a voter that is behind might lose the election and cost a full timeout.
  */
 function leaveOffice(server: ServerState, role: LeaderRole): void {
   sendCommitNotices(server, role);
-  // The followers learn that they can't rely on this node any more.
+  // Tell the followers to stop relying on this node's liveness.
   if (wasSparse(server, role)) startHeartbeatRound(server, role);
   if (!startTransfer(server, role, undefined)) server.becomeFollower(server.term, undefined);
 }
 
-/** The follower has taken in a piece. Its driver may send the next one where that snapshot is still under way. */
+/** Handles the acknowledgement of a chunk. If the snapshot is still in flight, the driver can send the next one. */
 export function handleSnapshotResult(
   server: ServerState,
   role: LeaderRole,
@@ -185,8 +181,8 @@ export function planAppend(server: ServerState, role: LeaderRole, to: ActorId): 
 }
 
 /**
- * Makes the message of a plan that still holds; undefined where leadership, the follower's state or the log moved on
- * meanwhile.
+ * Builds the append for a plan. Returns undefined if the term, the follower's progress or the log has changed and
+ * invalidated it.
  */
 export function fillAppend(
   server: ServerState,
@@ -204,7 +200,7 @@ export function fillAppend(
   const lastIndex = entries.at(-1)?.index ?? plan.previousIndex;
   const bytes = entries.reduce((sum, entry) => sum + entry.bytes, 0);
   progress.sent(lastIndex, bytes, server.nowMs);
-  // A probe may not match, so it says nothing about what the follower knows.
+  // A probe may be rejected, so it does not count as delivering the commit index.
   if (progress.state === 'replicate') progress.commitIndexSent = logIndex(Math.min(server.commitIndex, lastIndex));
   return {
     type: 'append',
@@ -239,7 +235,7 @@ export function handleAppendResult(server: ServerState, role: LeaderRole, from: 
   handOverWhenCaughtUp(server, role);
 }
 
-/** The place at which the logs may meet by what a refusal says; below this log's begin, only a snapshot helps. */
+/** Returns the highest index that may match, given a rejection. If it is compacted, a snapshot is needed. */
 function placeToMeet({ log }: ServerState, { hintIndex, hintTerm }: AppendResult): LogIndex {
   if (hintIndex < log.beginIndex) return hintIndex;
   const index = log.lastIndexAtMost(hintIndex, hintTerm);
@@ -265,34 +261,33 @@ export function handleHeartbeatResult(
 }
 
 /**
- * An append, or its answer, may be lost although the follower is up: a link drops what it can't hold. An append without
- * entries follows it on the same link, so a follower that lacks something says so, and one that is only slow is sent
- * nothing twice.
+ * Sends an empty append to detect a lost append or response, since a congested link drops messages. It follows the
+ * earlier appends on the same link, so a follower that missed one rejects it, and a slow follower gets no duplicates.
  */
 function askWhatArrived(server: ServerState, to: ActorId, { nextIndex }: Progress): void {
   const previousIndex = logIndex(nextIndex - 1);
   const previousTerm = server.log.termAt(previousIndex);
-  // The log begins later by now: the follower gets a snapshot.
+  // The log has been compacted past this index, so the follower will get a snapshot.
   if (previousTerm === undefined) return;
   const { term, commitIndex } = server;
   server.send(to, { type: 'append', term, previousIndex, previousTerm, commitIndex, entries: [] });
 }
 
-/** Commits what a quorum holds durably, but only by counting entries of the own term (section 3.6.2, figure 3.7). */
+/** Commits the index that is durable on a quorum, if that entry is from this term (section 3.6.2, figure 3.7). */
 export function advanceCommit(server: ServerState, role: LeaderRole): void {
   const index = committedIndex(server.configuration, (actor) => matchIndexOf(server, role, actor));
   if (index <= server.commitIndex || server.log.termAt(index) !== server.term) return;
   const first = server.commitIndex < role.noopIndex;
   server.commitIndex = index;
   if (first) {
-    // Reads that came before it are safe at its index.
+    // Reads that arrived before the first commit use this index.
     for (const read of role.reads) read.index ??= index;
     confirmReads(server, role);
   }
   goOnWithChange(server, role);
 }
 
-/** Tells each follower of commits that no append has told it of. Needs no answer: the next heartbeat repeats it. */
+/** Sends the commit index to followers that lack it. No response is needed, since the next heartbeat repeats it. */
 export function sendCommitNotices(server: ServerState, role: LeaderRole): void {
   for (const [peer, progress] of role.progress) {
     const index = logIndex(Math.min(progress.matchIndex, server.commitIndex));
@@ -332,18 +327,18 @@ export function startHeartbeatRound(server: ServerState, role: LeaderRole): void
   confirmReads(server, role);
 }
 
-/** A leader that no quorum has answered in time steps down: it could commit nothing (section 6.2). */
+/** Steps down if no quorum has responded in time, since the leader could not commit anything (section 6.2). */
 function checkQuorum(server: ServerState, role: LeaderRole): void {
   if (isQuorum(server.configuration, (actor) => actor === server.self || isAnswering(server, role, actor))) return;
-  // Where only the answers are lost, the followers still hear this server: they need not wait until they miss it.
+  // If only the responses are being lost, this notice lets the followers campaign without waiting for a timeout.
   for (const peer of role.progress.keys())
     server.send(peer, { type: 'heartbeat-result', term: server.term, round: 0, quiesced: false });
   server.becomeFollower(server.term, undefined);
 }
 
 /**
- * Takes a read of `from`, to be confirmed by the next heartbeat round that
- * begins from now on. It is dropped where too many wait: its server asks again.
+ * Queues a read from `from`, to be confirmed by the next heartbeat round that starts. If too many are queued, the read
+ * is dropped and its server retries.
  */
 export function addRead(server: ServerState, role: LeaderRole, from: ActorId, requestId: number): void {
   if (role.reads.length >= LIMITS.pendingReadIndexes) return;
@@ -359,7 +354,7 @@ function confirmReads(server: ServerState, role: LeaderRole): void {
     const { from, requestId, index } = read;
     if (index === undefined || read.round > round) waiting.push(read);
     else if (from === server.self) server.output.reads.push({ requestId, index });
-    // A server that gets no more of the log would wait for the index for ever.
+    // A removed server receives no more entries, and would wait for the index forever.
     else if (role.progress.has(from))
       server.send(from, { type: 'read-index-response', term: server.term, requestId, index });
   }
@@ -367,7 +362,7 @@ function confirmReads(server: ServerState, role: LeaderRole): void {
   if (round === role.round && waiting.some((read) => read.round > round)) startHeartbeatRound(server, role);
 }
 
-/** The latest round that a quorum has answered. */
+/** Returns the latest round that a quorum has acknowledged. */
 function confirmedRound(server: ServerState, role: LeaderRole): number {
   return committedIndex(server.configuration, (actor) =>
     logIndex(actor === server.self ? role.round : (role.progress.get(actor)?.confirmedRound ?? 0)),
