@@ -8,7 +8,7 @@ import { firstOf, type StreamGroup } from './stream-group.js';
 
 export interface LocatedEvent {
   readonly id: EventId;
-  /** The record that holds it. */
+  /** The log index of the record that contains the event. */
   readonly index: LogIndex;
 }
 
@@ -24,7 +24,7 @@ const DECODED_EVENTS = 16;
 export class EventLookup {
   private readonly group: StreamGroup;
   private readonly index: EventIndex;
-  /** Every read asks for the last event of the stream. */
+  /** Cached because every read looks up the last event of the stream. */
   private newest: LocatedEvent | undefined;
 
   constructor(group: StreamGroup, index: EventIndex) {
@@ -54,7 +54,7 @@ export class EventLookup {
     return eventOf(last, sought);
   }
 
-  /** The event's copy, or else the log index of its record. */
+  /** Returns the event's copy from the index or, if it has none, the log index of its record. */
   private fromIndex(sought: Counter): Promise<Event | number | undefined> {
     return this.index.query(this.group.commitIndex, async (tree) => {
       const record = await recordOf(tree, sought);

@@ -1,3 +1,5 @@
+/** Implements a stream on top of a Raft group: appends, lookups, retention, consumer groups and scheduled delivery. */
+
 export type { SaveOutcome } from './aggregate-snapshots.js';
 export type { BacklogFigures } from './consumers/backlog.js';
 export { type GroupFigures, unknownGroup } from './consumers/consumers.js';

@@ -13,27 +13,27 @@ import { inTurns } from './read-turns.js';
 import type { StreamsBudget } from './stream-group.js';
 import type { Unheard } from './unheard-batches.js';
 
-/** Events that are not stored: a stream's leader hands them to those who are listening. */
+/** Non-durable events, which the stream's leader delivers to current listeners without storing them. */
 export interface NonDurableBatch {
   readonly body: PackedBody;
-  /** UTC milliseconds, by the leader. */
+  /** UTC milliseconds on the leader's clock. */
   readonly timestampMs: number;
 }
 
-/** What somebody who listens gets at a time. */
+/** One delivery to a listener. */
 export interface Heard {
   readonly events: readonly NonDurableEvent[];
-  /** So many before these were dropped, because they were not taken soon enough. */
+  /** The number of preceding events that were dropped because the listener was too slow. */
   readonly dropped: number;
 }
 
 type Budget = Pick<StreamsBudget, 'turns' | 'unheard'>;
 
-/** One who listens, and what waits for it. */
+/** A subscriber to non-durable events, with its pending batches. */
 export class Listener {
   private readonly budget: Budget;
   private readonly filter: Filter;
-  /** With the number of events that it wants of each. */
+  /** Pending batches, each with its number of matching events. */
   private readonly waiting = new Map<Unheard, number>();
   private dropped = 0;
   private wake: () => void = () => undefined;
@@ -43,7 +43,7 @@ export class Listener {
     this.filter = filter;
   }
 
-  /** What comes until `stored` is settled, each time as soon as the reader is open for it. */
+  /** Yields deliveries until the `stored` promise settles, waiting for `whenOpen` before each one. */
   async *until(
     stored: Promise<unknown>,
     whenOpen: () => Promise<void> | undefined,
@@ -66,7 +66,7 @@ export class Listener {
     }
   }
 
-  /** Notes a batch, where it has something for this one. */
+  /** Queues a batch if any of its events match the filter, and returns whether it did. */
   async hear(unheard: Unheard): Promise<boolean> {
     const selection = await inTurns(this.budget.turns, selecting(unheard.batch, this.filter));
     if (selection === 'none') return false;
@@ -101,7 +101,7 @@ export class Listener {
   }
 }
 
-/** Those who listen to a stream at this node: tails that have caught up, and want what is not stored as well. */
+/** The listeners of a stream on this node: tails that have caught up and also want non-durable events. */
 export class Listeners {
   private readonly budget: Budget;
   private readonly listening = new Set<Listener>();
@@ -111,7 +111,7 @@ export class Listeners {
     this.budget = budget;
   }
 
-  /** Runs it with a listener that hears what the filter selects. */
+  /** Calls `run` with a listener for the events that match the filter. */
   async with<Result>(filter: Filter, run: (listener: Listener) => Promise<Result>): Promise<Result> {
     const listener = new Listener(this.budget, filter);
     this.listening.add(listener);
@@ -124,8 +124,8 @@ export class Listeners {
   }
 
   /**
-   * Hands events to those who listen, without waiting for them; resolves with whether anybody wanted one. Batches keep
-   * their order. Rejects with TOO_MANY_REQUESTS.
+   * Queues a batch for the listeners without waiting for them to read it, preserving batch order. Resolves to whether
+   * any listener matched. Rejects with TOO_MANY_REQUESTS if too many batches are queued.
    */
   async hand(batch: NonDurableBatch): Promise<boolean> {
     if (this.listening.size === 0) return false;
@@ -155,7 +155,7 @@ function* selected(batch: StoredBatch, filter: Filter): Work<NonDurableEvent[]> 
   return events;
 }
 
-/** As if it were stored, for what selects events of stored batches. */
+/** Wraps a non-durable batch as a stored one, so that the same filter code applies. */
 function batchLike({ body: { body, count, checksum }, timestampMs }: NonDurableBatch): StoredBatch {
   const header = { ...NO_PRODUCER, flags: 0, actor: actorId(1), count, baseCounter: counter(1), timestampMs };
   return { header: { ...header, bodyLength: body.byteLength, bodyChecksum: checksum }, body, bytes: body };

@@ -1,19 +1,19 @@
 import { LIMITS, type LogIndex, logIndex } from '../base/index.js';
 import { type Clock, systemClock } from '../raft-group/index.js';
 
-/** The time on the clock that dates incoming calls. That stays the real one when a test cluster skips time. */
+/** Returns the time on the clock that timestamps incoming calls. It stays real when a test cluster skips time. */
 export function arrivalMs(clock: Clock): number {
   return (clock.isExact === true ? systemClock : clock).nowMs();
 }
 
 /**
- * How far this node knew the log to reach at times gone by. A batch that was handed to a leader later than that stands
- * behind it. It remembers a bounded number of times, which lie the further apart the older they are.
+ * Remembers this node's applied index at past times. A batch submitted after such a time must follow that index in the
+ * log. The number of samples is bounded, and older samples are spaced further apart.
  */
 export class LogPositions {
   /**
-   * Monotonic times, ascending, and the last record that had taken effect here at each. Arrays of numbers lie together
-   * in memory: looking through objects took a node with a hundred busy streams 2 to 4 % of its time.
+   * Ascending monotonic times, and the applied index at each. Arrays of numbers are contiguous in memory, whereas
+   * searching an array of objects costs 2 to 4 % of the CPU time on a node with a hundred busy streams.
    */
   private readonly timesMs: number[] = [];
   private readonly indexes: LogIndex[] = [];
@@ -25,7 +25,7 @@ export class LogPositions {
     this.latest = index;
   }
 
-  /** Records up to `index` have taken effect. Called often. */
+  /** Records that the log is applied up to `index`. Called frequently. */
   note(nowMs: number, index: LogIndex): void {
     if (index === this.latest) return;
     const keptMs = this.timesMs.at(-1) ?? Number.NEGATIVE_INFINITY;
@@ -38,13 +38,13 @@ export class LogPositions {
     this.latest = index;
   }
 
-  /** What certainly stood in the log at a time; 0 where this node does not know. */
+  /** Returns an index that the log had certainly reached at a time, or 0 if unknown. */
   at(ms: number): LogIndex {
     if (this.latestMs <= ms) return this.latest;
     return this.indexes[this.timesMs.findLastIndex((atMs) => atMs <= ms)] ?? logIndex(0);
   }
 
-  /** Takes out the one with the neighbours closest to each other, measured by how long ago they were. */
+  /** Removes the sample whose neighbors are closest together, relative to their age. */
   private thinOut(nowMs: number): void {
     let closest = 1;
     let least = Number.POSITIVE_INFINITY;

@@ -4,13 +4,13 @@ import { trustMs } from '../raft-group/index.js';
 import type { StreamOptions } from './stream-group.js';
 
 /**
- * Sets log time back where it lies in the future: clocks were wrong when it was told, those of a majority or of a
- * cluster's only node. If log time stayed there, nothing would get too old until then. It waits for a while, because it
- * is as likely that the clocks are wrong now, and then every event would look too old once they are not.
+ * Resets log time if it is in the future, which happens after the clocks of a majority, or of a single-node cluster,
+ * were wrong. Otherwise, no event would expire until real time caught up. The reset is delayed because the clocks may
+ * just as well be wrong now, in which case every event would look expired once they are corrected.
  */
 export class LogTimeKeeper {
   private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'onFatal'>;
-  /** Since when log time has been found to be ahead, monotonic; a node that did not lead meanwhile has not looked. */
+  /** The monotonic time since which log time has been ahead. Valid for one term, because only the leader checks. */
   private ahead: { readonly term: Term; readonly sinceMs: number } | undefined;
   private isProposing = false;
 
@@ -18,7 +18,7 @@ export class LogTimeKeeper {
     this.options = options;
   }
 
-  /** Looks whether log time is ahead; called whenever the nodes' clocks were compared and something is amiss. */
+  /** Checks whether log time is ahead. Called whenever a comparison of the nodes' clocks finds a discrepancy. */
   check(): void {
     const { group, clock } = this.options;
     const nowMs = clock.nowMs();
@@ -38,7 +38,7 @@ export class LogTimeKeeper {
     try {
       await group.execute(logTimeCommand(group.self, timeMs));
     } catch (error) {
-      // Another leader may have done it; if not, the next look does.
+      // Another leader may have reset it. If not, the next check retries.
       if (!(error instanceof FlotillaError)) onFatal(error);
     }
     this.isProposing = false;

@@ -6,7 +6,7 @@ import { RecordTally } from './namespace-tally.js';
 import type { NamespaceCount, NamespaceCursor, Turns } from './ports.js';
 
 export interface ListedLog {
-  /** Where the stream begins for its readers. */
+  /** The start of the stream as readers see it. */
   readonly first: LogBegin;
   readonly index: EventIndex;
 }
@@ -20,8 +20,8 @@ export interface NamespaceListing {
 }
 
 /**
- * Lists the namespaces that have events, in byte order. The index counts whole records, so a record that counts in
- * part is scanned, like those that the index does not cover.
+ * Lists the namespaces that have events, in byte order. The index counts only whole records, so partly included records
+ * are scanned, as are unindexed ones.
  */
 export async function* listNamespaces(
   { first, index }: ListedLog,
@@ -71,7 +71,7 @@ export async function* listNamespaces(
   );
 }
 
-/** The stream may begin within a record, of which an index counts everything. */
+/** Finds the first fully retained record. The stream may start within a record, which the index counts in full. */
 async function firstWhole({ first, index: { log } }: ListedLog): Promise<LogIndex> {
   let next = logIndex(first.index + 1);
   while (first.firstCounter > 1 && next <= log.commitIndex) {
@@ -89,7 +89,7 @@ interface Place {
   readonly at: number;
 }
 
-/** One row a namespace; the cursors' parts of the log may come in any order. */
+/** Merges the cursors into one row per namespace. The cursors may cover parts of the log in any order. */
 async function* merged(cursors: readonly NamespaceCursor[], turns: Turns): AsyncGenerator<NamespaceCount> {
   const places = new MinHeap<Place>((left, right) => Buffer.compare(left.row.name, right.row.name));
   const advance = async (cursor: NamespaceCursor, rows: readonly NamespaceCount[], at: number): Promise<void> => {

@@ -10,15 +10,14 @@ interface TallyOptions {
   readonly after: Buffer;
   readonly afterCounter: Counter;
   readonly beforeCounter: number;
-  /** So many names are in memory; default: `LIMITS.talliedNamespaces`. */
+  /** The maximum number of names in memory. Default: `LIMITS.talliedNamespaces`. */
   readonly most?: number;
   readonly turns?: Turns;
 }
 
 /**
- * Counts what stands in records that no index covers. At most
- * `LIMITS.talliedNamespaces` are in memory: where there are more, the records
- * are gone through again for the ones behind.
+ * Counts the events per namespace in unindexed records. At most `LIMITS.talliedNamespaces` names are in memory. If
+ * there are more, the records are scanned again for the later names.
  */
 export class RecordTally implements NamespaceCursor {
   private readonly ranges: readonly Span[];
@@ -64,7 +63,7 @@ export class RecordTally implements NamespaceCursor {
     const first = Math.max(0, afterCounter + 1 - baseCounter);
     if (first >= count) return;
     const body = yield* openingStoredBatch(batch);
-    // A name of earlier events only has no place in the window.
+    // Skip names that occur only in events outside the range.
     const met = new Set<number>();
     for (let position = first; position < count; position++) met.add(body.namespaceIndexOf(position));
     const tallies: (Tally | undefined)[] = [];
@@ -79,10 +78,10 @@ export class RecordTally implements NamespaceCursor {
   }
 }
 
-/** So many names are looked at without an interruption. */
+/** The number of names to process between yields. */
 const NAMES_AT_ONCE = 16;
 
-/** What a name takes in memory beside its text, about. */
+/** The approximate memory overhead of a name, excluding its text. */
 const NAME_OVERHEAD_BYTES = 400;
 
 class Tally {
@@ -104,7 +103,7 @@ class Tally {
   }
 }
 
-/** The tallies of the first names behind one, so many at most, and so many bytes of them. */
+/** The tallies of the first names after a given name, limited by count and by size. */
 class Window {
   isWhole = true;
   private readonly after: Buffer;
@@ -118,7 +117,7 @@ class Window {
     this.most = most;
   }
 
-  /** Undefined where the name is not of this window. */
+  /** Returns undefined if the name is outside this window. */
   tallyOf(text: string): Tally | undefined {
     const known = this.tallies.get(text);
     if (known !== undefined) return known;
@@ -134,9 +133,7 @@ class Window {
     return this.tallies.has(text) ? tally : undefined;
   }
 
-  /**
-   * Those that are behind the window then never come back into it: what has been counted of the other names is whole.
-   */
+  /** A dropped name never reenters the window, so the counts of the remaining names are complete. */
   private dropGreatest(): void {
     this.isWhole = false;
     const dropped = this.greatest.pop();

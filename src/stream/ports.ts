@@ -6,10 +6,10 @@ import type { CommandTransport, GroupLog, GroupsEvents, GroupsTransport, Storage
 import type { EventJson, LogRecord, PackedBody } from '../wire/index.js';
 import type { IndexFolder } from './event-index/folder.js';
 
-/** Committed records of a log, as a node has them. */
+/** The committed records of this node's copy of a log. */
 export interface CommittedLog {
   readonly commitIndex: LogIndex;
-  /** Records `from`..`to`, both included: what fits into `maxBytes`, at least one. */
+  /** Reads the records `from` to `to`, inclusive, up to `maxBytes`. Returns at least one record. */
   read(from: LogIndex, to: LogIndex, maxBytes: number): LogRecord[] | Promise<LogRecord[]>;
 }
 
@@ -18,7 +18,7 @@ export interface StreamLog extends GroupLog {
   readonly indexFolder: IndexFolder;
 }
 
-/** An event that another one caused, without its data. */
+/** An event that has a parent, without its data. */
 export interface CausedEvent {
   readonly id: EventId;
   readonly parentId: EventId;
@@ -28,12 +28,12 @@ export interface CausedEvent {
   readonly timestampMs: number;
 }
 
-/** The storage of a node's groups, of which each may be a stream's. */
+/** The storage of a node's Raft groups, any of which may belong to a stream. */
 export interface StreamStorage extends Storage {
   group(id: GroupId): StreamLog;
 }
 
-/** What a part of a log holds of one namespace. */
+/** The event count and id range of one namespace in a part of a log. */
 export interface NamespaceCount {
   /** UTF-8. */
   readonly name: Uint8Array;
@@ -42,7 +42,7 @@ export interface NamespaceCount {
   readonly last: EventId;
 }
 
-/** Namespaces of a part of a log, ascending by bytes; some at a time, none behind the last. */
+/** Pages through the namespaces of a part of a log in byte order. An empty page marks the end. */
 export interface NamespaceCursor {
   next(): Promise<readonly NamespaceCount[]>;
 }
@@ -55,48 +55,50 @@ export type LogMatches =
   | { readonly kind: 'records'; readonly records: readonly LogRecord[]; readonly through: LogIndex }
   | { readonly kind: 'events'; readonly events: readonly Event[]; readonly bytes: number; readonly through: LogIndex };
 
-/** What a batch comes with. */
+/** The options that accompany a batch. */
 export interface BatchTerms {
-  /** Absent: it is not known again when it comes twice. */
+  /** If absent, the batch is not deduplicated. */
   readonly stamp?: ProducerStamp;
-  /** All of them must hold where the batch would stand. */
+  /** All conditions must hold at the batch's position in the log. */
   readonly conditions?: readonly AppendCondition[];
 }
 
-/** A batch that a node has taken in and checked. */
+/** A batch that a node has received and validated. */
 export interface SubmittedBatch extends BatchTerms {
   readonly body: PackedBody;
-  /** The node that took it in; absent: this one. */
+  /** The node that received the batch. Default: this node. */
   readonly takenInBy?: ActorId | undefined;
-  /** It is the stream's own, such as the copy of a parked event: no producer has to be allowed to append it. */
+  /**
+   * Whether the stream generated the batch itself, such as a parked copy. Such batches bypass the writer restriction.
+   */
   readonly isOwn?: boolean;
 }
 
-/** What a node says to another. */
+/** Sends messages to other nodes. */
 export interface NodeTransport extends GroupsTransport, CommandTransport<StreamCommand> {}
 
-/** What the links bring in. */
+/** Handles messages that arrive over peer links. */
 export interface PeerEvents extends GroupsEvents {
-  /** A batch that `from` took in. Rejections as in {@link CommandTransport.forward}. */
+  /** Handles a batch that node `from` received and forwarded. Rejects like {@link CommandTransport.forward}. */
   onForward(from: ActorId, group: GroupId, batch: SubmittedBatch): Promise<Proposed>;
 }
 
-/** The share of the event loop's time that work for readers takes; see `ReadTurns`. */
+/** Cooperative time slicing, which limits the share of the event loop that reads can use. */
 export interface Turns {
-  /** Whether other readers are to go first: await {@link next}, and go on then. */
+  /** Whether the time slice is used up. If so, await {@link next} before continuing. */
   readonly isDue: boolean;
-  /** Resolves when there is time again. */
+  /** Resolves when the next time slice starts. */
   next(): Promise<void>;
   /** Waits for memory before a read that may be large. Absent if the caller limits its memory in another way. */
   reserve?(): Promise<void> | undefined;
 }
 
-/** For work that has the process to itself: all the time there is. */
+/** Disables time slicing, for work that has the process to itself. */
 export const UNDIVIDED: Turns = { isDue: false, next: () => Promise.resolve() };
 
-/** What a target has answered to an event that a webhook sent. */
+/** A target's response to a webhook request. */
 export interface WebhookAnswer extends Pick<WebhookAttempt, 'status' | 'error' | 'answer'> {
-  /** It asks for nothing more before so long. */
+  /** The delay that the target requested before the next attempt. */
   readonly retryAfterMs?: number | undefined;
 }
 
@@ -104,12 +106,12 @@ export interface WebhookAnswer extends Pick<WebhookAttempt, 'status' | 'error' |
 export interface WebhookRequest {
   readonly webhook: Webhook;
   readonly event: EventJson;
-  /** Names the stream: no other one has it. */
+  /** Uniquely identifies the stream. */
   readonly source: string;
 }
 
 /** Sends the requests of webhooks. */
 export interface WebhookTransport {
-  /** Never rejects. An aborted `signal` ends it. */
+  /** Never rejects. Aborting `signal` cancels the request. */
   post(request: WebhookRequest, signal: AbortSignal): Promise<WebhookAnswer>;
 }

@@ -9,7 +9,7 @@ import type { StreamOptions } from './stream-group.js';
 export class Projections {
   private readonly options: Pick<StreamOptions, 'group' | 'clock'>;
   private readonly renewals = new Map<string, { readonly holder: string; readonly atMs: number }>();
-  /** Called after each change that this leader has made. */
+  /** Called after each change that this leader commits. */
   readonly watchers = new Set<() => void>();
 
   constructor(options: Projections['options']) {

@@ -2,22 +2,22 @@ import { BoundedQueue, FlotillaError, LIMITS, type Work } from '../base/index.js
 import type { Clock } from '../raft-group/index.js';
 import type { Turns } from './ports.js';
 
-/** Readers' work may take so long in each turn of the event loop … */
+/** The time that all readers together may use per event loop iteration. */
 const TURN_MS = 10;
-/** … and one reader's work, while other readers wait, so long of it. */
+/** The time that one reader may use while others are waiting. */
 const SLICE_MS = 2;
 
 /**
- * What all readers of a node do takes no more than a part of each turn of its event loop, however many they are and
- * whatever they ask for: what consensus and producers wait for comes in between. Code that works for a reader asks
- * {@link isDue} wherever it has worked for a moment; waiting readers go on in the order in which they came.
+ * Limits the readers of a node to a fixed part of each event loop iteration, regardless of their number and their
+ * queries, so that consensus and appends can run in between. Read code checks {@link isDue} after each small unit of
+ * work. Waiting readers resume in FIFO order.
  */
 export class ReadTurns implements Turns {
   private readonly clock: Pick<Clock, 'nowMs' | 'soon'>;
   private readonly waiting = new BoundedQueue<() => void>(LIMITS.waitingReaders);
-  /** When the first reader worked in this turn of the event loop; undefined where none has yet. */
+  /** When the first reader started in this event loop iteration, or undefined if none has. */
   private turnSinceMs: number | undefined;
-  /** When the last one that had waited went on. */
+  /** When a waiting reader last resumed. */
   private sliceSinceMs = 0;
 
   constructor(clock: Pick<Clock, 'nowMs' | 'soon'>) {
@@ -45,14 +45,14 @@ export class ReadTurns implements Turns {
 
   private begin(nowMs: number): number {
     this.turnSinceMs = nowMs;
-    // Runs before those that admit, of the next turn.
+    // Runs before the `admit` callbacks of the next iteration.
     this.clock.soon(() => {
       this.turnSinceMs = undefined;
     });
     return nowMs;
   }
 
-  /** One of these runs for each that waits, with all that the one it admits does before it waits again. */
+  /** Scheduled once per waiting reader. The resumed reader runs until it waits again, before the next callback. */
   private admit(): void {
     const nowMs = this.clock.nowMs();
     const sinceMs = this.turnSinceMs ?? this.begin(nowMs);
@@ -65,7 +65,7 @@ export class ReadTurns implements Turns {
   }
 }
 
-/** Does it to its end: at once where there is time for all of it, else in as many turns as that takes. */
+/** Runs `work` to completion: synchronously if it fits into the current time slice, otherwise across several. */
 export function inTurns<Result>(turns: Turns, work: Work<Result>): Result | Promise<Result> {
   for (;;) {
     const step = work.next();

@@ -4,20 +4,18 @@ import type { Deadline } from '../raft-group/index.js';
 import type { LogRecord } from '../wire/index.js';
 import { firstOf, type StreamOptions } from './stream-group.js';
 
-/** How far the log had taken effect when the leader began to look. */
+/** The applied position at the start of a check. */
 interface Applied {
   readonly index: LogIndex;
   readonly nextCounter: number;
 }
 
 /**
- * Keeps a stream within its settings. The leader alone finds out where the log should begin by now, at most once an
- * interval, and says so in a record; that takes effect everywhere at the same place of the log. It looks up one place
- * and writes one record, however many events that removes, and waits for no node: a follower that lacks what is given
- * up gets a snapshot.
+ * Enforces a stream's retention settings. At most once per interval, the leader computes the new start of the log and
+ * commits it in a record, so it takes effect at the same log position on every replica. This costs one lookup and one
+ * record, however many events are removed. It waits for no follower: one that needs deleted records gets a snapshot.
  *
- * Where nothing was appended since, nothing is looked for, so that the group may quiesce; but what gets too old has a
- * deadline of its own.
+ * Without new appends there are no checks, so the Raft group can quiesce. Expiry by age has a separate deadline.
  */
 export class Retention {
   private readonly options: Omit<StreamOptions, 'random'>;
@@ -25,10 +23,10 @@ export class Retention {
   private readonly removeBefore: (begin: LogBegin) => Promise<void>;
   private dueMs = Number.POSITIVE_INFINITY;
   private isChecking = false;
-  /** As of the last look. */
+  /** The applied index and the time of the last check. */
   private checkedIndex = -1;
   private checkedMs = Number.NEGATIVE_INFINITY;
-  /** When the first event that is kept gets too old, or a failed look is tried again. */
+  /** When the oldest retained event expires, or a failed check is retried. */
   private againMs = Number.POSITIVE_INFINITY;
 
   constructor(options: Omit<StreamOptions, 'random'>, removeBefore: Retention['removeBefore']) {
@@ -37,7 +35,7 @@ export class Retention {
     this.deadline = options.deadlines.add(() => void this.check());
   }
 
-  /** Something may have changed. Called often. */
+  /** Reschedules the next check after a possible state change. Called frequently. */
   notice(): void {
     const dueMs = this.nextDueMs();
     if (dueMs === Number.POSITIVE_INFINITY ? this.dueMs === dueMs : this.dueMs <= dueMs) return;
@@ -120,8 +118,8 @@ export class Retention {
   }
 
   /**
-   * Index behind the last record that is certainly too old. Records stand in the order in which they were appended, so
-   * it alone proves that all before it are.
+   * Returns the counter after the last record that has certainly expired. Records are in append order, so all earlier
+   * records have expired too.
    */
   private async firstByAge(maxAgeMs: number, appliedIndex: LogIndex): Promise<number> {
     const { group } = this.options;
@@ -134,7 +132,7 @@ export class Retention {
     return record === undefined || record.timeMs >= keptMs ? 1 : record.firstCounter + record.eventCount;
   }
 
-  /** Counter of the first event in or behind a record; what has not taken effect yet is not looked at. */
+  /** Returns the counter of the first event in or after a record. Unapplied records are ignored. */
   private async counterAt(index: LogIndex, applied: Applied): Promise<number> {
     return index > applied.index ? applied.nextCounter : ((await this.recordAt(index))?.firstCounter ?? 1);
   }
@@ -148,7 +146,7 @@ export class Retention {
     return index === undefined ? undefined : logIndex(index - 1);
   }
 
-  /** The group may quiesce until then. */
+  /** Schedules a check for when the oldest event expires. The Raft group may quiesce until then. */
   private async planAge(maxAgeMs: number): Promise<void> {
     const { group, clock, retentionCheckMs: intervalMs = LIMITS.retentionCheckMs } = this.options;
     const { time } = group;
@@ -158,18 +156,18 @@ export class Retention {
     const oldest = index === undefined ? undefined : await this.recordAt(index);
     if (oldest === undefined) return;
     const reachedMs = time.reachedMs(maxAgeMs);
-    // The time is not known now, or a majority does not confirm it: the check is repeated like one that has failed.
+    // If the time is unknown or not confirmed by a majority, retry as after a failed check.
     const inMs =
       reachedMs === undefined
         ? Math.min(LIMITS.retentionRetryMs, maxAgeMs)
         : this.state.appendedByMs(oldest) + maxAgeMs + 1 - reachedMs;
-    // Clocks that do not agree may do so soon: the time that is certain by now leaps then.
+    // Clocks that disagree may converge soon, which makes the confirmed time jump forward.
     const mostMs = time.verdict.kind === 'agreed' ? LIMITS.retentionAgeMs : LIMITS.retentionRetryMs;
     this.againMs = clock.nowMs() + Math.min(Math.max(intervalMs, inMs), mostMs);
   }
 }
 
-/** What comes of elections and of other changes meanwhile. */
+/** Errors that are expected during elections and other concurrent changes. */
 const EXPECTED: ReadonlySet<string> = new Set([
   'NOT_LEADER',
   'OUTCOME_UNKNOWN',

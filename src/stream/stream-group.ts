@@ -8,17 +8,17 @@ import type { StreamLog, WebhookTransport } from './ports.js';
 import type { ReadTurns } from './read-turns.js';
 import type { UnheardBatches } from './unheard-batches.js';
 
-/** The group of the stream `default`. Group 0 is kept for the cluster's own state. */
+/** The Raft group of the stream `default`. Group 0 is reserved for the cluster state. */
 export const DEFAULT_GROUP = groupId(1);
 
 /** A Raft group on which a stream runs. */
 export type StreamGroup = Group<StreamCommand, StreamMachine>;
 
-/** What a stream tells of its work; telemetry counts it. */
+/** Receives notifications from a stream, for telemetry. */
 export interface StreamObserver {
-  /** So many events are not delivered any more: the stream begins later than before. */
+  /** Called with the number of events that retention has removed. */
   removed(events: number): void;
-  /** What the settings allow could not be brought about; it is tried again. */
+  /** Called when retention could not be applied. It will be retried. */
   retentionFailed(error: FlotillaError): void;
   readonly index?: IndexObserver;
   readonly schedule?: ScheduleObserver;
@@ -26,26 +26,26 @@ export interface StreamObserver {
 
 /** Called on the stream's leader. */
 export interface ScheduleObserver {
-  /** Retention removed pending events. The stream now starts at `firstCounter`. */
+  /** Called when retention has removed pending events. The stream now starts at `firstCounter`. */
   removed(events: number, firstCounter: number): void;
-  /** Due events cannot be released for now. */
+  /** Called when due events temporarily cannot be released. */
   releaseFailed(error: FlotillaError): void;
 }
 
-/** What all streams of a node may take together. */
+/** The resources that all streams of a node share. */
 export interface StreamsBudget {
-  /** Of the event loop: for groups, conditions and schemas, which take time by what they are held against. */
+  /** Event loop time for consumer groups, conditions and schemas, whose cost depends on the data. */
   readonly turns: ReadTurns;
   readonly index: IndexBudget;
   readonly groupMemory: GroupMemory;
   readonly webhookMemory: GroupMemory;
-  /** Log reads that count backlogs. */
+  /** Limits concurrent log reads for backlog counts. */
   readonly countingReads: Semaphore;
   readonly unheard: UnheardBatches;
 }
 
 export interface StreamOptions {
-  /** It has not begun. */
+  /** Must not have been started yet. */
   readonly group: StreamGroup;
   readonly stored: StreamLog;
   readonly clock: Clock;
@@ -54,19 +54,19 @@ export interface StreamOptions {
   readonly random: Random;
   readonly electionTimeoutMs: number;
   readonly budget: StreamsBudget;
-  /** Absent: this node sends nothing for webhooks. */
+  /** If absent, this node does not deliver webhooks. */
   readonly webhooks?: WebhookTransport;
-  /** The first leader gives them to a stream that has none yet; absent: it gets none. */
+  /** Settings that the leader applies if the stream has none yet. */
   readonly initialSettings?: InitialSettings;
-  /** How often a leader looks for what is to be given up; default: `LIMITS.retentionCheckMs`. */
+  /** How often the leader checks retention. Default: `LIMITS.retentionCheckMs`. */
   readonly retentionCheckMs?: number;
   readonly streamObserver?: StreamObserver;
   readonly onFatal: (error: unknown) => void;
 }
 
 /**
- * Where reads begin. A node that has just got a snapshot holds less than the log has said as of there, until it has
- * applied what comes after.
+ * Returns the first readable position. Right after a snapshot is installed, the local log can start later than the
+ * replicated state specifies, until the following records are applied.
  */
 export function firstOf(group: StreamGroup): LogBegin {
   const { begin } = group.state.machine;
@@ -75,7 +75,10 @@ export function firstOf(group: StreamGroup): LogBegin {
   return { firstCounter: nextCounter, index: logIndex(Math.max(index, begin.index)) };
 }
 
-/** The record of the first event that is kept from a counter on; undefined only where that event is still to come. */
+/**
+ * Finds the record of the first retained event at or after a counter. Returns undefined only if that event has not been
+ * appended yet.
+ */
 export async function indexKeptFrom(group: StreamGroup, firstCounter: number): Promise<LogIndex | undefined> {
   for (;;) {
     const sought = Math.max(firstCounter, firstOf(group).firstCounter);
@@ -84,14 +87,14 @@ export async function indexKeptFrom(group: StreamGroup, firstCounter: number): P
   }
 }
 
-/** Whether a read failed because the begin of the stream, which was at `firstCounter`, has gone on meanwhile. */
+/** Whether a read failed because retention has since moved the start of the stream past `firstCounter`. */
 export function isOvertaken(error: unknown, group: StreamGroup, firstCounter: number): boolean {
   return (
     error instanceof FlotillaError && error.code === 'POSITION_REMOVED' && firstOf(group).firstCounter > firstCounter
   );
 }
 
-/** Searches what the stream holds now, and begins again where retention overtakes the search. */
+/** Runs a search, and restarts it if retention removes the records that it is reading. */
 export async function notOvertaken<Result>(group: StreamGroup, search: () => Promise<Result>): Promise<Result> {
   for (;;) {
     const { firstCounter } = firstOf(group);
@@ -104,9 +107,8 @@ export async function notOvertaken<Result>(group: StreamGroup, search: () => Pro
 }
 
 /**
- * The incarnation of a stream that every member makes for itself: it follows
- * from what they share, and is as random as that. A recovered cluster is another
- * cluster, so its streams are others, too.
+ * Derives a stream's incarnation from the cluster id, so that every cluster member computes the same value
+ * independently. A recovered cluster has a new id, so its streams get new incarnations too.
  */
 export function incarnationOf(clusterId: string, stream: string): string {
   return createHash('sha256').update(`${clusterId}/${stream}`).digest('hex').slice(0, 32);

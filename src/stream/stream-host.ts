@@ -30,12 +30,12 @@ export interface StreamHostOptions {
   readonly onFatal: (error: unknown) => void;
 }
 
-/** What differs from stream to stream. */
+/** Per-stream options. */
 export interface HostedStream
   extends OwnOptions,
     Pick<StreamOptions, 'streamObserver' | 'initialSettings' | 'retentionCheckMs' | 'webhooks'> {}
 
-/** The streams that a node takes part in. */
+/** The streams that have a replica on this node. */
 export class StreamHost {
   private readonly options: StreamHostOptions;
   private readonly budget: StreamsBudget;
@@ -53,7 +53,7 @@ export class StreamHost {
     };
   }
 
-  /** Adds a stream with a group that is in the storage. */
+  /** Adds a stream whose Raft group already exists in storage. */
   add(hosted: HostedStream): Stream {
     const { groups, storage, transport, clock, random, onFatal, activeVersion } = this.options;
     const group = groups.add(hosted, { kind: STREAM_KIND, toLeader: transport });
@@ -65,7 +65,7 @@ export class StreamHost {
     return stream;
   }
 
-  /** It takes part in a stream no more: whoever waits for something there is told so. */
+  /** Removes a stream from this node and fails its pending requests. */
   remove(group: GroupId): void {
     this.options.groups.remove(group);
     this.streams.delete(group);
@@ -83,7 +83,7 @@ export class StreamHost {
     return this.streams.values();
   }
 
-  /** A batch that `from` took in. */
+  /** Proposes a batch that node `from` received and forwarded. */
   async onForward(from: ActorId, group: GroupId, batch: SubmittedBatch): Promise<Proposed> {
     const stream = this.streams.get(group);
     if (stream === undefined)

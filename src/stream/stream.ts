@@ -55,18 +55,18 @@ import { Scheduler } from './schedule/scheduler.js';
 import { firstOf, isOvertaken, notOvertaken, type StreamGroup, type StreamOptions } from './stream-group.js';
 import { Subscribers } from './subscribers.js';
 
-/** What a named producer stamps its batches with. */
+/** The identity that a named producer stamps on its batches. */
 export interface OpenedProducer {
   readonly id: number;
   readonly epoch: number;
-  /** Sequence of the last batch that the stream has of it; 0 where there is none. */
+  /** The sequence of the producer's last stored batch, or 0 if there is none. */
   readonly sequence: number;
 }
 
-/** A stream, as one node has it: what a Raft group of events adds to the group. */
+/** One node's replica of a stream: the event-specific behavior on top of a Raft group. */
 export class Stream {
   readonly group: StreamGroup;
-  /** What is committed from now on, for tails. */
+  /** Lets tails wait for new commits. */
   readonly arrivals: Arrivals;
   readonly index: EventIndex;
   readonly events: EventLookup;
@@ -78,13 +78,12 @@ export class Stream {
   private readonly conditions: ConditionLookup;
   readonly checks: EventChecks;
   private readonly line = new BatchLine();
-  /** Its consumer groups. */
   readonly consumers: Consumers;
   readonly webhooks: Pick<Webhooks, 'try'>;
   readonly schedule: Pick<Scheduler, 'list' | 'cancel'>;
-  /** Those who listen here for what is not stored. */
+  /** The listeners for non-durable events on this node. */
   readonly listeners: Pick<Listeners, 'with' | 'hand'>;
-  /** The reads by its channels here. */
+  /** The channel subscribers on this node. */
   readonly subscribers: Pick<Subscribers, 'run'>;
 
   constructor(options: StreamOptions) {
@@ -146,24 +145,24 @@ export class Stream {
     });
   }
 
-  /** What the log has led to, as far as it has taken effect here. Don't keep it: a snapshot brings another object. */
+  /** The applied state. Do not keep a reference, because installing a snapshot replaces the object. */
   get state(): StreamMachine {
     return this.group.state.machine;
   }
 
-  /** Where reads begin. */
+  /** The first readable position. */
   get first(): LogBegin {
     return firstOf(this.group);
   }
 
-  /** How far the log certainly reached at a time of the monotonic clock; 0 where this node does not know. */
+  /** Returns an index that the log had certainly reached at a monotonic time, or 0 if unknown. */
   indexAt(ms: number): LogIndex {
     return this.positions.at(ms);
   }
 
   /**
-   * Appends a batch that this node took in, by way of the leader. Resolves when it is committed and this node can serve
-   * it. Rejects as `Group.submit` does, and with CONDITION_FAILED.
+   * Appends a batch that this node received, forwarding it to the leader if necessary. Resolves when it is committed
+   * and this node can serve it. Rejects like `RaftGroup.submit`, or with CONDITION_FAILED.
    */
   submit(body: PackedBody, terms?: BatchTerms): Promise<Proposed> {
     const { group } = this;
@@ -171,8 +170,8 @@ export class Stream {
   }
 
   /**
-   * Checks events that are not to be stored, on the leader, as if they were: what breaks a schema is refused. Rejects
-   * with PERMISSION_DENIED where one producer alone may write, and as {@link submit} does.
+   * Validates non-durable events on the leader. A schema violation rejects the batch. Rejects with PERMISSION_DENIED if
+   * the stream is restricted to one producer, and otherwise like {@link submit}.
    */
   async checkNonDurable(body: PackedBody): Promise<NonDurableBatch> {
     const { writer } = this.state.validation ?? {};
@@ -190,10 +189,7 @@ export class Stream {
     return { body, timestampMs: this.options.clock.utcMs() };
   }
 
-  /**
-   * Which events of a committed batch are kept as dead letters: positions from 0 on. What retention has taken meanwhile
-   * is not known any more.
-   */
+  /** Returns the zero-based positions of the dead letters in a committed batch, or none if retention has removed it. */
   async deadLettersOf({ index, firstCounter }: Proposed): Promise<readonly number[]> {
     if (this.state.validation?.deadLetters !== true) return [];
     const read = async () => (index <= this.first.index ? [] : await this.group.read(index, index, 1));
@@ -203,17 +199,17 @@ export class Stream {
     return deadLettersIn(await inTurns(this.options.budget.turns, openingStoredBatch(batch)));
   }
 
-  /** Appends a batch that another node took in. It is not passed on a second time. */
+  /** Appends a batch that another node forwarded. It is not forwarded again. */
   proposeFor(actor: ActorId, body: PackedBody, terms?: BatchTerms): Promise<Proposed> {
     return this.append(actor, { ...terms, body }, (command) => this.group.propose(command));
   }
 
-  /** Appends events of the system's own, on the leader: in namespaces that no client writes to. */
+  /** Appends system events, in namespaces that clients cannot write to. Must be called on the leader. */
   appendOwn(actor: ActorId, events: readonly NewEvent[]): Promise<Proposed> {
     return this.append(actor, { body: packBody(events), isOwn: true }, (command) => this.group.propose(command));
   }
 
-  /** Appends what has become of a group's events, with a batch or without one: both, or neither. */
+  /** Appends a consumer group's progress, atomically with a batch if there is one. */
   private settle(progress: Progress, batch: SubmittedBatch = { body: NO_EVENTS }): Promise<Proposed> {
     const { group } = this;
     return this.append(batch.takenInBy ?? group.self, { progress, ...batch }, (command) => group.propose(command));
@@ -246,7 +242,7 @@ export class Stream {
     }
   }
 
-  /** A batch that takes time to look at keeps its place: those behind it wait for it. */
+  /** Whether a batch must pass through the validation queue. Later batches wait for a slow one, to preserve order. */
   private goesInLine(body: PackedBody): boolean {
     const mustWait = !this.line.isEmpty || this.isThrottled || hasSchedules(body.body);
     return body.count > 0 && (mustWait || this.checks.areNeededFor(body) || this.conditions.takesTurns(body));
@@ -272,8 +268,8 @@ export class Stream {
   }
 
   /**
-   * Changes settings, on the leader; resolves when they are in force here. Rejects with INVALID_ARGUMENT and
-   * LIMIT_REACHED, too.
+   * Changes the settings. Must be called on the leader. Resolves when the change has been applied locally. May also
+   * reject with INVALID_ARGUMENT or LIMIT_REACHED.
    */
   async changeSettings(changes: SettingsChanges, validation?: ValidationChanges): Promise<void> {
     checkSettingsChanges(changes);
@@ -285,8 +281,8 @@ export class Stream {
   }
 
   /**
-   * Opens a named producer, on the leader. The holder of an earlier epoch of the name is refused from then on. Rejects
-   * with PRODUCER_FENCED where another has opened the name meanwhile.
+   * Opens a named producer and fences its earlier epochs. Must be called on the leader. Rejects with PRODUCER_FENCED if
+   * another client opened the name concurrently.
    */
   async openProducer(name: string): Promise<OpenedProducer> {
     const id = this.newProducerId();
@@ -325,7 +321,7 @@ export class Stream {
     }
   }
 
-  /** What an event caused, directly or not, up to a committed record; see `descendantsOf`. */
+  /** Yields the direct and indirect descendants of an event up to a committed record. See `descendantsOf`. */
   descendants(
     ancestor: Ancestor,
     through: LogIndex,
@@ -339,7 +335,7 @@ export class Stream {
     return parkedCopies({ group: this.group, index: this.index, turns }, group, range);
   }
 
-  /** 53 bits: no later producer gets it again, not even in a stream that was restored to an earlier state. */
+  /** Uses 53 random bits, so that ids are not reused even after the stream is restored to an earlier state. */
   private newProducerId(): number {
     const { random } = this.options;
     let id = Math.floor(random() * 2 ** 21) * 2 ** 32 + Math.floor(random() * 2 ** 32);

@@ -7,7 +7,7 @@ interface Subscriber {
   readonly end: () => void;
 }
 
-/** The reads by channels of a stream at this node, each at its own pace, until its channel is deleted. */
+/** Tracks the reads of a stream's channels on this node, and ends them when their channel is deleted. */
 export class Subscribers {
   private readonly group: StreamGroup;
   private readonly subscribers = new Set<Subscriber>();
@@ -17,7 +17,7 @@ export class Subscribers {
     this.group = group;
   }
 
-  /** Runs a read until it ends, or `signal` ends it. Rejects with NOT_FOUND when the channel is deleted. */
+  /** Runs a read until it finishes or `signal` is aborted. Rejects with NOT_FOUND if the channel is deleted. */
   async run<Result>(
     channel: Channel,
     signal: AbortSignal,
@@ -37,7 +37,7 @@ export class Subscribers {
     }
   }
 
-  /** Called often: the channels may have changed. */
+  /** Ends the reads of deleted channels. Called frequently. */
   notice(): void {
     const { channels } = this.group.state.machine;
     if (channels === this.seen) return;

@@ -3,20 +3,20 @@ import { checkNewEvent, type NewEvent, shorten } from '../event/index.js';
 
 const REASON_LENGTH = 512;
 
-/** Why there is a copy, as its metadata has it. */
+/** Truncates the reason that is stored in a copy's metadata. */
 export function shortReason(reason: string): string {
   return shorten(reason, REASON_LENGTH);
 }
 
-/** Where the copy of an event stands: under its own namespace below `root`, or at `root` where that is too long. */
+/** Returns the namespace for an event's copy: the original one under `root`, or just `root` if that is too long. */
 export function namespaceBelow(root: string, namespace: string): string {
   const below = `${root}${namespace.startsWith('/') ? '' : '/'}${namespace}`;
   return Buffer.byteLength(below) <= LIMITS.namespaceBytes ? below : root;
 }
 
 /**
- * A copy of an event below a namespace of the system, with what is to be said about it in its metadata. Where that does
- * not fit to the event's own attributes, the copy has only its data.
+ * Copies an event into a system namespace and adds `about` to its metadata. If the combined attributes exceed the
+ * limits, the original type, content type and metadata are dropped.
  */
 export function systemCopy(
   root: string,

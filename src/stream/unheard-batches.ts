@@ -1,15 +1,15 @@
 import { LIMITS } from '../base/index.js';
 import type { StoredBatch } from '../event/index.js';
 
-/** A batch that is not stored, and that some have still to take. */
+/** A non-durable batch that some listeners have not read yet. */
 export interface Unheard {
   readonly batch: StoredBatch;
   readonly listeners: Set<{ miss(unheard: Unheard): void }>;
 }
 
 /**
- * What waits at this node for those who listen, to whichever stream. Each batch is there once, and the oldest gives
- * way: so neither many who listen nor slow ones take more memory than this.
+ * Buffers non-durable batches for the listeners of all streams on this node. Each batch is held once and the oldest is
+ * evicted first, so memory stays bounded however many or slow the listeners are.
  */
 export class UnheardBatches {
   private readonly held = new Set<Unheard>();
@@ -25,13 +25,13 @@ export class UnheardBatches {
     }
   }
 
-  /** Nobody waits for it any more. */
+  /** Removes a batch that no listener is waiting for. */
   remove(unheard: Unheard): void {
     if (this.held.delete(unheard)) this.bytes -= weightOf(unheard);
   }
 }
 
-/** What a batch takes beside its body, about. */
+/** The approximate memory overhead of a batch, excluding its body. */
 const BATCH_OVERHEAD_BYTES = 1024;
 
 function weightOf({ batch }: Unheard): number {

@@ -8,7 +8,7 @@ import { IndexFault, type IndexFolder, type IndexReader } from './folder.js';
 import { findIndexFault } from './index-check.js';
 import { IndexTree, isRunName } from './index-tree.js';
 
-/** The Raft group of a stream, as its index sees it. */
+/** The parts of a stream's Raft group that its index uses. */
 export interface IndexedLog extends CommittedLog {
   readonly incarnation: string;
   readonly begin: LogTail;
@@ -23,9 +23,9 @@ export interface IndexedLog extends CommittedLog {
 export interface IndexObserver {
   /** Called periodically while the index is far behind the log, and with 0 when it has caught up. */
   building(remainingEvents: number): void;
-  /** The index is corrupt and will be rebuilt. */
+  /** Called when the index is corrupt and will be rebuilt. */
   discarded(reason: string): void;
-  /** The index cannot be updated for now. */
+  /** Called when the index temporarily cannot be updated. */
   paused(reason: string): void;
 }
 
@@ -42,8 +42,8 @@ export interface EventIndexOptions {
 type Task = 'update' | 'flush' | 'compact' | 'discard';
 
 /**
- * Keeps the index of a stream up to date. It holds only applied records, which no leader can replace. They are added
- * in groups in the background, and before a query that needs them. An idle index is closed.
+ * Keeps the index of a stream up to date. It holds only applied records, which no leader can replace. They are added in
+ * batches in the background, and before a query that needs them. An idle index is closed.
  */
 export class EventIndex implements BudgetUser {
   readonly log: IndexedLog;
@@ -52,9 +52,9 @@ export class EventIndex implements BudgetUser {
   private readonly tasks = new Map<Task, Promise<void>>();
   private merging: AbortController | undefined;
   private timer: Timer | undefined;
-  /** Less log than this is cheaper to index again than to store. */
+  /** A log smaller than this is cheaper to reindex than to store an index for. */
   private readonly smallBytes: number;
-  /** The size of the records that were applied, less the size of those that were indexed since. */
+  /** The size of the records that are applied but not yet indexed. */
   private debtBytes: number;
   private readonly seen: { appliedBytes: number; beginIndex: number };
   private readonly due = { flush: false, compact: false };
@@ -112,7 +112,7 @@ export class EventIndex implements BudgetUser {
     this.due.compact ||= seen.beginIndex !== log.begin.index;
     seen.beginIndex = log.begin.index;
     if (this.isPaused) return;
-    // The acknowledgements of these records go out first.
+    // Wait a moment, so that the acknowledgements of these records are sent first.
     this.timer ??= this.options.clock.after(1, () => {
       this.timer = undefined;
       this.proceed();
@@ -120,8 +120,8 @@ export class EventIndex implements BudgetUser {
   }
 
   /**
-   * Runs a query, after indexing the applied records up to `through` unless that would take long. The caller must scan
-   * the log after `tree.tail`, and all of it if the result is undefined. The query may run more than once.
+   * Runs a query, after indexing the applied records up to `through` unless that would take too long. The caller must
+   * scan the log after `tree.tail`, or the whole log if the result is undefined. The query may run more than once.
    */
   async query<Result>(through: number, run: (tree: IndexTree) => Promise<Result>): Promise<Result | undefined> {
     const target = Math.min(through, this.log.state.appliedIndex);
@@ -216,7 +216,7 @@ export class EventIndex implements BudgetUser {
     return active.memoryBytes >= limit || active.logBytes >= limit;
   }
 
-  /** After a small log was rewritten, indexing it again is the cheapest way to free the expired copies. */
+  /** After a small log was rewritten, reindexing it is the cheapest way to free the expired copies. */
   private isMostlyExpired(tree: IndexTree): boolean {
     const { begin, storedBytes } = this.log;
     if (storedBytes > LIMITS.rewrittenBytes) return false;
@@ -335,14 +335,14 @@ export class EventIndex implements BudgetUser {
     this.pausedUntilMs = clock.nowMs() + LIMITS.indexRetryMs;
   }
 
-  /** Deletes the index, which is then built again from the log. */
+  /** Deletes the index, which is then rebuilt from the log. */
   private discard(): void {
     const { indexFolder } = this.options.stored;
     this.discards++;
     const running = [...this.tasks.values()];
     const remove = async (): Promise<void> => {
       await Promise.all(running);
-      // Runs go first, so that a crash leaves none that points to a missing copy.
+      // Delete runs first, so that a crash cannot leave a run that points to a missing copy.
       const names = await indexFolder.list();
       for (const name of new Set([...names.filter(isRunName), ...names])) await indexFolder.remove(name);
     };

@@ -7,7 +7,7 @@ export interface IndexOutput {
 export interface IndexFolder {
   /** The size of a log segment. Index files scale with it, so that retention frees both at a similar rate. */
   readonly segmentBytes: number;
-  /** Whether the disk stays above its minimum of free space after this many more bytes. */
+  /** Whether the disk would keep its minimum free space after writing this many bytes. */
   readonly hasSpaceFor: (bytes: number) => boolean;
   list(): Promise<string[]>;
   /** Reads exactly `bytes` bytes. */

@@ -6,14 +6,14 @@ import type { Span } from './posting.js';
 /** Reads a log from the start of a span, in steps that are limited by their size after decompression. */
 export class ForwardScan {
   private readonly log: CommittedLog;
-  /** Stored bytes per decompressed byte in the last step. It avoids reading records that will not fit. */
+  /** The ratio of stored to decompressed bytes in the last step. Used to avoid reading records that will not fit. */
   private share = 1;
 
   constructor(log: CommittedLog) {
     this.log = log;
   }
 
-  /** The first records of a span; at least one. */
+  /** Returns the first records of a span, at least one. */
   async read({ from, to }: Span): Promise<LogRecord[]> {
     const records = await this.log.read(logIndex(from), logIndex(to), Math.ceil(this.share * LIMITS.readChunkBytes));
     let [count, stored, plain] = [0, 0, 0];

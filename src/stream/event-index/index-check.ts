@@ -11,15 +11,17 @@ import { Run } from './run.js';
 
 export interface CheckedIndex {
   readonly incarnation: string;
-  /** Retention has removed the records up to this log index, and possibly their copies. It can advance. */
+  /**
+   * Retention has removed the records up to this log index, and possibly their copies. May advance during the check.
+   */
   readonly removedThrough: () => number;
-  /** The runs of an open index. Without them, the check takes those that opening the index would keep. */
+  /** The runs of an open index. If absent, the check uses the runs that opening the index would keep. */
   readonly runs?: () => readonly string[] | undefined;
 }
 
 /**
- * Verifies every block and event copy of an index, and describes the first corruption. The index may be flushed and
- * merged meanwhile. Rejects with {@link IndexFault} if a file cannot be read for another reason.
+ * Verifies every block and event copy of an index, and describes the first corruption. Flushes and merges may run
+ * concurrently. Rejects with {@link IndexFault} if a file cannot be read for another reason.
  */
 export async function findIndexFault(files: IndexReader, index: CheckedIndex): Promise<string | undefined> {
   const known = index.runs?.();
@@ -56,7 +58,7 @@ async function faultOf(check: () => Promise<unknown>): Promise<string | undefine
   }
 }
 
-/** Record keys lead to all event copies in the order of the files, so the other keys need not be followed. */
+/** Record keys reference all event copies in file order, so the other keys need not be followed. */
 async function checkRun(run: Run, copies: CopyFiles, { incarnation, removedThrough }: CheckedIndex): Promise<void> {
   const seed = crc32(incarnation);
   for await (const leaf of run.leaves()) {

@@ -113,7 +113,7 @@ export class IndexTree {
     return verified(await this.read(address, length), this.seed, 'a copy');
   }
 
-  /** Starts a new active table. No record may be half added, and no table frozen. */
+  /** Starts a new active table. Must not be called while a record is partly added or another table is frozen. */
   freeze(): void {
     this.frozen = this.active;
     this.active = new MemoryTable(this.frozen, this.seed);

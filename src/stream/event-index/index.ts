@@ -1,3 +1,5 @@
+/** Indexes a stream's events by namespace, id, parent and delivery time in a log-structured merge tree. */
+
 export { IndexBudget } from './budget.js';
 export { childPostings } from './children.js';
 export { EventIndex, type IndexObserver } from './event-index.js';

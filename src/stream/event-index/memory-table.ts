@@ -16,13 +16,13 @@ import type { RunWriter } from './run-writer.js';
 import { scheduleKeysOf } from './schedule-keys.js';
 import { snapshotEntry } from './snapshot-keys.js';
 
-/** The offset of an entry, and the arrays that sort it. */
+/** The memory per entry for its offset and the sort arrays. */
 const ENTRY_OVERHEAD_BYTES = 48;
 /** Each sorted group of entries is at least this many times as long as the next. */
 const GROUP_RATIO = 4;
 const POSTINGS_AT_ONCE = 1024;
 
-/** The newest part of an index. A record counts once `tail` has reached it. Entries are sorted on demand. */
+/** The newest part of an index. A record is covered once `tail` has reached it. Entries are sorted on demand. */
 export class MemoryTable implements IndexPart, KeyCursor {
   readonly after: number;
   tail: LogTail;

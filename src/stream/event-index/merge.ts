@@ -10,7 +10,7 @@ const INPUTS_MAX = 16;
 /** A run is merged with the newer runs when they are this many times its size, which keeps the count logarithmic. */
 const SIZE_RATIO = 2.5;
 
-/** Chooses the consecutive runs to merge next, if any. `fits` tells whether the disk has space for the output. */
+/** Chooses the consecutive runs to merge next, if any. `fits` reports whether the disk has space for the output. */
 export function runsToMerge(all: readonly Run[], removedThrough: number, fits: (bytes: number) => boolean): Run[] {
   const runs = all.filter(({ tail }) => tail.index > removedThrough);
   let newerBytes = bytesOf(runs);
@@ -36,7 +36,7 @@ interface Input {
   key: string;
 }
 
-/** Writes one run with the rows of several, except for those that retention has removed. */
+/** Merges several runs into one, dropping the rows that retention has removed. */
 export async function mergeRuns(
   folder: Pick<IndexFolder, 'read' | 'write'>,
   job: MergeJob,

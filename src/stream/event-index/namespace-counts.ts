@@ -5,7 +5,7 @@ import type { IndexTree } from './index-tree.js';
 import { compareKeys, keyAfter, keyOf, keyRangesOf, textOf } from './keys.js';
 import type { KeyCursor, KeySummary, Span } from './posting.js';
 
-/** A part's cursor and the key that it is at. */
+/** A part's cursor and its current key. */
 interface Head {
   readonly cursor: KeyCursor;
   key: string | undefined;

@@ -15,7 +15,7 @@ export async function recordOf(tree: IndexTree, counter: number): Promise<Postin
   return record !== undefined && record.first <= counter ? record : undefined;
 }
 
-/** The actor of an event, if the posting of its record shows it. */
+/** Returns the actor of an event, if it can be derived from its record's posting. */
 export function actorIn(record: Posting, counter: number): number | undefined {
   return counter === record.last || record.firstActor !== MIXED_ACTORS ? record.lastActor : undefined;
 }

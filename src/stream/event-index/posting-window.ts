@@ -57,7 +57,7 @@ export class PostingWindow {
     let names = 0;
     for (const { from, end, isExact } of ranges) {
       for (let next = isExact ? from : cursor.seek(from); ; ) {
-        // Most calls finish at once, and awaiting them would cost more than they do.
+        // Most calls complete synchronously, and an `await` would cost more than the call itself.
         const key = next instanceof Promise ? await next : next;
         if (key === undefined || key >= end) break;
         if (++names > this.limits.names && !isExact) return false;
@@ -87,7 +87,7 @@ export class PostingWindow {
     postings.sort((left, right) => step * (left.index - right.index));
     const [nearest, excess] = [postings[0], postings[limits.postings]];
     if (nearest !== undefined && excess?.index === nearest.index) {
-      // So many namespaces of one record match that it is read from the log.
+      // Too many namespaces of this record match, so read it from the log instead.
       postings.splice(0, postings.length, { ...nearest, length: 0 });
       this.endBefore(nearest.index + step);
     } else if (excess !== undefined) this.endBefore(excess.index);

@@ -5,7 +5,7 @@ import { commonCopiedSize, copiedSize, type OpenBatch, writeEvent, writeKey } fr
 import { counterKey, KEY_KINDS, keyOf } from './keys.js';
 import type { Posting } from './posting.js';
 
-/** A namespace is copied unless it has at least this share and this many bytes of a record. */
+/** A namespace's events are copied unless they make up at least this fraction and this many bytes of a record. */
 const LOG_SHARE = 1 / 16;
 const LOG_BYTES = 2048;
 /** A batch stores a repeated type once, and a copy stores it per event. This limits the growth per event. */
@@ -14,7 +14,7 @@ const EVENTS_AT_ONCE = 512;
 
 /**
  * The posting of a record key points to one locator per event: the distance from the event's copy to the first locator
- * (4 bytes) and the length of the copy (4 bytes; 0 if there is none). Copies verify themselves, so locators need no
+ * (4 bytes) and the length of the copy (4 bytes; 0 if there is none). Copies are checksummed, so locators need no
  * checksum.
  */
 export const LOCATOR_BYTES = 8;

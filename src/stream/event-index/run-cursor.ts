@@ -51,7 +51,7 @@ export class RunCursor implements KeyCursor {
     }
   }
 
-  /** Reads only the first and the last row, because each row knows how many events precede it. */
+  /** Reads only the first and the last row, because each row stores how many events precede it. */
   async summarize(key: string, span: Span): Promise<KeySummary | undefined> {
     const oldest = await this.edge(key, span, false);
     const newest = oldest && (await this.edge(key, span, true));

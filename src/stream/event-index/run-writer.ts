@@ -11,7 +11,7 @@ const WRITE_BYTES = 128 * 1024;
 export class RunWriter {
   private readonly output: IndexOutput;
   private readonly coverage: RunCoverage;
-  /** The leaf comes first. */
+  /** One builder per tree level, starting with the leaf. */
   private readonly levels = [new BlockBuilder()];
   private readonly unwritten = new ByteSink();
   private writtenBytes = HEADER_BYTES;

@@ -39,7 +39,7 @@ export interface BlockBudget {
   charge(run: Run, bytes: number): void;
 }
 
-/** The JavaScript objects of a cached block. */
+/** The memory overhead of a cached block's JavaScript objects. */
 const BLOCK_OVERHEAD_BYTES = 300;
 
 /** An immutable file of sorted keys and their postings. */

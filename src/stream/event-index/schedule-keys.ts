@@ -72,7 +72,7 @@ export interface SchedulePage {
 
 type Seeker = Pick<KeyCursor, 'seek'>;
 
-/** Merges the keys of all parts. `isStored` tells whether an event counter is within the log being queried. */
+/** Merges the keys of all parts. `isStored` reports whether an event counter is within the log being queried. */
 export async function schedulePage(
   cursors: readonly Seeker[],
   { order, from, end, limit, turns }: ScheduleQuery,

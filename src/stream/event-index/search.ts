@@ -51,7 +51,7 @@ export class Search {
   private readonly logScan: BackwardScan | ForwardScan;
   private readonly limits: { postings: number; names: number };
   private known: { readonly tree: IndexTree; readonly window: PostingWindow } | undefined;
-  /** The bytes that may be scanned in vain before the index is tried. */
+  /** The number of bytes that may be scanned without a match before the index is tried. */
   private scanBudget: number;
   private isFollowing = false;
 
@@ -73,7 +73,7 @@ export class Search {
     const span = { from, to: Math.min(to, index.log.commitIndex) };
     const scans = this.scanBudget > 0 || (this.isFollowing && span.to - from < FOLLOWED_RECORDS);
     const step = scans ? undefined : await index.query(span.to, (tree) => this.step(tree, span));
-    // The index forgets removed records silently. The log reports them.
+    // The index drops removed records silently, so fall back to the log, which reports them.
     const valid = from > index.log.begin.index ? step : undefined;
     const found = valid === undefined || valid.kind === 'log' ? await this.scan(valid ?? span) : valid;
     this.isFollowing = !this.query.backwards && found.through === span.to;

@@ -5,12 +5,13 @@ import type { PackedBody } from '../../wire/index.js';
 import type { StreamOptions } from '../stream-group.js';
 
 const POLL_MS = 20;
-/** Shorter than the time after which a client gives up on a node and treats the outcome as unknown. */
+/** Shorter than the timeout after which a client abandons a node and treats the outcome as unknown. */
 const WAIT_MS = 300;
 
 /**
- * Throws UPGRADE_NEEDED unless every member supports delivery times. Followers check too, before they forward. A new
- * cluster takes a moment to activate its version, so a replica that has just started waits, and then asks for a retry.
+ * Throws UPGRADE_NEEDED unless every cluster member supports delivery times. Followers check too, before they forward.
+ * A new cluster takes a moment to activate its version, so a replica that has just started waits briefly and then
+ * throws the retryable NOT_READY.
  */
 export async function requireScheduling(
   { activeVersion, clock }: StreamOptions,
@@ -29,7 +30,7 @@ export async function requireScheduling(
   }
 }
 
-/** The error for a batch with an event that would expire before it is due. */
+/** Returns an error if the batch has an event that would expire before it is due. */
 export function refusalByAge(options: StreamOptions, { body, count }: PackedBody): FlotillaError | undefined {
   const { group, clock, initialSettings } = options;
   const { maxAgeMs = 0 } = group.state.machine.settings ?? initialSettings ?? {};

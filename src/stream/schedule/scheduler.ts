@@ -23,7 +23,7 @@ type SchedulerOptions = Pick<StreamOptions, 'group' | 'clock' | 'deadlines' | 'b
 /** Appends an update and a batch atomically. */
 type AppendUpdate = (update: EncodedScheduleUpdate, body: PackedBody) => Promise<Proposed>;
 
-/** Failures that come with a leader change. */
+/** Errors that are expected during a leader change. */
 const EXPECTED: ReadonlySet<string> = new Set(['NOT_LEADER', 'NOT_READY', 'OUTCOME_UNKNOWN', 'SHUTTING_DOWN']);
 
 /** Releases and cancels scheduled events on the stream's leader. It holds one deadline and no events. */
@@ -32,7 +32,7 @@ export class Scheduler {
   private readonly source: ScheduleSource;
   private readonly append: AppendUpdate;
   private readonly deadline: Deadline;
-  /** Each change reads the schedule that the previous one left. */
+  /** Serializes changes, so that each one reads the schedule that the previous one produced. */
   private readonly changes = new Semaphore(1);
   /** The delivery time for which the deadline is set. */
   private plannedMs = NEVER_MS;
@@ -57,7 +57,7 @@ export class Scheduler {
     const { clock } = this.options;
     const wakeMs = clock.nowMs() + (clock.isExact === true ? waitMs : Math.min(waitMs, LIMITS.scheduleClockMs));
     this.deadline.set(Math.max(wakeMs, this.pausedUntilMs));
-    // After a restart, opening the index can take a while, so that starts before the event is due.
+    // Opening the index can be slow after a restart, so start before the event is due.
     const { index, group } = this.source;
     if (waitMs < LIMITS.indexIdleMs && !index.isOpen) void index.query(group.state.appliedIndex, async () => undefined);
   }
@@ -100,7 +100,7 @@ export class Scheduler {
     });
   }
 
-  /** Counts the pending events before `begin`, and finds the latest of their times that has passed. */
+  /** Counts the pending events before `begin`, and finds their latest delivery time that has already passed. */
   private async survey(begin: LogBegin): Promise<{ count: number; overdueMs: number }> {
     const reachedMs = this.reachedMs() ?? 0;
     let [count, overdueMs] = [0, 0];
