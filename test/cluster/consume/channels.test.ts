@@ -1,4 +1,6 @@
-/** Channels on real nodes: every subscriber gets all that a channel selects, at any node, until it is deleted. */
+/**
+ * Tests channels on real nodes: every subscriber on any node receives the matching events until the channel is deleted.
+ */
 import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,7 +14,7 @@ import { until } from '../../support/until.js';
 const EVENTS = 300;
 
 test(
-  'every subscriber at every node gets all that the channel selects, and ends with NOT_FOUND when it is deleted',
+  "subscribers on every node receive a channel's events, and fail with NOT_FOUND when it is deleted",
   withReadyCluster({}, async (cluster) => {
     const client = cluster.client();
     const channel = client.channel('Big-Orders');
@@ -56,7 +58,7 @@ test(
         wanted,
       );
 
-    // A node that was away meanwhile, and one that begins anew, know it from the log or a checkpoint.
+    // A restarted node recovers the channel from its log or a checkpoint.
     const leader = await cluster.leader();
     await leader.kill('SIGKILL');
     leader.start();
@@ -64,7 +66,7 @@ test(
     await until('they go on through the death of a leader', () => seen.every(({ length }) => length >= 500));
 
     await client.channel('BIG-ORDERS').delete();
-    // One that is made anew is another: nobody goes on by it unasked.
+    // A recreated channel is a different channel, so existing subscribers must not switch to it.
     await channel.create({ glob: '/other' });
     for (const outcome of await ended) {
       assert.equal(outcome.status, 'rejected');
@@ -77,7 +79,7 @@ test(
 );
 
 test(
-  'channels outlive the records that made them: in checkpoints, a snapshot, a backup, and what is restored of it',
+  'channels survive log compaction, snapshot transfer, backup and restore',
   withReadyCluster({ args: ['--segment-bytes', '1MiB', '--max-events', '10'] }, async (cluster) => {
     const client = cluster.client();
     const kept = await client.channel('kept').create({ glob: '/kept/**', exclude: '/kept/not' });
@@ -126,11 +128,11 @@ test(
 );
 
 test(
-  'a stream has as many channels as it may, and one more is refused until another is deleted',
+  'creating a channel above the limit is rejected until another one is deleted',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const client = cluster.client();
     const names = Array.from({ length: LIMITS.channels }, (_, n) => `channel-${n}`);
-    // Each such call dials by itself: hundreds at once take a slow machine longer than a client waits to connect.
+    // Each call opens its own connection. On a slow machine, hundreds at once would exceed the connect timeout.
     while (names.length > 0) await Promise.all(names.splice(0, 16).map((name) => client.channel(name).create()));
     await assert.rejects(client.channel('more').create(), { code: 'LIMIT_REACHED', message: /256 channels/ });
     assert.equal((await client.channel('CHANNEL-7').create()).name, 'channel-7', 'that one is there');
@@ -141,7 +143,7 @@ test(
 );
 
 test(
-  'the command line makes channels, shows them, reads by them, and deletes them',
+  'the CLI creates, shows, reads and deletes channels',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const run = async (...args: string[]) => {
       const result = await flotilla(['-H', cluster.node(1).address, ...args]);

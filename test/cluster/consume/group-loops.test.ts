@@ -1,11 +1,11 @@
-/** A loop over the events of a group: what becomes of an event shows by how the loop goes on. */
+/** Tests iterating over a consumer group, where the loop's control flow determines how each event is settled. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ConsumerGroup, FlotillaClient } from '../../../src/client/index.js';
 import { withTestCluster } from '../../support/in-memory.js';
 import { until } from '../../support/until.js';
 
-/** A group that has so many events before it, one a namespace. */
+/** Appends `count` events, each in its own namespace, and returns a consumer group for them. */
 async function groupOf(client: FlotillaClient, count: number): Promise<ConsumerGroup> {
   await client.append(Array.from({ length: count }, (_, n) => ({ namespace: `/jobs/${n}`, data: String(n) })));
   // No test outlasts this timeout, so it is never the cause of a redelivery.
@@ -15,7 +15,7 @@ async function groupOf(client: FlotillaClient, count: number): Promise<ConsumerG
 const acknowledged = async (group: ConsumerGroup): Promise<number> => (await group.info()).acknowledged;
 
 test(
-  'an event is done when the loop asks for the next one; the signal ends the loop there',
+  'an event is acknowledged when the loop requests the next one, and an abort ends the loop there',
   withTestCluster({}, async ({ client }) => {
     const group = await groupOf(client, 50);
     const seen: string[] = [];
@@ -43,7 +43,7 @@ test(
 );
 
 test(
-  'a loop that is left by break gives its event back, and the one that waited behind it',
+  'breaking out of a loop releases the current event and the prefetched one',
   withTestCluster({}, async ({ client }) => {
     const group = await groupOf(client, 3);
     for await (const { event } of group) {
@@ -59,7 +59,7 @@ test(
 );
 
 test(
-  'what was answered for before the loop is left stays so, also where an error ends it',
+  'events settled before a loop exits stay settled, even if it exits with an error',
   withTestCluster({}, async ({ client }) => {
     const group = await groupOf(client, 3);
     for await (const delivery of group) {
@@ -80,7 +80,7 @@ test(
 );
 
 test(
-  'a loop that waits for an event can be left, and ends with its group',
+  'a waiting loop ends on return(), and fails when its group is deleted',
   withTestCluster({}, async ({ client }) => {
     const group = await groupOf(client, 1);
     const loop = group.deliveries();
@@ -100,7 +100,7 @@ test(
 );
 
 test(
-  'an answer that was refused settles nothing: the event comes again after its pause',
+  'a rejected respond() leaves the event unsettled, and it is redelivered after the backoff',
   withTestCluster({}, async ({ client }) => {
     const group = await groupOf(client, 1);
     const attempts: number[] = [];
@@ -116,7 +116,7 @@ test(
 );
 
 test(
-  'the process warns of the first failure of a handler that nobody else hears of',
+  'without onFailure, only the first handler failure emits a process warning',
   withTestCluster({}, async ({ client }) => {
     const group = await groupOf(client, 2);
     const warnings: Error[] = [];
@@ -141,7 +141,7 @@ test(
 );
 
 test(
-  'what onFailure throws ends the member with just that, and its event comes again',
+  'an error thrown by onFailure stops the consumer with that error, and the event is redelivered',
   withTestCluster({}, async ({ client }) => {
     const group = await groupOf(client, 1);
     await assert.rejects(group.run('no function' as unknown as () => void), { code: 'INVALID_ARGUMENT' });
@@ -151,7 +151,7 @@ test(
     };
     await assert.rejects(group.run(fail, { onFailure: fail }), (error) => error === mistake);
     for await (const { attempt } of group) {
-      // It may have come to the member once more before that had left.
+      // The event may have been redelivered once more before the first consumer left.
       assert.ok(attempt > 1);
       break;
     }
@@ -159,7 +159,7 @@ test(
 );
 
 test(
-  'a group that retention has overtaken counts what it skipped, and a reset reaches the member that works',
+  'a group counts the events that it lost to retention, and a reset reaches a running consumer',
   withTestCluster({}, async ({ client }) => {
     const group = client.group('slow');
     await group.create();
@@ -180,7 +180,7 @@ test(
 );
 
 test(
-  'a handler that ends its member at once has its event acknowledged',
+  'a handler that stops its own consumer still has its event acknowledged',
   withTestCluster({}, async ({ client }) => {
     await client.produce({ namespace: '/a' });
     const stop = new AbortController();

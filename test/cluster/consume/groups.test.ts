@@ -1,4 +1,4 @@
-/** Consumer groups on real nodes: every event is done once, whatever becomes of members and leaders. */
+/** Tests that consumer groups on real nodes process every event despite consumer and leader failures. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Delivery, GroupOptions } from '../../../src/client/index.js';
@@ -20,12 +20,12 @@ async function fill(cluster: Cluster, count = EVENTS): Promise<void> {
 }
 
 interface Members {
-  /** Rejects where they can't go on. */
+  /** Rejects if a consumer fails. */
   readonly ended: Promise<unknown>;
   readonly stop: () => Promise<void>;
 }
 
-/** So many members, each a client of its own. */
+/** Starts `count` consumers, each with its own client. */
 function members(
   cluster: Cluster,
   count: number,
@@ -42,7 +42,7 @@ function members(
     });
   });
   const ended = Promise.all(running);
-  // Its failure is reported where it is awaited.
+  // The failure is reported wherever `ended` is awaited.
   ended.catch(() => undefined);
   return {
     ended,
@@ -54,7 +54,7 @@ function members(
 }
 
 test(
-  'members share all events of a group, each namespace in its order, through the death of the leader',
+  "consumers share a group's events in namespace order, even if the leader dies",
   withReadyCluster({}, async (cluster) => {
     await fill(cluster);
     const done = new Map<string, number>();
@@ -86,7 +86,7 @@ test(
 );
 
 test(
-  'an answer to an event is there once, however often the event was delivered',
+  'a response is appended exactly once, however often its event is delivered',
   withReadyCluster({}, async (cluster) => {
     await fill(cluster, 300);
     let failures = 0;
@@ -111,7 +111,7 @@ test(
 );
 
 test(
-  'an event that nobody can deal with is parked, and the others go on; a group is set back, and deleted',
+  'an event that always fails is parked without blocking others, and the group can be reset and deleted',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     await fill(cluster, 100);
     const client = cluster.client();
@@ -143,7 +143,7 @@ test(
 );
 
 test(
-  'the command line makes groups, shows them, and takes part in them',
+  'the CLI creates, shows and consumes from consumer groups',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     await fill(cluster, 30);
     const run = async (...args: string[]) => {
@@ -171,7 +171,7 @@ test(
 );
 
 test(
-  'the example of docs/guides/consumer-groups.md does what it says',
+  'the example in docs/guides/consumer-groups.md runs as documented',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     assert.equal(await outputOf('guides/consumer-groups.md', 'deliveries(', cluster.node(1)), '42\n');
     assert.equal((await cluster.client().group('billing').info()).acknowledged, 2);

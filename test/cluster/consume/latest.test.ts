@@ -61,7 +61,7 @@ test(
       assert.deepEqual(payments, ['card']);
     });
 
-    await context.test('pages show one state in both directions while it changes', async () => {
+    await context.test('pagination in either direction returns a consistent state during writes', async () => {
       for (const backwards of [false, true]) {
         await fill('/pages');
         const values: string[] = [];

@@ -1,4 +1,4 @@
-/** Parked events on real nodes: they come to their group again, each once, whatever becomes of the leader. */
+/** Tests that parked events on real nodes are replayed exactly once despite leader failures. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
@@ -11,7 +11,7 @@ import { until } from '../../support/until.js';
 const EVENTS = 400;
 
 test(
-  'parked events come to their group again, each exactly once, though the leader dies meanwhile',
+  'parked events are replayed exactly once, even if the leader dies during the replay',
   withTestCluster({ nodes: 3 }, async (cluster) => {
     const client = cluster.connect();
     await client.append(
@@ -36,7 +36,7 @@ test(
     await until('all are parked', async () => (await group.info()).parked === EVENTS);
     isBroken = false;
 
-    // A hundred at a time, while one leader after another dies.
+    // Replays 100 events at a time while successive leaders are killed.
     let [replayed, kills, unknown] = [0, 0, 0];
     while ((await group.info()).parked > 0) {
       const replay = group.replayParked({ limit: 100 }).catch((error: unknown) => {
@@ -68,7 +68,7 @@ test(
 );
 
 test(
-  'the command line lists parked events, replays some, and drops others; it changes a group, and shows its members',
+  'the CLI lists, replays and drops parked events, changes a group and shows its consumers',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const client = cluster.client();
     await client.append([

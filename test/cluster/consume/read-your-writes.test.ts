@@ -9,10 +9,10 @@ import { scaled } from '../../support/scale.js';
 const ROUNDS = scaled(10, 100);
 
 test(
-  'what is produced through any node is read at once at any other, and by itself without asking anybody',
+  'a write through any node is immediately visible on all nodes, and to a local read on that node',
   withReadyCluster({}, async (cluster, context) => {
     const clients = cluster.nodes.map((node) => node.connect());
-    // Others write too: a node's commit index then runs behind the leader's in many ways.
+    // Concurrent writes make the followers' commit indexes lag behind the leader's by varying amounts.
     const library = cluster.client();
     const others = new RecordedProducers((event) => library.produce(event), { workers: 4, name: 'others' });
     try {

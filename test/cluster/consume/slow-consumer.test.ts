@@ -20,11 +20,11 @@ const EVENTS_PER_BATCH = 2;
 const EVENT_BYTES = 128 * KiB;
 const EVENTS = BATCHES * EVENTS_PER_BATCH;
 const STALLED_READERS = 32;
-/** A node that queued what its readers do not take would hold all events for each of them: 1.25 GiB. */
+/** A node that buffered all unread events for each stalled reader would need 1.25 GiB. */
 const GROWTH_MAX_BYTES = 300 * MiB;
 
 test(
-  'consumers that stop reading cost a node little memory, and nobody else any time',
+  'stalled readers cost a node little memory and do not delay other clients',
   withReadyCluster({ args: ['--max-cache-memory', '8MiB'] }, async (cluster, context) => {
     const node = cluster.node(2);
     const client = node.connect();
@@ -33,12 +33,12 @@ test(
       const data = Buffer.alloc(EVENT_BYTES, 'x');
       const batch = Array.from({ length: EVENTS_PER_BATCH }, () => newEvent({ namespace: '/large', data }));
       for (let sent = 0; sent < BATCHES; sent++) await append(client, batch);
-      // Whatever a reader costs at all is part of what is compared with.
+      // Reads once first, so that the baseline includes the fixed cost of serving reads.
       assert.equal((await readThrough(client)).length, EVENTS);
       const before = await residentBytes(node);
       const sentBefore = await metric(node, 'flotilla_events_out_total');
       for (let reader = 0; reader < STALLED_READERS; reader++) {
-        // Some read what there is, some tail; some as stored, some as plain events.
+        // Mixes bounded reads with tails, and packed batches with plain events.
         stalled.push(readNothing(node, { tail: reader % 2 === 0, packed: reader % 4 < 2 }));
       }
       await until(
@@ -63,7 +63,7 @@ test(
 );
 
 test(
-  'a tail that is not read holds some megabytes in the client, also of the largest batches',
+  'an unread tail buffers only a few megabytes in the client, even with the largest batches',
   withReadyCluster({ nodes: 1 }, async (cluster, context) => {
     const client = cluster.client();
     const batch = Array.from({ length: 15 }, () => ({ namespace: '/large', data: Buffer.alloc(MiB, 'x') }));
@@ -84,10 +84,10 @@ test(
   }),
 );
 
-/** A consumer whose connection takes the first 64 KiB, as HTTP/2 has it, and nothing more. */
+/** Starts a reader that accepts only HTTP/2's initial flow control window of 64 KiB. */
 function readNothing(node: ClusterNode, request: Partial<proto.ReadRequest>): ClientHttp2Session {
   const session = connect(`http://${node.address}`);
-  // It is cut off at the end of the test.
+  // The session is destroyed at the end of the test.
   session.on('error', () => undefined);
   const stream = session.request({
     ':method': 'POST',

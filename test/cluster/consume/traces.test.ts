@@ -1,4 +1,4 @@
-/** What an event caused, told by real nodes: after everything that happens to them, and by way of every door. */
+/** Tests causation traces on real nodes, across faults and through the client and the CLI. */
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,20 +10,20 @@ import type { ClusterNode } from '../../support/processes/cluster-node.js';
 import { flotilla } from '../../support/processes/command-process.js';
 import { until } from '../../support/until.js';
 
-/** Some megabytes of events that nothing caused: segments are sealed behind them. */
+/** Appends enough unrelated events to seal a segment. */
 async function makeNoise(client: FlotillaClient): Promise<void> {
   await Promise.all(
     Array.from({ length: 200 }, () => client.produce({ namespace: '/noise', data: 'x'.repeat(8 * 1024) })),
   );
 }
 
-/** The runs and event copies of a node's index. */
+/** Returns the paths of a node's index files: its runs and event copies. */
 function indexesOf(cluster: Cluster, { actor }: ClusterNode): string[] {
   const folder = join(cluster.dataDir, `node-${actor}`, 'groups', '1', 'index');
   return (existsSync(folder) ? readdirSync(folder) : []).map((name) => join(folder, name));
 }
 
-/** Every byte behind the header is another one. */
+/** Flips a bit in every byte after the header. */
 function damage(path: string): void {
   writeFileSync(
     path,
@@ -32,7 +32,7 @@ function damage(path: string): void {
 }
 
 test(
-  'every node tells the same of what an event caused, after a power cut, with damaged indexes, and behind retention',
+  'every node returns the same trace after a crash and index corruption, and retention truncates it',
   withReadyCluster({ args: ['--segment-bytes', '1MiB', '--max-cache-memory', '1MiB'] }, async (cluster) => {
     const client = cluster.client();
     const order = await client.produce({ namespace: '/orders/7/placed', type: 'order' });
@@ -78,7 +78,7 @@ test(
 );
 
 test(
-  'the command line draws the tree, and a group that answers an event is in it',
+  "the CLI draws the causation tree, including a consumer group's responses",
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const client = cluster.client();
     const order = await client.produce({ namespace: '/orders/7', type: 'placed' });
@@ -121,7 +121,7 @@ test(
 );
 
 test(
-  'the example of docs/guides/tracing.md does what it says',
+  'the example in docs/guides/tracing.md runs as documented',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const output = await outputOf('guides/tracing.md', 'trace(', cluster.node(1));
     assert.equal(output, "[ '/payments/42', '/mails/42' ]\n");

@@ -1,4 +1,4 @@
-/** Webhooks on real nodes: a target gets every event in its order, whatever becomes of it and of leaders. */
+/** Tests that webhooks on real nodes deliver every event in order despite target and leader failures. */
 import assert from 'node:assert/strict';
 import type { ServerResponse } from 'node:http';
 import { test } from 'node:test';
@@ -11,14 +11,14 @@ import { until } from '../../support/until.js';
 
 const ALLOWED = ['--webhook-allow', '127.0.0.1'];
 
-/** Ids of events that were appended one after another. */
+/** Appends `count` events and returns their ids in order. */
 async function append(client: FlotillaClient, count: number): Promise<string[]> {
   const events = Array.from({ length: count }, (_, n) => ({ namespace: `/orders/${n % 5}`, data: String(n) }));
   return (await client.append(events)).ids();
 }
 
 test(
-  'a target gets every signed event once and in order, through the death of leaders, and every attempt is listed',
+  'a target receives every event signed and in order across leader deaths, and the attempts are listed',
   withReadyCluster({ args: ALLOWED }, async (cluster) => {
     const client = cluster.client();
     const receiver = await Receiver.start();
@@ -35,7 +35,7 @@ test(
     await until('all have come', () => new Set(receiver.ids).size === ids.length, {
       state: () => `${receiver.requests.length}\n${cluster.logs()}`,
     });
-    // What a leader had sent and not written down when it was killed comes again, at once: one event each time.
+    // A killed leader may not have recorded its last delivery, so each kill can repeat one event.
     const inOrder = receiver.ids.filter((id, at) => id !== receiver.ids[at - 1]);
     assert.deepEqual(inOrder, ids);
     assert.ok(receiver.requests.length <= ids.length + kills.length, `${receiver.requests.length} requests`);
@@ -52,7 +52,7 @@ test(
 );
 
 test(
-  'a target that fails, hangs, sends elsewhere or is away gets all in order once it is well; the attempts say so',
+  'a target that fails, hangs, redirects or is down gets all events in order, and attempts are recorded',
   withReadyCluster({ nodes: 1, args: ['--webhook-allow', '127.0.0.1'] }, async (cluster) => {
     const client = cluster.client();
     const ids = await append(client, 40);
@@ -101,7 +101,7 @@ test(
   }),
 );
 
-/** What a target does with the first request for an event. */
+/** The ways in which the target fails the first request for an event. */
 const MISHAPS: readonly (number | ((response: ServerResponse) => void))[] = [
   500,
   () => undefined,
@@ -112,7 +112,7 @@ const MISHAPS: readonly (number | ((response: ServerResponse) => void))[] = [
 ];
 
 test(
-  'a target that does everything wrong while leaders are killed gets all in order, each acknowledged once',
+  'a faulty target gets all events in order while leaders are killed, each acknowledged once',
   withReadyCluster({ args: ALLOWED }, async (cluster) => {
     const client = cluster.client();
     const ids = await append(client, 2 * MISHAPS.length);
@@ -145,14 +145,14 @@ test(
       attempts.filter(({ status }) => status === 204).map(({ eventId }) => eventId),
       ids,
     );
-    // Only the attempt that was under way at a killed leader has no record.
+    // Only an attempt that was in flight on a killed leader goes unrecorded.
     assert.ok(attempts.length >= receiver.requests.length - kills.length, `${attempts.length} attempts`);
     await receiver.stop();
   }),
 );
 
 test(
-  'an event that no attempt gets across is parked, or pauses the webhook, and so does a target that is gone',
+  'an undeliverable event is parked or pauses the webhook, and 410 Gone pauses it too',
   withReadyCluster({ nodes: 1, args: ALLOWED }, async (cluster) => {
     const client = cluster.client();
     const ids = await append(client, 9);
@@ -196,7 +196,7 @@ test(
 );
 
 test(
-  'what is under way when a webhook is changed or paused comes to its end, and is not sent again',
+  'an in-flight delivery completes and is not repeated when the webhook is changed or paused',
   withReadyCluster({ nodes: 1, args: ALLOWED }, async (cluster) => {
     const client = cluster.client();
     const ids = await append(client, 3);
@@ -228,7 +228,7 @@ test(
 );
 
 test(
-  'the command line makes webhooks, shows, tests and changes them, and gives them new secrets',
+  'the CLI creates, shows, tests and changes webhooks, and rotates their secrets',
   withReadyCluster({ nodes: 1, args: ALLOWED }, async (cluster) => {
     const client = cluster.client();
     const command = (...args: string[]) => flotilla(['-H', cluster.node(1).address, 'webhook', ...args]);
@@ -275,7 +275,7 @@ test(
     assert.match(taken.stderr, /a webhook or consumer group "shop" already exists.* \(ALREADY_EXISTS\)/);
     const wrong = await command('create', 'other', 'ftp://127.0.0.1:1');
     assert.match(wrong.stderr, /^error: url: must be an http or https URL/);
-    // Its events are not for others, and its settings are its own.
+    // A webhook's consumer group cannot be consumed or configured through the group API.
     await assert.rejects(client.group('shop').deliveries().next(), {
       code: 'INVALID_ARGUMENT',
       message: /is a webhook/,
@@ -293,7 +293,7 @@ test(
 );
 
 test(
-  'the example of docs/guides/webhooks.md does what it says',
+  'the example in docs/guides/webhooks.md runs as documented',
   withReadyCluster({ nodes: 1, args: ALLOWED }, async (cluster) => {
     assert.equal(
       await outputOf('guides/webhooks.md', 'createServer', cluster.node(1)),

@@ -1,4 +1,4 @@
-/** What members of groups may say that is wrong, by plain gRPC: it hides the outcome of nothing before it. */
+/** Sends invalid consumer messages over plain gRPC. They must not hide the outcome of earlier settlements. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError } from '../../../src/base/index.js';
@@ -13,7 +13,10 @@ const DONE = { $case: 'done', value: true } as const;
 const PARKED = { $case: 'park', value: 'broken' } as const;
 const LARGEST = String(2n ** 64n - 1n);
 
-/** Joins, says what `say` makes of the first delivery, and returns what became of each request, and of the stream. */
+/**
+ * Joins the group and sends the messages that `say` builds for the first delivery. Returns the outcome of each request
+ * and the error that ended the gRPC stream.
+ */
 async function hear(
   node: ClusterNode,
   group: string,
@@ -74,7 +77,7 @@ function appendTo(stream: string): proto.AppendRequest {
 }
 
 test(
-  'a member hears what became of each settlement, whatever it says that is wrong, at the leader and elsewhere',
+  'a consumer gets the outcome of every settlement despite invalid messages, on any node',
   withReadyCluster({}, async (cluster) => {
     const client = cluster.client();
     await client.produce({ namespace: '/order' });
@@ -89,7 +92,7 @@ test(
         wrong,
       ]);
       assert.equal(heard.at(-1), 'credit: 5000 is more than 1000');
-      // Each is answered when it is settled.
+      // Responses arrive in completion order, so sort them.
       const [twice = '', done, elsewhere = ''] = heard.slice(0, -1).sort();
       assert.match(twice, /^1 settlement\.answers: duplicate answers for one delivery/);
       assert.equal(done, `${LARGEST} settled`);

@@ -25,7 +25,7 @@ async function render(values) {
   return Object.fromEntries(objects.reverse().map((object) => [object.kind, object]));
 }
 
-test('the chart passes helm lint and refuses unknown values', async () => {
+test('the chart passes helm lint and rejects unknown values', async () => {
   for (const values of ['replicas=1,antiAffinity=preferred', EVERYTHING])
     await outputOf('helm', 'lint', '--strict', CHART, '--set', values);
   assert.match((await run('helm', 'template', CHART, '--set', 'backup.enable=true')).stderr, /enable/);
@@ -52,8 +52,8 @@ test('selectors match the nodes but not the backup job, and unready nodes have D
 const addressOf = (ordinal) => `127.0.0.${Number(ordinal) + 2}`;
 
 /**
- * Prepares a pod's volumes as the kubelet does, and returns a function that runs a command in it. Mount paths move into
- * a folder, and pod addresses to loopback.
+ * Prepares a pod's volumes as the kubelet does, and returns a function that runs a command in the pod. Mount paths are
+ * mapped to a directory, and pod addresses to loopback addresses.
  */
 function createPod(folder, name, { containers: [container], volumes, securityContext }, key) {
   const root = join(folder, name);

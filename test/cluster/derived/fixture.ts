@@ -23,7 +23,7 @@ export interface Fixture {
   connectWith(...grants: Grant[]): Promise<FlotillaClient>;
 }
 
-/** One secured node for a file. The returned function gives a test its own stream. */
+/** Starts one secured node per test file. The returned function gives each test its own stream. */
 export async function securedNode(): Promise<
   (body: (fixture: Fixture) => Promise<void>) => (context: TestContext) => Promise<void>
 > {

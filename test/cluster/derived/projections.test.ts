@@ -250,7 +250,7 @@ test(
 );
 
 test(
-  'invalid options and faulty stores are rejected by name',
+  "invalid options and faulty stores are rejected with the option's name",
   withStream(async ({ client }) => {
     assert.throws(() => client.projection('a b'), { message: /^name: / });
     assert.throws(() => client.projection('p', { checkpoint: {} } as never), { message: /"checkpoint"/ });

@@ -8,7 +8,7 @@ import { type Cluster, withReadyCluster } from '../../support/processes/cluster.
 import { until } from '../../support/until.js';
 import { Database, fill, load } from './fixture.js';
 
-/** Too large for a copy in the index. */
+/** A snapshot that is too large to be copied into the index. */
 const LARGE = {
   name: 'large',
   serialize: (count: number) => ({ count, padding: randomBytes(500_000) }),
@@ -124,10 +124,12 @@ test(
   'projections and snapshots on three nodes',
   withReadyCluster({}, async (cluster, context) => {
     const lastId = await fill(cluster.client(), '/a/1', 5);
-    await context.test('work through nodes without a replica', () => throughEveryNode(cluster));
+    await context.test('projections and snapshots work through nodes without a replica', () =>
+      throughEveryNode(cluster),
+    );
     await context.test('the CLI discards snapshots', () => discardByCommand(cluster));
     await context.test('a stale instance commits nothing', () => staleInstance(cluster));
-    await context.test('survive the loss and restart of the leader', () => lostLeader(cluster));
+    await context.test('projections and snapshots survive a leader restart', () => lostLeader(cluster));
     await context.test('invalid snapshots are rejected', () => invalidSnapshots(cluster, lastId));
   }),
 );

@@ -8,7 +8,7 @@ const withStream = await securedNode();
 const WRITER: Grant[] = [{ actions: ['read'] }, { actions: ['append'], namespaces: ['/a/**'] }];
 const PASSWORD = 'long enough';
 
-/** Saves a snapshot that is 1,000 too high. */
+/** Saves a snapshot whose count is 1,000 too high. */
 function forge(client: FlotillaClient): Promise<number> {
   return client.aggregate('/a/1', 1000, (count) => count + 1, { snapshot: { ...SNAPSHOT, every: 1 } }).read();
 }

@@ -41,7 +41,7 @@ test(
 );
 
 test(
-  'concurrent commands keep an invariant, and changes by decide are not saved',
+  'concurrent commands preserve an invariant, and mutations made by decide are not saved',
   withStream(async ({ client, connect }) => {
     const seats = (each: FlotillaClient) =>
       each.aggregate('/a/1', { taken: 0 }, ({ taken }) => ({ taken: taken + 1 }), {
@@ -120,7 +120,7 @@ test(
 );
 
 test(
-  'invalid snapshot options are rejected by name',
+  "invalid snapshot options are rejected with the option's name",
   withStream(async ({ client }) => {
     const cases = { name: undefined, version: Number.NaN, every: 0.5, serialize: String };
     for (const [key, value] of Object.entries(cases))

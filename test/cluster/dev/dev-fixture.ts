@@ -14,7 +14,7 @@ export interface DevFixture {
   readonly port: number;
   /** The command line, starting with `dev`. */
   readonly args: string[];
-  /** The running nodes whose data is in this folder. */
+  /** Returns the pids of the running nodes whose data is in this directory. */
   nodePids(): number[];
   nodesGone(): Promise<unknown>;
 }

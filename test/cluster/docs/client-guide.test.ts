@@ -1,11 +1,11 @@
-/** The programs of docs/guides/typescript.md do what it says. */
+/** Tests that the client examples in the documentation run as documented. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { outputOf } from '../../support/docs.js';
 import { withReadyCluster } from '../../support/processes/cluster.js';
 
 test(
-  'a value is written and read, and orders are typed and paid once',
+  "the TypeScript guide's examples round-trip a value and pay a typed order once",
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const node = cluster.node(1);
     assert.equal(

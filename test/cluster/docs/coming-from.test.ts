@@ -1,4 +1,4 @@
-/** docs/from: what replaces the calls of the systems that Flotilla descends from. */
+/** Tests docs/from, the migration guides for users of Flotilla's predecessors. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -13,7 +13,7 @@ const PAGES = readdirSync(join(ROOT, 'docs/from'));
 
 for (const page of PAGES)
   test(
-    `the commands of docs/from/${page} print what it says`,
+    `the commands in docs/from/${page} print the documented output`,
     withReadyCluster({ nodes: 1, isSecure: page === 'eventflow.md' }, async (cluster, context) => {
       const folder = mkdtempSync(join(tmpdir(), 'flotilla-from-'));
       context.after(() => rmSync(folder, { recursive: true, force: true }));
@@ -22,7 +22,7 @@ for (const page of PAGES)
     }),
   );
 
-test('every call that these pages name is there', () => {
+test('every gRPC method named in the migration guides exists', () => {
   const services: readonly { readonly fullName: string; readonly methods: object }[] = [
     proto.AccessServiceDefinition,
     proto.ChannelServiceDefinition,

@@ -1,4 +1,4 @@
-/** docs/operations/security.md, "A secured cluster", entered in an empty folder. */
+/** Runs the section "A secured cluster" of docs/operations/security.md in an empty directory. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { COMMAND, CommandProcess, killCommands, ROOT } from '../../support/processes/command-process.js';
 import { freePorts } from '../../support/processes/free-ports.js';
 
-test('the guide makes three secured nodes, a limited producer and a consumer, and revokes a key', async (context) => {
+test('the security guide starts three nodes, uses restricted keys and revokes one', async (context) => {
   const cwd = mkdtempSync(join(tmpdir(), 'flotilla-secured-'));
   context.after(async () => {
     await killCommands();

@@ -1,4 +1,4 @@
-/** Flo's walk-through, with `flotilla` for `flo` and for `flo-client`. */
+/** Runs Flo's walk-through, with `flotilla` in place of `flo` and `flo-client`. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as v from 'valibot';
@@ -6,7 +6,7 @@ import { type Cluster, withCluster } from '../../support/processes/cluster.js';
 import { type CommandResult, flotilla, startFlotilla } from '../../support/processes/command-process.js';
 import { until } from '../../support/until.js';
 
-/** Some say localhost, some 127.0.0.1. */
+/** Mixes `localhost` and `127.0.0.1` in the peer addresses. */
 const spell = (port: number, from: number, to: number): string =>
   `${(from + to) % 2 === 0 ? 'localhost' : '127.0.0.1'}:${port}`;
 
@@ -20,7 +20,7 @@ test('the cluster walk-through prints the documented output', withCluster({ spel
 async function walkThrough(cluster: Cluster): Promise<void> {
   await startOneByOne(cluster, [3, 1, 2]);
   const port = String(cluster.node(1).port);
-  /** The manual leaves out -H and -p where they are the defaults. */
+  /** The manual omits -H and -p when they have their default values. */
   const env = { FLOTILLA_CLIENT_PORT: port };
   const run = (...args: string[]): Promise<CommandResult> => flotilla(args, { env });
 
@@ -47,7 +47,7 @@ async function walkThrough(cluster: Cluster): Promise<void> {
 
   await consumesByGlob(cluster);
 
-  // The actor in an id is the node that took the event in.
+  // The actor in an event id is the node that received the event.
   prints(
     await cluster.command(cluster.node(2), ['produce', '-n', '/via', '-d', 'two']),
     '0000000000000000000500002\nSuccessfully produced 1 events to /via\n',
@@ -65,7 +65,7 @@ async function walkThrough(cluster: Cluster): Promise<void> {
   await restOfTheOptions(cluster);
 }
 
-/** Each next one only when the one before is up and has found out that the others are missing. */
+/** Starts each node only after the previous one is up and has reported the others as missing. */
 async function startOneByOne(cluster: Cluster, order: readonly number[]): Promise<void> {
   for (const actor of order) {
     const node = cluster.node(actor);

@@ -8,11 +8,11 @@ import { type Cluster, withReadyCluster } from '../../support/processes/cluster.
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
 import { scaled } from '../../support/scale.js';
 
-/** CHAOS_SECONDS=60 and more is for finding something new; CHAOS_SEED draws the same faults again, at other moments. */
+/** Set CHAOS_SECONDS to 60 or more to search for new bugs. CHAOS_SEED repeats the faults, but not their timing. */
 const CHAOS_MS = Number(process.env['CHAOS_SECONDS'] ?? scaled(6, 120)) * 1000;
 const SEED = Number(process.env['CHAOS_SEED'] ?? scaled(1, 1 + Math.floor(Math.random() * 2 ** 31)));
 const WRITE_PERIOD_MS = 5;
-/** Between two faults: at least, and at random more. */
+/** The pause between faults is CALM_MS plus a random part of CALM_SPREAD_MS. */
 const CALM_MS = 100;
 const CALM_SPREAD_MS = 500;
 
@@ -60,7 +60,7 @@ function produceThrough(
   }, options);
 }
 
-/** Draws one fault after the other. A node that is killed or paused comes back by itself, a little later. */
+/** Injects random faults one at a time. A killed or paused node is brought back automatically after a short delay. */
 class Faults {
   readonly counts = new Map<string, number>();
   private readonly cluster: Cluster;
@@ -79,7 +79,7 @@ class Faults {
     await sleep(CALM_MS + this.random() * CALM_SPREAD_MS);
   }
 
-  /** Heals the network, and waits for the nodes that are away. */
+  /** Heals the network and waits for the killed and paused nodes to return. */
   async end(): Promise<void> {
     this.cluster.network.heal();
     await Promise.all(this.away.values());
@@ -101,7 +101,7 @@ class Faults {
     return this.oneOf(this.network.links);
   }
 
-  /** Pauses a node, or kills it, for up to `awayMs`. */
+  /** Pauses or kills a random node for up to `awayMs`. */
   takeAway(
     leave: (node: ClusterNode) => Promise<unknown>,
     comeBack: (node: ClusterNode) => void,

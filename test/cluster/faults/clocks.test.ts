@@ -11,16 +11,16 @@ const PRELOAD = fileURLToPath(new URL('../../support/faults/shifted-clock.cjs', 
 const MINUTE_MS = 60_000;
 const DAYS_30_MS = 30 * 24 * 60 * MINUTE_MS;
 const EVENTS = 300;
-/** What a busy machine may take for what follows at once. */
+/** The tolerance for delays on a busy machine. */
 const SLACK_MS = 60_000;
 
-/** The next start of a node finds its time of day off by so much. */
+/** Offsets the node's wall clock by `shiftMs` from its next start. */
 function shift(node: ClusterNode, shiftMs: number): void {
   node.program = ['--require', PRELOAD, COMMAND];
   node.environment = { SHIFTED_CLOCK_MS: String(shiftMs) };
 }
 
-/** Events that are ten minutes old; no node runs afterwards. */
+/** Appends events that are ten minutes old, then stops all nodes. */
 async function fill(cluster: Cluster): Promise<void> {
   for (const node of cluster.nodes) shift(node, -10 * MINUTE_MS);
   await cluster.start();
@@ -37,12 +37,12 @@ async function append(cluster: Cluster, node: ClusterNode, count: number): Promi
     .append(Array.from({ length: count }, (_, position) => ({ namespace: '/clock', data: `${position}` })));
 }
 
-/** As this very node knows it. */
+/** Returns the stream info from this specific node. */
 async function show(cluster: Cluster, node: ClusterNode): Promise<StreamInfo> {
   return await cluster.client({ hosts: node.address }).stream();
 }
 
-/** More than is kept by count is appended: when that is given up, the leader has looked at what is too old as well. */
+/** Exceeds maxEvents and waits for the deletion, which proves that the leader has also evaluated the age limit. */
 async function letRetentionLook(cluster: Cluster, leader: ClusterNode): Promise<void> {
   const set = await cluster.command(leader, ['stream', 'set', '--max-events', String(EVENTS + 5)]);
   assert.equal(set.code, 0, set.stderr);

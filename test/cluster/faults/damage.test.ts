@@ -50,7 +50,7 @@ async function produce(client: FlotillaClient, count: number): Promise<void> {
   );
 }
 
-/** Every node votes and has all events; this one can lead, and gives out the same. */
+/** Checks that every node votes and has all events, and that `node` can lead and serves the same events. */
 async function whole(
   cluster: Cluster,
   client: FlotillaClient,
@@ -75,14 +75,14 @@ test(
   withReadyCluster({ args: ARGS }, async (cluster) => {
     const [one, two] = [cluster.node(1), cluster.node(2)];
     const client = cluster.client();
-    // A third each, on all disks before the next: one write never spans segments, and each node is to have two.
+    // Replicates each third before the next. A write never spans segments, and each node needs two segments.
     for (let third = 0; third < 3; third++) {
       await produce(client, 100);
       await cluster.equalDumps();
     }
     const wrote = (node: ClusterNode, words: string): boolean => readFileSync(node.logPath, 'utf8').includes(words);
 
-    // The open segment, which LevelDB would now take for a new database: the node must not vote on it.
+    // Corrupts the active segment so that LevelDB would treat it as new. The node must not vote with it.
     await one.kill('SIGKILL');
     rmSync(join(databaseOf(cluster, one, 'open'), 'CURRENT'));
     one.start();
@@ -93,7 +93,7 @@ test(
       ['damaged-1'],
     );
 
-    // A sealed one: the node goes on, and has what is damaged from the others.
+    // Corrupts a sealed segment. The node keeps running and repairs it from its peers.
     await two.kill('SIGTERM');
     const yesterday = join(cluster.dataDir, 'yesterday');
     cpSync(folderOf(cluster, two), yesterday, { recursive: true });
@@ -103,7 +103,7 @@ test(
     await until('the segment was rebuilt', () => wrote(two, 'a corrupt segment was rebuilt'));
     assert.ok(!wrote(two, 'rejoining the cluster'));
 
-    // The whole folder, as it was before that start, which the others have seen.
+    // Rolls the whole directory back to before the last start, which the peers have seen.
     await produce(client, 20);
     await two.kill('SIGKILL');
     rmSync(folderOf(cluster, two), { recursive: true });
@@ -115,7 +115,7 @@ test(
 );
 
 test(
-  'a node that has lost a part of its journal in a crash gets all of its streams from the others',
+  'a node that loses part of its journal in a crash recovers all of its streams from its peers',
   withReadyCluster({}, async (cluster, context) => {
     const node = cluster.node(2);
     const journal = join(folderOf(cluster, node), 'groups', 'journal');
@@ -146,7 +146,7 @@ test(
 );
 
 test(
-  'a node that begins anew twice keeps the only copy of a stream, and names the stream until it is rescued',
+  'a node that resyncs twice keeps the only copy of a stream and reports it until it is rescued',
   withReadyCluster({}, async (cluster) => {
     const run = async (args: readonly string[], input = ''): Promise<string> => {
       const { code, stdout, stderr } = await cluster.command(cluster.node(1), args, { input });
@@ -182,7 +182,7 @@ test(
     cpSync(join(folderOf(cluster, node), 'damaged-1'), join(rescue, `node-${actor}`, 'groups'), { recursive: true });
     const dumped = await flotilla(['dump', '-d', rescue, '-A', String(actor), '--stream', 'logs']);
     assert.equal(dumped.code, 0, dumped.stderr);
-    // The damage might as well have been in the catalogue.
+    // The corruption could also have been in the catalogue.
     rmSync(join(rescue, `node-${actor}`, 'groups', '0', 'hard-state'));
     const byGroup = await flotilla(['dump', '-d', rescue, '--stream', 'logs', '--raft-group', '2']);
     assert.equal(byGroup.stdout, dumped.stdout, byGroup.stderr);
@@ -198,7 +198,7 @@ test(
 );
 
 test(
-  'a stream that was created is repaired and trimmed as the first one is, and the status tells its bytes',
+  'a created stream is repaired and trimmed like the default stream, and the status reports its size',
   withReadyCluster({ args: ARGS }, async (cluster) => {
     await cluster.client().createStream('orders');
     const client = cluster.client({ stream: 'orders' });
