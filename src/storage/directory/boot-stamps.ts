@@ -7,7 +7,7 @@ import type { NodeIdentity } from './node-files.js';
 
 export type Boots = Pick<NodeIdentity, 'bootCounter' | 'stampedBoot' | 'trackedBoot'>;
 
-/** The identity after the current start has stamped every file. */
+/** Returns the identity to store once the current boot has stamped every file. */
 export function withStamps(identity: NodeIdentity): NodeIdentity {
   return { ...identity, stampedBoot: identity.bootCounter, trackedBoot: identity.bootCounter };
 }
@@ -17,7 +17,7 @@ export function areStampsRequired(boots: Boots | undefined): boolean {
   return boots?.trackedBoot !== undefined && boots.trackedBoot === boots.bootCounter;
 }
 
-/** Describes a file that was stamped by `boot` as outdated, or returns undefined if it is current. */
+/** Returns a description of the problem if a file stamped by `boot` is outdated, or undefined if it is current. */
 export function olderCopyOf(boot: number, stampedBoot = 0): string | undefined {
   if (boot >= stampedBoot) return undefined;
   return `an outdated copy: it predates boot ${stampedBoot} of this node, and later writes may be lost`;

@@ -3,7 +3,7 @@ import { performance } from 'node:perf_hooks';
 import { FlotillaError } from '../../base/index.js';
 import { type Fence, systemCodeOf } from '../disk/index.js';
 
-/** How soon an idle node notices the loss. */
+/** The check interval, which determines how soon an idle node detects the loss of its directory. */
 const IDLE_CHECK_MS = 1000;
 /** A check takes a few microseconds. Under load, writes within this interval share one. */
 const WRITE_CHECK_MS = 1;
@@ -38,7 +38,7 @@ export class DirectoryGuard implements Fence {
   /** Expects both paths to keep their current inodes. The caller keeps the lock file open. */
   watch(lockFile: string, folder: string): void {
     this.stop();
-    // File systems reuse the inode number of a deleted folder at once, unless it is still open.
+    // File systems reuse the inode number of a deleted directory immediately, unless it is still open.
     this.folderDescriptor = openSync(folder, 'r');
     this.watched = [folder, lockFile].map((path) => ({ path, inode: inodeOf(path) }));
     this.timer = setInterval(() => this.detect(), IDLE_CHECK_MS).unref();
@@ -51,7 +51,7 @@ export class DirectoryGuard implements Fence {
     this.watched = [];
   }
 
-  /** Returns the loss, if there is one. */
+  /** Returns an error if the directory has been lost. */
   detect(): FlotillaError | undefined {
     if (this.loss !== undefined) return this.loss;
     this.checkedMs = performance.now();
@@ -80,12 +80,12 @@ function hasChanged({ path, inode }: Watched): boolean {
   try {
     return inodeOf(path) !== inode;
   } catch {
-    // Other errors, such as EIO, say nothing about ownership. The next write reports them.
+    // Other errors, such as EIO, do not indicate a change of ownership. The next write reports them.
     return false;
   }
 }
 
-/** Undefined if the path leads nowhere. */
+/** Returns undefined if the path does not exist. */
 function inodeOf(path: string): string | undefined {
   try {
     const { dev, ino } = statSync(path, { bigint: true });

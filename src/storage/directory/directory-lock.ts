@@ -4,13 +4,13 @@ import { FlotillaError, messageOf } from '../../base/index.js';
 import { systemCodeOf } from '../disk/index.js';
 import { type KernelLocks, kernelLocks, type LockMode, type Unlock } from './kernel-lock.js';
 
-/** A lock that the kernel releases when the process ends, however it ends. */
+/** A lock that the kernel releases when the process exits or is killed. */
 export interface DirectoryLock {
   /** Idempotent. */
   release(): Promise<void>;
 }
 
-/** Earlier releases open the lock folder as a LevelDB database, which locks this file. */
+/** Earlier releases open the lock directory as a LevelDB database, which locks this file. */
 export function lockFileIn(lockPath: string): string {
   return join(lockPath, 'LOCK');
 }
@@ -22,8 +22,8 @@ export function lockFileIn(lockPath: string): string {
 const owned = new Set<string>();
 
 /**
- * Takes exclusive ownership of the directory that contains the folder `lockPath`, and creates that folder if necessary.
- * Returns undefined if the directory is in use, by this process or another.
+ * Locks the parent of the directory `lockPath` exclusively, and creates `lockPath` if necessary. Returns undefined if
+ * this or another process already holds a lock.
  */
 export function lockDirectory(lockPath: string): Promise<DirectoryLock | undefined> {
   return explained(lockPath, async (locks) => {
@@ -43,8 +43,8 @@ export function lockDirectory(lockPath: string): Promise<DirectoryLock | undefin
 }
 
 /**
- * Keeps owners out of the directory that contains the folder `lockPath`, without writing to it or needing permission
- * to. Returns undefined if it has an owner.
+ * Takes a shared lock on the parent of the directory `lockPath`, which needs no write access. Returns undefined if it
+ * is locked exclusively.
  */
 export function lockDirectoryForReading(lockPath: string): Promise<DirectoryLock | undefined> {
   return explained(lockPath, async (locks) => {

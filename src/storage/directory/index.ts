@@ -1,3 +1,5 @@
+/** Manages a node's directory: its lock, identity, known members and resync. */
+
 export * from './boot-stamps.js';
 export { readCurrentIdentity } from './current-identity.js';
 export { DirectoryGuard } from './directory-guard.js';

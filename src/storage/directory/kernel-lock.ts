@@ -41,7 +41,7 @@ async function locksOf(system: string): Promise<KernelLocks> {
   throw new Error(`file locks are not supported on ${system}`);
 }
 
-/** O_EXLOCK and O_SHLOCK make open(2) take a flock(2) lock. Node.js passes them on, but has no names for them. */
+/** O_EXLOCK and O_SHLOCK make open(2) take a flock(2) lock. Node.js forwards these flags but does not define them. */
 const BSD_FLAGS = { exclusive: 0x20 | O_NONBLOCK, shared: 0x10 | O_NONBLOCK };
 
 const BSD_LOCKS: KernelLocks = {

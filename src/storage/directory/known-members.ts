@@ -12,44 +12,42 @@ import {
 
 const pathOf = (nodePath: string): string => join(nodePath, 'known-members');
 
-/** A start of a node, by its number and a random id. */
+/** Identifies one boot of a node by its number and a random id. */
 interface Boot {
   readonly bootCounter: number;
   readonly bootId: string;
 }
 
-/** A member as a node remembers it beside its log, with its latest start that was seen: 0 before the first. */
+/** A cluster member with its latest observed boot. The boot counter is 0 if none has been observed. */
 export interface KnownMember extends Member, Boot {}
 
-/** A node's cluster and its own seat in it, as they were last noted. */
+/** The last recorded cluster membership, including this node's own identity. */
 export interface KnownCluster {
   readonly clusterId: string;
-  /** With a copy of the directory's key: see `NodeKey`. */
+  /** Includes a copy of the node's private key (see `NodeKey`). */
   readonly self: Member & { readonly secret: string };
   /** The other members. */
   readonly others: readonly KnownMember[];
-  /** By these it is known to members that lag behind. */
+  /** Prove this node's membership to peers whose member list is out of date. */
   readonly vouchers: readonly Voucher[];
   /** Key fingerprints of members migrated from release a8c31cb, by instance id. */
   readonly migratedKeys?: Readonly<Record<string, string>>;
 }
 
 /**
- * What a node remembers of its cluster outside of its log, in the checked file
- * `known-members`. It serves two ends. A start of another member that was seen
- * is noted before anything that it says counts, so that a member whose disk was
- * rolled back since is recognised, also after this node was restarted. And a
- * node whose log or identity is damaged reads here whom to ask to be taken in
- * again.
+ * Stores the cluster membership outside the Raft log, in the checked file `known-members`. It has two purposes:
  *
- * Losing the file loses no more than this: it is made anew from the log and
- * from the next hellos.
+ * - A peer's boot is recorded before any of its messages are accepted, so a rollback of that peer's disk is detected
+ *   even after this node restarts.
+ * - A node with a corrupt log or identity finds the members to contact in order to rejoin.
+ *
+ * If the file is lost, it is recreated from the log and from subsequent handshakes.
  */
 export class KnownMembers {
   private readonly disk: Disk;
   private readonly path: string;
   private content: KnownCluster | undefined;
-  /** Starts that were seen of nodes that are no members, or not yet. */
+  /** The observed boots of peers that are not members, or not yet. */
   private readonly unknownPeers = new Map<string, Boot>();
   private written: KnownCluster | undefined;
   private writing: Promise<void> | undefined;
@@ -70,15 +68,12 @@ export class KnownMembers {
     return this.writing;
   }
 
-  /** Undefined before the node was part of a cluster, and where the file was lost. */
+  /** Undefined if the node has not joined a cluster yet, or if the file was lost. */
   get cluster(): KnownCluster | undefined {
     return this.content;
   }
 
-  /**
-   * Who the members are, as far as this node knows. Durable when it resolves; what was seen of the starts of members
-   * that stay is kept.
-   */
+  /** Durably records the current membership. Keeps the observed boots of the remaining members. */
   async follow(
     clusterId: string,
     self: KnownCluster['self'],
@@ -95,17 +90,17 @@ export class KnownMembers {
     await this.change({ ...kept, clusterId, self, others, vouchers });
   }
 
-  /** Durable when it resolves. */
+  /** Durably records the key fingerprints of migrated members. */
   async pin(migratedKeys: Readonly<Record<string, string>>): Promise<void> {
     if (this.content !== undefined) await this.change({ ...this.content, migratedKeys });
   }
 
-  /** The latest start that was seen of this instance. */
+  /** Returns the latest observed boot of an instance. */
   lastBoot(instance: string): Boot | undefined {
     return this.content?.others.find((known) => known.instance === instance) ?? this.unknownPeers.get(instance);
   }
 
-  /** Durable when it resolves; of who is no member yet, from the time on at which it is one. */
+  /** Durably records a member's boot. A non-member's boot is kept in memory until it becomes a member. */
   async saw(instance: string, boot: Boot): Promise<void> {
     const { content } = this;
     if (content === undefined || !content.others.some((known) => known.instance === instance)) {
@@ -116,7 +111,7 @@ export class KnownMembers {
     await this.change({ ...content, others });
   }
 
-  /** Verifies the file, and restores it from memory. */
+  /** Verifies the file, and rewrites it from memory if it differs. */
   async scrub(observer: FileObserver): Promise<void> {
     const { content } = this;
     if (content === undefined || this.writing !== undefined) return;
@@ -147,7 +142,7 @@ export class KnownMembers {
   }
 }
 
-/** Undefined where there are none. Throws DATA_LOSS where the file is damaged. */
+/** Returns undefined if the file does not exist. Throws DATA_LOSS if it is corrupt. */
 export async function readKnownMembers(disk: Disk, nodePath: string): Promise<KnownCluster | undefined> {
   const content = await readCheckedFile<KnownCluster>(disk, pathOf(nodePath));
   if (content === undefined) return undefined;

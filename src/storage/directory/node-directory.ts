@@ -39,35 +39,34 @@ import {
 import { aloneWithDamage, beginAnew, hasOtherMembers } from './predecessor.js';
 
 export interface NodeDirectoryOptions {
-  /** Holds one folder per node, so that nodes of one host may share it; made where it is missing. */
+  /** Contains one directory per node, so nodes on one host can share it. Created if missing. */
   readonly dataDir: string;
   readonly actor: ActorId;
-  /** Whether peers were named: without any, the first start forms a cluster of one. */
+  /** Whether peers are configured. Without peers, the first start forms a single-node cluster. */
   readonly hasPeers: boolean;
-  /** Has space where the disk is full: a peer that has started again is let in only once that is written down. */
+  /** A disk that stays writable when full. A restarted peer is accepted only after its boot has been persisted. */
   readonly ballasted?: Disk;
-  /** Watches the directory for as long as it is open. */
+  /** Watches the directory while it is open. */
   readonly guard?: DirectoryGuard;
-  /** Runs once the directory is locked, before anything is written: the place for format checks and migrations. */
+  /** Runs format checks and migrations after the directory is locked and before anything is written. */
   readonly prepare?: (path: string) => Promise<void>;
 }
 
 const NODE_PREFIX = 'node-';
 const LOCK = 'lock';
 
-/** A node's folder in its data directory. */
+/** Returns the path of a node's directory within the data directory. */
 export function nodePathOf(dataDir: string, actor: ActorId): string {
   return join(dataDir, `${NODE_PREFIX}${actor}`);
 }
 
 /**
- * Opens `<dataDir>/node-<actor>/` for this process alone and counts the start.
- * A member of a cluster of several whose identity or groups are gone begins
- * anew, as its own successor: see predecessor.ts. Else, where anything speaks against this being the same node as
- * before, it changes nothing and throws:
+ * Opens `<dataDir>/node-<actor>/` exclusively and increments the boot counter. If a member of a multi-node cluster has
+ * lost its identity or its Raft groups, it starts a resync (see predecessor.ts). Other problems leave the directory
+ * unchanged and throw:
  *
- * - INVALID_ARGUMENT: it is in use, can't be written, or can't be meant;
- * - FOREIGN_NODE: it belongs to another actor, has another format, is damaged, or lacks what it should hold.
+ * - INVALID_ARGUMENT if the directory is in use or not writable, or if the actor id is probably a mistake.
+ * - FOREIGN_NODE if it belongs to another actor, has an unknown format, or is corrupt or incomplete.
  */
 export async function openNodeDirectory(options: NodeDirectoryOptions): Promise<NodeDirectory> {
   const { dataDir, actor, hasPeers, guard, ballasted = nodeDisk } = options;
@@ -107,17 +106,16 @@ interface DirectoryParts {
   readonly disk: Disk;
 }
 
-/** A node's folder, held by this process until it is closed. */
+/** A node's directory, locked by this process until it is closed. */
 export class NodeDirectory {
   readonly path: string;
-  /** What this node remembers of the others beside its log. */
   readonly known: KnownMembers;
   readonly guard: DirectoryGuard | undefined;
   private readonly lock: DirectoryLock | undefined;
   private readonly hasPeers: boolean;
   readonly disk: Disk;
   private current: NodeIdentity;
-  /** Settles when the latest change of the identity has ended. */
+  /** Settles when the latest identity update has finished. */
   private changing: Promise<unknown> = Promise.resolve();
 
   /** @internal Use {@link openNodeDirectory}. */
@@ -136,20 +134,19 @@ export class NodeDirectory {
     return this.current;
   }
 
-  /** Whether this node is the only member of its cluster, as far as it knows. */
+  /** Whether this node knows of no other cluster members. */
   get isAlone(): boolean {
     const { current: found, hasPeers } = this;
     return !hasOtherMembers({ actor: found.actor, found, known: this.known.cluster, hasPeers });
   }
 
-  /** Where the groups are. */
   get groupsPath(): string {
     return groupsPathOf(this.path);
   }
 
   /**
-   * Durably promises one set of founding members. A second, other set would let
-   * two halves of the nodes form two clusters, so it is refused as a broken invariant.
+   * Durably promises to found the cluster with this set of members. Asserts that no different set was promised before,
+   * because two halves of the nodes could then form two clusters.
    */
   async promise(members: readonly Member[]): Promise<void> {
     const { promised } = this.current;
@@ -161,9 +158,8 @@ export class NodeDirectory {
   }
 
   /**
-   * Durably notes the cluster that the node belongs to from now on. Its groups
-   * are made before: a crash in between then leaves empty groups, which the
-   * next try replaces, and never a member without its data.
+   * Durably records the node's cluster id. The Raft groups must be created first. A crash in between then leaves empty
+   * Raft groups, which the next attempt replaces, instead of a member without data.
    */
   async joinCluster(clusterId: string): Promise<void> {
     if (this.current.clusterId === clusterId) return;
@@ -176,13 +172,13 @@ export class NodeDirectory {
     await this.change(({ predecessor: _, ...identity }) => withStamps({ ...identity, clusterId }));
   }
 
-  /** Durably notes that this start has stamped every file; see boot-stamps.ts. */
+  /** Durably records that this boot has stamped every file (see boot-stamps.ts). */
   async noteStamped(): Promise<void> {
     if (this.current.clusterId === undefined) return;
     await this.change(withStamps);
   }
 
-  /** Releases that do not support this cluster version are locked out, so the directory may hold its data. */
+  /** The cluster version whose data the directory may hold. Releases that do not support it are locked out. */
   get requiredVersion(): number {
     return guardedVersionOf(this.current);
   }
@@ -192,7 +188,7 @@ export class NodeDirectory {
     if (version > this.requiredVersion) await this.change((identity) => guardedFor(identity, version));
   }
 
-  /** Who the members are, as far as this node knows: see {@link KnownMembers.follow}. */
+  /** Durably records the current membership in `known-members`. */
   async follow(
     clusterId: string,
     self: Member,
@@ -202,17 +198,16 @@ export class NodeDirectory {
   }
 
   /**
-   * The groups can't be relied on: they are set aside, and from here on this is
-   * another node, which waits to be taken in in the place of the one it was; see
-   * predecessor.ts. Nothing of them may be open. Resolves with where they are
-   * now. Throws where there is nobody else, and then changes nothing.
+   * Quarantines all Raft groups and gives the node a new identity, under which it waits to replace its predecessor (see
+   * predecessor.ts). The Raft groups must be closed. Returns the quarantine path. Throws without changing anything if
+   * no other member is known.
    */
   async beginAnew(why: FlotillaError): Promise<string | undefined> {
     await this.changing;
     const { current: found, hasPeers } = this;
     const former = { actor: found.actor, found, known: this.known.cluster, hasPeers };
     this.guard?.check();
-    // This replaces the folder of the groups.
+    // The resync replaces the watched `groups` directory.
     this.guard?.stop();
     const begun = await beginAnew(this.path, former, why.message);
     this.watch();
@@ -221,7 +216,7 @@ export class NodeDirectory {
     return begun.aside;
   }
 
-  /** Verifies `identity` and `known-members`, and restores them from memory. */
+  /** Verifies `identity` and `known-members`, and rewrites them from memory if they differ. */
   async scrub(observer: FileObserver): Promise<void> {
     const expected = this.current;
     const pending = this.changing;
@@ -235,7 +230,7 @@ export class NodeDirectory {
     await this.known.scrub(observer);
   }
 
-  /** Gives the folder free for another process. */
+  /** Waits for pending writes and releases the lock. */
   async close(): Promise<void> {
     await Promise.allSettled([this.changing, this.known.settled]);
     this.guard?.stop();
@@ -246,7 +241,7 @@ export class NodeDirectory {
     this.guard?.watch(lockFileIn(join(this.path, LOCK)), this.groupsPath);
   }
 
-  /** Changes run one at a time, so that none of them overwrites a raised format. */
+  /** Updates run one at a time, so that none of them reverts a format upgrade. */
   private change(update: (identity: NodeIdentity) => NodeIdentity): Promise<void> {
     const changed = this.changing.then(async () => {
       const identity = update(this.current);
@@ -259,10 +254,9 @@ export class NodeDirectory {
 }
 
 /**
- * Makes what is missing of a path, each new name durable: without its parents'
- * names the data would be gone after a power cut. Level by level, because
- * Node's recursive mkdir never ends where a file system such as /proc answers
- * ENOENT. Nodes that share a directory may all be making it at this moment.
+ * Creates a directory and its missing parents, and fsyncs each new entry so that the path survives a power failure.
+ * Works one level at a time, because Node's recursive mkdir loops forever if a file system such as /proc returns
+ * ENOENT. Nodes that share a data directory may call this concurrently.
  */
 export async function makeDirectories(path: string): Promise<void> {
   const parent = dirname(path);
@@ -289,7 +283,7 @@ async function establishIdentity(
     requireSameNode(path, actor, found, groups);
     identity = found ?? newIdentity(actor);
   } catch (error) {
-    // One that was lost, or has lost its groups, is begun anew where others know it.
+    // A node that has lost its identity or its Raft groups resyncs, provided that it has peers.
     if (!(error instanceof LostPart)) throw error;
     const former = { actor, found: error.found, known: known.cluster, hasPeers };
     const begun = await beginAnew(path, former, error.message);
@@ -304,9 +298,9 @@ async function establishIdentity(
   return started;
 }
 
-/** A part of the directory is gone without which it is not the node that it was. */
+/** The identity or the Raft groups are lost, so the node cannot continue as the same instance. */
 class LostPart extends FlotillaError {
-  /** As far as it could be read. */
+  /** The identity, if it was readable. */
   readonly found: NodeIdentity | undefined;
 
   constructor(message: string, found: NodeIdentity | undefined, cause?: unknown) {
@@ -396,7 +390,7 @@ async function exists(path: string): Promise<boolean> {
   }
 }
 
-/** Says in whole words what the operating system refuses. */
+/** Runs `action` and converts system errors to INVALID_ARGUMENT with advice for the operator. */
 async function writing(path: string, action: () => Promise<void>): Promise<void> {
   try {
     await action();
@@ -410,7 +404,7 @@ async function writing(path: string, action: () => Promise<void>): Promise<void>
   }
 }
 
-/** The same nodes: their addresses may be spelled differently. */
+/** Compares actor ids and instances only, because one address can be written in several ways. */
 function sameMembers(first: readonly Member[], second: readonly Member[]): boolean {
   const key = (members: readonly Member[]): string =>
     JSON.stringify(members.map(({ actor, instance }) => `${actor}:${instance}`).sort());

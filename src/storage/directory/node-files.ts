@@ -6,50 +6,46 @@ import { type Disk, NEWEST_GUARD_FORMAT, readCheckedFile, replaceCheckedFile, un
 import { nodeDisk } from '../level/index.js';
 
 export const identityPath = (nodePath: string): string => join(nodePath, 'identity');
-/** Where a node's groups are. */
 export const groupsPathOf = (nodePath: string): string => join(nodePath, 'groups');
 export const hardStatePath = (replicaPath: string): string => join(replicaPath, 'hard-state');
 const planPath = (nodePath: string): string => join(nodePath, 'recovery');
 
-/** Whom a node was before its data was damaged, and by whom it is to be taken in again. */
+/** A node's identity before a resync, and the members to contact in order to rejoin. */
 export interface Predecessor {
   readonly clusterId: string;
   readonly instance: string;
-  /** By which it proves that it was that one; absent where that is lost: then somebody has to remove that one. */
+  /** The previous private key, which proves the succession. If it is lost, an operator must remove the old member. */
   readonly secret?: string;
-  /** The other members, as they were last known; none where only addresses given at start are left. */
+  /** The last known other members. Empty if only the configured peer addresses are known. */
   readonly members: readonly Member[];
-  /** What was wrong with the data: a sentence. */
+  /** A sentence that describes the corruption. */
   readonly reason: string;
 }
 
-/** Who a data directory is. */
+/** The contents of a node's `identity` file. */
 export interface NodeIdentity {
   /** Locks out older releases; see `guardFormatOf`. Default: 1. */
   readonly format?: number;
   /** Present if release a8c31cb created the directory. Its `instance` is then random instead of a fingerprint. */
   readonly migration?: 'started' | 'finished';
   readonly actor: ActorId;
-  /** Fingerprint of the directory's key, with which it was made; 32 hexadecimal digits. */
+  /** The fingerprint of the key that was generated with the directory, as 32 hexadecimal digits. */
   readonly instance: string;
-  /** That key: see `NodeKey`. A copy stands in the file of known members. */
+  /** The private key (see `NodeKey`). A copy is stored in `known-members`. */
   readonly secret: string;
-  /** Starts so far; peers that remember a greater one know that the disk was rolled back. */
+  /** The number of boots so far. A peer that has seen a higher number knows that the disk was rolled back. */
   readonly bootCounter: number;
-  /**
-   * Random ids of the latest starts, this one's last: of two starts with one number peers know which one they have
-   * seen.
-   */
+  /** The random ids of recent boots, newest last. They let peers distinguish two boots with the same number. */
   readonly boots: readonly string[];
-  /** The last start that has written its number into the hard state of every group; absent before. */
+  /** The last boot that wrote its number into the hard state of every Raft group. Absent until one has. */
   readonly stampedBoot?: number;
-  /** Equals `bootCounter` unless a release before 0.3.0 has started since `stampedBoot`, or was that start. */
+  /** Equals `bootCounter` unless a release before 0.3.0 ran at or after `stampedBoot`. */
   readonly trackedBoot?: number;
-  /** The cluster that the node belongs to, 32 hexadecimal digits; absent before it was formed. */
+  /** The cluster id, as 32 hexadecimal digits. Absent until the cluster is formed. */
   readonly clusterId?: string;
-  /** The founding members that this node has promised to begin with; absent before. */
+  /** The founding members that this node has promised to form a cluster with. Absent before the promise. */
   readonly promised?: readonly Member[];
-  /** Set while the node waits to be taken in in the place of this one. */
+  /** Set during a resync, while the node waits to replace its previous instance. */
   readonly predecessor?: Predecessor;
 }
 
@@ -58,7 +54,7 @@ export function newIdentity(actor: ActorId): NodeIdentity {
   return { actor, instance, secret, bootCounter: 0, boots: [] };
 }
 
-/** The same node, started once more. */
+/** Returns the identity with one more boot recorded. */
 export function startedAgain(identity: NodeIdentity): NodeIdentity {
   const boots = [...identity.boots, randomBytes(8).toString('hex')].slice(-LIMITS.bootsRemembered);
   const bootCounter = identity.bootCounter + 1;
@@ -70,31 +66,34 @@ export function startedAgain(identity: NodeIdentity): NodeIdentity {
   };
 }
 
-/** Undefined where there is none. Throws DATA_LOSS where it is damaged, FOREIGN_NODE where its format is another. */
+/**
+ * Returns undefined if the file is missing. Throws DATA_LOSS if it is corrupt, and FOREIGN_NODE if its format is
+ * unknown.
+ */
 export async function readIdentity(nodePath: string, disk: Disk = nodeDisk): Promise<NodeIdentity | undefined> {
   return readCheckedFile<NodeIdentity>(disk, identityPath(nodePath), NEWEST_GUARD_FORMAT);
 }
 
-/** Durable when it resolves; a crash leaves the one before or this one. */
+/** Replaces the identity atomically and durably. */
 export async function writeIdentity(nodePath: string, identity: NodeIdentity, disk: Disk = nodeDisk): Promise<void> {
   await replaceCheckedFile(disk, identityPath(nodePath), identity);
 }
 
-/** The numbers that stand behind a prefix in some of these names, ascending. */
+/** Returns the numeric suffixes of the names that start with `prefix`, in ascending order. */
 export function numbersBehind(prefix: string, names: readonly string[]): number[] {
   const numbers = names.filter((name) => name.startsWith(prefix)).map((name) => Number(name.slice(prefix.length)));
   return numbers.filter((number) => Number.isSafeInteger(number)).sort((a, b) => a - b);
 }
 
-/** The groups whose folders bear some of these names, ascending. */
+/** Returns the Raft group ids among these directory names, in ascending order. */
 export function groupIdsAmong(names: readonly string[]): GroupId[] {
   const ids = names.filter((name) => /^(0|[1-9]\d{0,14})$/.test(name)).map((name) => groupId(Number(name)));
   return ids.sort((a, b) => a - b);
 }
 
-/** How a node becomes the only member of a new cluster: decided once, carried out however often it is interrupted. */
+/** The plan that makes a node the only member of a new cluster. It is saved first, so an interrupted run can resume. */
 export interface NewClusterPlan {
-  /** The new cluster, 32 hexadecimal digits. */
+  /** The new cluster id, as 32 hexadecimal digits. */
   readonly clusterId: string;
   readonly groups: readonly { readonly group: GroupId; readonly incarnation: string }[];
   /** The node's last boot. Releases before 0.3.0 omit it. */
@@ -129,7 +128,7 @@ async function readPlanFile(disk: Disk, nodePath: string): Promise<NewClusterPla
   }
 }
 
-/** Durable when it resolves: from here on the plan must be carried out to its end. */
+/** Durably saves the plan. After that, it must be run to completion. */
 export async function writePlan(disk: Disk, nodePath: string, plan: NewClusterPlan): Promise<void> {
   await replaceCheckedFile(disk, planPath(nodePath), plan);
 }
@@ -139,7 +138,7 @@ export async function removePlan(disk: Disk, nodePath: string): Promise<void> {
   await disk.syncDirectory(nodePath);
 }
 
-/** A node that is half of one cluster and half of another must not start. */
+/** Throws if a recovery is unfinished, because the node's files then belong to two different clusters. */
 export async function requireNoPlan(disk: Disk, nodePath: string): Promise<void> {
   if ((await readPlan(disk, nodePath)) === undefined) return;
   throw new FlotillaError(

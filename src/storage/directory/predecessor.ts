@@ -14,36 +14,32 @@ import {
 } from './node-files.js';
 
 /*
- * A node that has forgotten a vote, or the end of its log, must not take part
- * as the one that it was: it could help to elect a leader that lacks committed
- * events. Where the cluster has other members it begins anew instead, with an
- * empty log and another instance, and asks them to let it have the seat of the
- * one that it was:
+ * A node that has lost a vote or the end of its log must not participate under its old identity, because it could help
+ * elect a leader that lacks committed events. If the cluster has other members, the node resyncs instead. It starts
+ * with an empty log and a new instance id, and requests to replace its previous instance:
  *
- * 1. the groups get another name, `damaged-<n>/`, and stay until an operator
- *    removes them: they may be the only copy of a stream (docs/adr/0023);
- * 2. the identity says that this is the successor of the instance before.
+ * 1. `groups/` is renamed to `damaged-<n>/`. It stays until an operator deletes it, because it may hold the only copy
+ *    of a stream (ADR 23).
+ * 2. A new identity is written, with the previous instance as its predecessor.
  *
- * A crash between the two leaves an identity of a cluster without its groups,
- * which begins anew in the same way. The instance before never speaks again,
- * and the members take the successor in only where they can do without it.
+ * A crash between the two steps leaves an identity without Raft groups, which triggers the same resync. The previous
+ * instance never sends another message, and the members add its successor only if they have a quorum without it.
  */
 
 const ASIDE_PREFIX = 'damaged-';
 
-/** What is known of the node that it was. */
+/** The available information about the node's identity before the resync. */
 export interface FormerNode {
   readonly actor: ActorId;
-  /** As far as it could be read. */
+  /** The identity, if it was readable. */
   readonly found: NodeIdentity | undefined;
   readonly known: KnownCluster | undefined;
   readonly hasPeers: boolean;
 }
 
 /**
- * Begins anew, as the successor of the node that it was: `reason` says what was wrong with that. Resolves with its
- * identity, to be written, and where the groups are now. Undefined, and nothing has changed, where no other member is
- * known that could take it in again. Nothing of the groups may be open.
+ * Starts a resync. `reason` describes the corruption. The Raft groups must be closed. Returns the new identity, which
+ * the caller must write, and the quarantine path. Returns undefined and changes nothing if no other member is known.
  */
 export async function beginAnew(
   nodePath: string,
@@ -59,7 +55,7 @@ export async function beginAnew(
 
 function predecessorOf({ actor, found, known, hasPeers }: FormerNode, reason: string): Predecessor | undefined {
   if (found?.predecessor !== undefined && found.clusterId === undefined) return found.predecessor;
-  // What was noted before a new cluster was forced, or in another folder, speaks of another cluster.
+  // Ignore a `known-members` file that predates a forced recovery or comes from another directory.
   const noted = known !== undefined && isOf(known, actor, found) ? known : undefined;
   const clusterId = found?.clusterId ?? noted?.clusterId;
   const instance = found?.instance ?? noted?.self.instance;
@@ -89,13 +85,13 @@ export function hasOtherMembers(node: FormerNode): boolean {
   return predecessorOf(node, '') !== undefined;
 }
 
-/** The first unused `damaged-<n>/` after the existing ones. */
+/** Returns the path of the next unused `damaged-<n>/`. */
 export async function nextSetAsidePath(disk: Disk, nodePath: string): Promise<string> {
   const earlier = numbersBehind(ASIDE_PREFIX, await disk.list(nodePath));
   return join(nodePath, `${ASIDE_PREFIX}${(earlier.at(-1) ?? 0) + 1}`);
 }
 
-/** Step 1. Resolves with where the groups are now; undefined where there were none. */
+/** Performs step 1. Returns the quarantine path, or undefined if there were no Raft groups. */
 async function setGroupsAside(nodePath: string, groupsPath: string): Promise<string | undefined> {
   const aside = await nextSetAsidePath(nodeDisk, nodePath);
   const present = await hasEntries(groupsPath);
@@ -105,14 +101,14 @@ async function setGroupsAside(nodePath: string, groupsPath: string): Promise<str
   return present ? aside : undefined;
 }
 
-/** The groups that a node had when it began anew. */
+/** A quarantine directory, `damaged-<n>/`. */
 export interface SetAsideFolder {
   readonly path: string;
-  /** Undefined where the folder can't be read. */
+  /** Undefined if the directory is unreadable. */
   readonly groups: readonly GroupId[] | undefined;
 }
 
-/** The oldest comes first. Only names are read, because any file there may be damaged. */
+/** Lists the quarantine directories, oldest first. Reads only names, because any file in them may be corrupt. */
 export async function setAsideFolders(nodePath: string, disk: Disk = nodeDisk): Promise<SetAsideFolder[]> {
   const names = await disk.list(nodePath).catch((error: unknown) => {
     throw new FlotillaError('INTERNAL', `${nodePath} can't be read: ${messageOf(error)}`, { cause: error });
@@ -127,12 +123,12 @@ async function hasEntries(path: string): Promise<boolean> {
   try {
     return (await nodeDisk.list(path)).length > 0;
   } catch {
-    // There is no such directory: nothing is to be kept.
+    // The directory does not exist, so there is nothing to quarantine.
     return false;
   }
 }
 
-/** What an operator of a single node is told; nobody else has its events. */
+/** Adds recovery advice to an error of a single node, whose events have no other copy. */
 export function aloneWithDamage(error: FlotillaError, nodePath: string): FlotillaError {
   return new FlotillaError(
     error.code,

@@ -6,29 +6,26 @@ import { lacksDescriptors, retrying } from './budgeted-disk.js';
 import { type DatabaseEntry, type Disk, type DiskDatabase, type DiskFile, isDiskFull, systemCodeOf } from './disk.js';
 
 /*
- * Opening a LevelDB writes: it makes a table of the write-ahead log, as large as
- * that, before it deletes it. So a node whose disk is full could not even start
- * to be read. The ballast file in its folder is as large as that takes for the
- * largest write-ahead log that there is, and a little larger for what a running
- * node can't do without.
+ * Opening a LevelDB converts its write-ahead log into a table of about the same size before deleting the log. A node
+ * with a full disk could therefore not start, even to serve reads. The ballast file reserves enough space to open the
+ * largest write-ahead log, plus a little for the essential writes of a running node.
  *
- * Before a record is written, the ballast covers what opening its database again
- * will take. Opening one on a full disk is lent what is lacking, one at a time: the
- * write-ahead log that is deleted gives the space back, and the ballast takes it at
- * once, so that the next database, and the next start, have it again.
+ * The ballast grows before a record is written, so that it covers reopening that database. On a full disk, one open
+ * operation at a time borrows the missing space. Deleting the write-ahead log frees that space again, and the ballast
+ * reclaims it immediately for the next database or the next start.
  */
 
 /**
- * What opening a database with a write-ahead log of this size may take: its table, which is a little larger, and small
+ * Returns the space needed to open a database with a write-ahead log of this size: a slightly larger table, plus small
  * files.
  */
 export function bytesToOpen(logBytes: number): number {
   return LIMITS.ballastUnitBytes * Math.ceil((1.25 * logBytes + LIMITS.ballastUnitBytes) / LIMITS.ballastUnitBytes);
 }
 
-/** The file system that a path is on. */
+/** The size and free space of a file system. */
 export interface DiskSpace {
-  /** What this user may still write. */
+  /** The space available to this user. */
   readonly freeBytes: number;
   readonly totalBytes: number;
 }
@@ -39,15 +36,15 @@ export async function diskSpaceOf(path: string): Promise<DiskSpace> {
 }
 
 export interface BallastFileOptions {
-  /** The node's folder, which need not be there yet. */
+  /** The node's directory, which may not exist yet. */
   readonly nodePath: string;
-  /** Told once, when some of the ballast is given free for the first time. */
+  /** Called once, the first time that ballast space is released. */
   readonly onUsed: () => void;
-  /** Default: the file system is asked. */
+  /** Measures the disk space. Default: `statfs`. */
   readonly measure?: ((path: string) => Promise<DiskSpace>) | undefined;
 }
 
-/** Disk space that a node keeps for its next start, and for reading on a full disk. */
+/** Reserves disk space so that a node can restart and serve reads on a full disk. */
 export class BallastFile {
   private readonly nodePath: string;
   private readonly measure: (path: string) => Promise<DiskSpace>;
@@ -55,13 +52,12 @@ export class BallastFile {
   private size: number;
   private wanted: number;
   private largestLog = 0;
-  /** What writing the journal's records once more takes, beside all else; and what was left free for it. */
+  /** The extra space needed to replay the journal. `freedForReplay` is the space released for that at startup. */
   private replayBytes = 0;
   private freedForReplay = 0;
   private used = false;
-  /** As of the last look. */
   private isScarce = false;
-  /** One change of its size is under way at a time. */
+  /** Serializes size changes. */
   private changing: Promise<unknown> = Promise.resolve();
 
   private constructor({ nodePath, onUsed, measure = diskSpaceOf }: BallastFileOptions, size: number) {
@@ -69,7 +65,7 @@ export class BallastFile {
     this.measure = measure;
     this.onUsed = onUsed;
     this.size = size;
-    // One that is larger than that has been needed before.
+    // If the existing file is larger, an earlier run needed that size.
     this.wanted = Math.max(size, LIMITS.runningSpareBytes + bytesToOpen(LEAST_AHEAD_BYTES));
   }
 
@@ -81,22 +77,22 @@ export class BallastFile {
     return this.size;
   }
 
-  /** Size of the largest write-ahead log that it had to cover since the start. */
+  /** The size of the largest write-ahead log covered since startup. */
   get largestLogBytes(): number {
     return this.largestLog;
   }
 
-  /** How much it lacks of what it should hold. */
+  /** The number of bytes by which the ballast is below its target size. */
   get missingBytes(): number {
     return Math.max(0, this.wanted - this.size);
   }
 
-  /** What the journal's records take when they go into their segments. */
+  /** The space needed to flush the journal's records to their segments. */
   get journaledBytes(): number {
     return this.replayBytes;
   }
 
-  /** Next to nothing was free when the disk was last measured. */
+  /** Whether the disk was almost full at the last measurement. */
   get isTight(): boolean {
     return this.isScarce;
   }
@@ -107,25 +103,25 @@ export class BallastFile {
     return freeBytes;
   }
 
-  /** A write-ahead log is about to be this large. */
+  /** Grows the ballast to cover a write-ahead log that is about to reach this size. */
   async cover(logBytes: number): Promise<void> {
     this.largestLog = Math.max(this.largestLog, logBytes);
     const besideBytes = LIMITS.runningSpareBytes + this.replayBytes;
     const needed = besideBytes + bytesToOpen(logBytes);
     if (needed <= this.size) return;
-    // Half as much again: a log that grows steadily should not ask each time.
+    // Reserve 50% extra, so that a steadily growing log does not resize the ballast on every write.
     const aheadBytes = Math.min(LIMITS.ballastAheadBytes, Math.max(LEAST_AHEAD_BYTES, logBytes / 2));
     if (needed > this.wanted) this.wanted = besideBytes + bytesToOpen(logBytes + aheadBytes);
     await this.refill();
   }
 
-  /** The journal has so many bytes now. */
+  /** Grows the ballast to cover the replay of a journal of this size. */
   async coverJournal(bytes: number): Promise<void> {
     this.replayBytes = bytesToOpen(bytes);
     await this.cover(this.largestLog);
   }
 
-  /** A start writes the records of a journal of this size once more: their space stays free until it is closed. */
+  /** Frees space to replay a journal of this size at startup. The space stays free until the journal is closed. */
   async freeForReplay(bytes: number): Promise<void> {
     this.freedForReplay = bytesToOpen(bytes);
     await this.leave(LIMITS.runningSpareBytes + this.freedForReplay);
@@ -137,22 +133,22 @@ export class BallastFile {
   }
 
   /**
-   * Takes what it lacks, as far as a running node can do without. Resolves with how much it took. Where other programs
-   * are quicker, it keeps what it had.
+   * Grows the ballast toward its target size, leaving spare space for the running node. Returns the number of bytes
+   * added. Keeps the previous size if another program takes the space first.
    */
   refill(): Promise<number> {
     return this.exclusively(() => this.takeBack(this.wanted));
   }
 
-  /** Frees what is lacking of so many bytes, as far as the ballast has it. */
+  /** Shrinks the ballast until `bytes` are free on the disk, or until it is used up. */
   async leave(bytes: number): Promise<void> {
     if (this.size === 0 || (await this.freeBytes()) >= bytes) return;
     await this.exclusively(() => this.shrinkFor(bytes));
   }
 
   /**
-   * Runs what needs so much space, and may be begun again where it failed. On a full disk it is lent what is lacking,
-   * and runs while no other action has a loan.
+   * Runs an action that needs `bytes` of free space and is safe to retry. On a full disk, the action borrows the
+   * missing space from the ballast. Only one action borrows at a time.
    */
   async lend<Result>(bytes: number, action: () => Promise<Result>): Promise<Result> {
     try {
@@ -172,9 +168,10 @@ export class BallastFile {
   }
 
   /**
-   * Other programs may have been quicker, it takes more than was thought, or a quota is full, which the file system
-   * does not tell of: then twice as much, whatever seems to be free. Not all of the ballast: it would be lost to the
-   * program that fills the disk.
+   * If the action still finds the disk full, releases twice its estimate and retries, regardless of the reported free
+   * space. Another program may have taken the space, the estimate may be too low, or a quota may be exhausted, which
+   * `statfs` does not report. The rest of the ballast is kept, because a program that is filling the disk would take
+   * it.
    */
   private async tryTwice<Result>(bytes: number, action: () => Promise<Result>): Promise<Result> {
     try {
@@ -238,7 +235,7 @@ export class BallastFile {
       for (let left = bytes; left > 0; left -= zeros.byteLength) await file.appendFile(zeros.subarray(0, left));
       this.size += bytes;
     } catch (error) {
-      // What was written of it is needed for something else.
+      // Release the partially written space, which other writes need.
       await file.truncate(this.size);
       throw error;
     } finally {
@@ -248,18 +245,18 @@ export class BallastFile {
 
   private exclusively<Result>(action: () => Promise<Result>): Promise<Result> {
     const done = this.changing.then(action);
-    // The next action only waits for its end; the failure is its own caller's.
+    // The next action only waits for this one. Its failure is reported to its own caller.
     this.changing = done.catch(() => undefined);
     return done;
   }
 }
 
 /**
- * Small: once the C library has given back one large block, it keeps blocks up to twice that size in each thread, for
- * later.
+ * Kept small, because after the C library frees one large block, it caches blocks of up to twice that size in each
+ * thread.
  */
 const PIECE_BYTES = 64 * 1024;
-/** The ballast is ahead of the write-ahead logs by at least this. */
+/** The minimum headroom that the ballast reserves for the growth of a write-ahead log. */
 const LEAST_AHEAD_BYTES = 512 * 1024;
 
 const BLOCK_BYTES = 4096;
@@ -275,9 +272,9 @@ async function sizeOf(path: string): Promise<number | undefined> {
   }
 }
 
-/** A disk with a node's ballast for what must go on where it is full. */
+/** Wraps a disk so that essential operations use the ballast when it is full. */
 export function ballastedDisk(disk: Disk, ballast: BallastFile): Disk {
-  /** Large write-ahead logs become tables one after another: all of a log is in memory until then. */
+  /** Opens databases with large write-ahead logs one at a time, because recovery holds the whole log in memory. */
   const recovering = new Semaphore(1);
   return {
     ...disk,
@@ -303,14 +300,14 @@ export function ballastedDisk(disk: Disk, ballast: BallastFile): Disk {
   };
 }
 
-/** Before anybody relies on what was written to it, the ballast covers that. */
+/** Wraps the journal so that the ballast covers its contents before each fsync. */
 function ballastedJournal(file: DiskFile, ballast: BallastFile): DiskFile {
   let bytes = 0;
   return {
     read: (length, position) => file.read(length, position),
     write(content, position) {
       file.write(content, position);
-      // What stands behind it is from before the journal was rewound.
+      // Any bytes after this write are left over from before the journal was rewound.
       bytes = position + content.byteLength;
     },
     sync: () => ballast.coverJournal(bytes).then(() => file.sync()),
@@ -318,11 +315,11 @@ function ballastedJournal(file: DiskFile, ballast: BallastFile): DiskFile {
   };
 }
 
-/** Before it is written to, the ballast covers what opening it again will take. */
+/** Grows the ballast before each write, so that it covers reopening the database. */
 class BallastedDatabase implements DiskDatabase {
   private readonly database: DiskDatabase;
   private readonly ballast: BallastFile;
-  /** Size of the write-ahead log: a database begins a new one when it is opened. */
+  /** The size of the write-ahead log. LevelDB starts a new one on every open. */
   private logBytes = 0;
 
   constructor(database: DiskDatabase, ballast: BallastFile) {
@@ -335,7 +332,7 @@ class BallastedDatabase implements DiskDatabase {
     const bytes = entries.reduce((sum, entry) => sum + entry.bytes.byteLength, changes * CHANGE_BYTES);
     this.logBytes += bytes;
     await this.ballast.cover(this.logBytes);
-    // Events are not taken by now; votes and what new leaders write are.
+    // Events are already being rejected at this point, but votes and a new leader's records must still be written.
     if (this.ballast.isTight) await this.ballast.leave(bytes + SMALL_FILE_BYTES);
     await this.database.write(entries, deleteFrom, deleteTo);
   }
@@ -357,13 +354,13 @@ class BallastedDatabase implements DiskDatabase {
   }
 }
 
-/** A change's key, lengths, and its part of what LevelDB puts around a batch. */
+/** The overhead of one put or delete: its key, its lengths and its share of LevelDB's batch framing. */
 const CHANGE_BYTES = 64;
 
-/** What a file takes beside its content. */
+/** The disk space that a file needs in addition to its content. */
 const SMALL_FILE_BYTES = LIMITS.runningSpareBytes / 8;
 
-/** Bytes of a LevelDB's write-ahead logs, of which opening it makes tables. None where there is no database. */
+/** Returns the sizes of a LevelDB's write-ahead logs, or an empty array if the database does not exist. */
 export async function logSizesIn(path: string): Promise<number[]> {
   try {
     const logs = (await readdir(path)).filter((name) => name.endsWith('.log'));

@@ -3,11 +3,11 @@ import { type Clock, Semaphore, systemClock } from '../../raft-group/index.js';
 import type { Disk, DiskBudget } from './disk.js';
 import { HandlePool } from './handle-pool.js';
 
-/** Operations that may hold a descriptor briefly at the same time. They use the reserved descriptors. */
+/** The maximum number of concurrent operations that hold a descriptor briefly. They use the reserved descriptors. */
 const BRIEF_OPERATIONS = 16;
 const RETRY_MS = 50;
 
-/** Waiting to close an idle file does not keep the process alive. */
+/** A clock with unreferenced timers, so that waiting to close an idle file does not keep the process alive. */
 const backgroundClock: Pick<Clock, 'nowMs' | 'after'> = {
   nowMs: () => performance.now(),
   after(delayMs, run) {
@@ -54,7 +54,7 @@ export function budgetedDisk(disk: Disk, budget: DiskBudget, clock: Clock = syst
   };
 }
 
-/** Repeats an operation while descriptors are lacking, and finally rejects with LIMIT_REACHED. */
+/** Retries an operation while file descriptors are exhausted. Rejects with LIMIT_REACHED after a timeout. */
 export async function retrying<Result>(clock: Clock, run: (isRetry: boolean) => Promise<Result>): Promise<Result> {
   for (let waitedMs = 0; ; waitedMs += RETRY_MS) {
     try {

@@ -1,12 +1,14 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { type DescriptorBudget, descriptorBudget } from '../../base/index.js';
 
-/** Stands in for the limit on a system that has none. */
+/** The limit to assume on a system that has none. */
 const UNLIMITED = 2 ** 20;
 
 let budget: DescriptorBudget | undefined;
 
-/** The shares of this process's limit of open files, which Node.js raises to the hard limit when it starts. */
+/**
+ * Returns the budget derived from this process's open file limit, which Node.js raises to the hard limit at startup.
+ */
 export function processBudget(): DescriptorBudget {
   budget ??= descriptorBudget(Number(softLimit()) || UNLIMITED);
   return budget;

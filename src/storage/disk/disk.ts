@@ -2,46 +2,42 @@ import { isError } from '../../base/index.js';
 import type { HandlePool } from './handle-pool.js';
 
 /**
- * What the log, the hard state and the marker need of a disk. The server's is
- * `nodeDisk`; the simulator has another, which loses and damages what
- * real ones lose and damage.
+ * The disk operations that the log, the hard state and the marker need. The server uses `nodeDisk`. The simulator's
+ * implementation loses and corrupts data as real disks do.
  *
- * Paths are separated by `/` or as the host does it; nothing here makes
- * parents. Where the operating system refuses, calls reject with its error; the
- * node stops then, because nothing is known of what was written.
+ * Paths use `/` or the host's separator. No method creates parent directories. Calls reject with the operating system's
+ * error, after which the node stops, because the state of the written data is unknown.
  */
 export interface Disk {
-  /** The whole file; undefined where there is none. */
+  /** Returns the whole file, or undefined if it does not exist. */
   readFile(path: string): Promise<Uint8Array | undefined>;
-  /** Makes a file, or overwrites it, and fsyncs the content. Its name is durable only after {@link syncDirectory}. */
+  /** Creates or overwrites a file and fsyncs its content. Its name is durable only after {@link syncDirectory}. */
   writeFile(path: string, content: Uint8Array): Promise<void>;
-  /** Opens a file that is there, to be written in place; undefined where there is none. */
+  /** Opens an existing file for in-place writes. Returns undefined if it does not exist. */
   openFile(path: string, options?: FileOptions): Promise<DiskFile | undefined>;
-  /**
-   * A file takes the place of one that bears the name already. Durable only after {@link syncDirectory} of the parent.
-   */
+  /** Replaces any existing file at `to`. Durable only after {@link syncDirectory} of the parent. */
   rename(from: string, to: string): Promise<void>;
-  /** Removes a file, or a directory with all that is in it; nothing where there is none. */
+  /** Removes a file or a directory tree. Does nothing if the path does not exist. */
   remove(path: string): Promise<void>;
   makeDirectory(path: string): Promise<void>;
-  /** The names in a directory. Rejects where there is none. */
+  /** Returns the names in a directory. Rejects if it does not exist. */
   list(path: string): Promise<string[]>;
-  /** Makes the names in a directory durable: what was made, renamed or removed in it before this call. */
+  /** Fsyncs a directory, which makes all earlier creations, renames and removals in it durable. */
   syncDirectory(path: string): Promise<void>;
-  /** Makes an empty database in a directory that is not there yet; its files are durable when it resolves. */
+  /** Durably creates an empty database in a directory that does not exist yet. */
   createDatabase(path: string, options: DatabaseOptions): Promise<DiskDatabase>;
-  /** Rejects with DATA_LOSS where there is none, or the engine itself finds it damaged. */
+  /** Rejects with DATA_LOSS if the database is missing or the engine finds it corrupt. */
   openDatabase(path: string, options: DatabaseOptions): Promise<DiskDatabase>;
-  /** Whether a database holds nothing, as far as its files tell without opening it; also where there is none. */
+  /** Whether a database is empty or missing, judging by its files without opening it. */
   databaseIsEmpty(path: string): Promise<boolean>;
   /** Prepares point reads of a closed database, if its files allow that. The reader holds no file open. */
   openReader?(path: string): Promise<DatabaseReader | undefined>;
   /**
-   * Verifies a database's files without opening it. If it is open, a concurrent flush can cause a false finding, which
+   * Verifies a database's files without opening it. If it is open, a concurrent flush can cause a false positive, which
    * a second call does not repeat.
    */
   checkDatabase?(path: string, required: IndexRange): Promise<DatabaseFault | undefined>;
-  /** The paths are those of the host, so other threads can open them. */
+  /** Whether paths refer to the host's file system, so that other threads can open them. */
   readonly isOfHost?: boolean;
   /** Without a budget, replicas keep their files open. */
   readonly budget?: DiskBudget;
@@ -68,19 +64,19 @@ export interface DatabaseReader {
 }
 
 export interface FileOptions {
-  /** After a crash, a start needs space to write once more what is in it. */
+  /** Marks the journal. After a crash, startup needs enough space to write its contents a second time. */
   readonly isJournal?: boolean;
 }
 
 /** A file that is overwritten in place. */
 export interface DiskFile {
-  /** So many bytes from `position` on, by default its first; fewer where it is shorter. */
+  /** Reads `bytes` bytes from `position` (default 0). Returns fewer if the file ends earlier. */
   read(bytes: number, position?: number): Promise<Uint8Array>;
   /** Reads on the event loop. Returns undefined if that might block it, or if the file is too short. */
   readInline?(bytes: number, position: number): Uint8Array | undefined;
   /**
-   * Hands the bytes to the operating system before it returns: they survive the end of this process, and with {@link
-   * sync} a power cut.
+   * Writes synchronously to the operating system. The bytes survive a process crash, and after {@link sync} also a
+   * power failure.
    */
   write(content: Uint8Array, position: number): void;
   /** Resolves when everything written before is on disk. */
@@ -89,7 +85,7 @@ export interface DiskFile {
 }
 
 export interface DatabaseOptions {
-  /** What is written up to this size stays in the engine's write-ahead log. */
+  /** Writes stay in the engine's write-ahead log until they reach this size. */
   readonly writeBufferBytes: number;
   /**
    * Records known to have been written. If the engine's recovery would discard some of them, opening rejects with
@@ -106,41 +102,38 @@ export interface IndexRange {
   readonly last: number;
 }
 
-/** A value and its key. What a database returns is not to be believed before it is verified. */
+/** A key and its value. Entries read from a database must be verified before use. */
 export interface DatabaseEntry {
   readonly index: number;
   readonly bytes: Uint8Array;
 }
 
-/** A store of values by index. Several reads may go on beside a write; writes come one at a time. */
+/** A key-value store keyed by log index. Reads may run concurrently with a write, but writes must be serialized. */
 export interface DiskDatabase {
-  /** Durably: deletes what stands at `deleteFrom`..`deleteTo`, then puts `entries`, all or nothing. */
+  /** Atomically and durably deletes the keys `deleteFrom`..`deleteTo` and then puts `entries`. */
   write(entries: readonly DatabaseEntry[], deleteFrom: number, deleteTo: number): Promise<void>;
   /**
-   * What stands at `from`..`to`, in order, up to what is missing, or until about `maxBytes` or the entries of a chunk
-   * are exceeded.
+   * Returns the values of `from`..`to` in order. Stops at the first missing key, after about `maxBytes`, or at the
+   * maximum number of entries in a chunk.
    */
   read(from: number, to: number, maxBytes: number): Promise<Uint8Array[]>;
-  /** Everything there is, in order, a chunk at a time; what is there and can't be read has no bytes. */
+  /** Visits all entries in order, one chunk at a time. An unreadable entry has empty bytes. */
   scan(visit: (entries: readonly DatabaseEntry[]) => void): Promise<void>;
-  /**
-   * Moves what the write-ahead log holds to where opening and reading it costs least. It changes nothing that can be
-   * read.
-   */
+  /** Flushes the write-ahead log to a table, which is cheaper to open and read. The contents do not change. */
   settle(): Promise<void>;
   close(): Promise<void>;
 }
 
-/** The operating system's code of a failed file operation, such as ENOENT. */
+/** Returns the system error code of a failed file operation, such as ENOENT. */
 export function systemCodeOf(error: unknown): string | undefined {
   return isError(error) && 'code' in error && typeof error.code === 'string' ? error.code : undefined;
 }
 
 const FULL_CODES: ReadonlySet<string | undefined> = new Set(['ENOSPC', 'EDQUOT']);
-/** As LevelDB words it. */
+/** The same errors as they appear in LevelDB's messages. */
 const FULL_WORDS = ['No space left on device', 'Disk quota exceeded'];
 
-/** Whether an operation failed because a disk, or what this user may use of it, is full. */
+/** Whether an operation failed because the disk is full or the user's quota is exhausted. */
 export function isDiskFull(error: unknown): boolean {
   for (let cause = error; isError(cause); cause = cause.cause) {
     const { message } = cause;

@@ -3,21 +3,21 @@ import { crc32 } from 'node:zlib';
 import { FlotillaError } from '../../base/index.js';
 import type { Disk } from './disk.js';
 
-/** Directories that bear this prefix are on their way out; a start removes what a crash left of them. */
+/** Marks directories that are being deleted. Startup removes any that a crash left behind. */
 const REMOVED_PREFIX = 'removed-';
 
 export function isRemoved(name: string): boolean {
   return name.startsWith(REMOVED_PREFIX);
 }
 
-/** What a directory is called from when it goes until it is gone. */
+/** Returns the temporary name of a directory that is being deleted. */
 export function removedPath(directory: string): string {
   return join(dirname(directory), `${REMOVED_PREFIX}${basename(directory)}`);
 }
 
 /**
- * Removes directories that stand in one, in two steps. Deleting many files is not atomic, so they
- * first get names that start-up knows: a crash leaves each of them whole, or something that the next start deletes.
+ * Removes directories that share a parent. Deleting many files is not atomic, so each directory is renamed first. A
+ * crash leaves it either intact or under a name that the next startup deletes.
  */
 export async function removeDirectories(disk: Disk, ...paths: readonly string[]): Promise<void> {
   const [first] = paths;
@@ -34,7 +34,7 @@ export async function removeDirectories(disk: Disk, ...paths: readonly string[])
   await Promise.all(doomed.map((path) => disk.remove(path)));
 }
 
-/** Puts `content` in the place of a file: a crash leaves the old content or the new, never a part. */
+/** Replaces a file atomically. A crash leaves either the old or the new content. */
 export async function replaceFile(disk: Disk, path: string, content: Uint8Array): Promise<void> {
   const temporary = `${path}.tmp`;
   await disk.writeFile(temporary, content);
@@ -43,13 +43,13 @@ export async function replaceFile(disk: Disk, path: string, content: Uint8Array)
 }
 
 /**
- * How everything small is kept: one line of JSON, which people may read and only Flotilla writes, then the CRC-32 of
- * that line in eight hexadecimal digits and a line end. What follows after that belongs to the code that owns the file.
- * `format` is the first field of each.
+ * The format of checked files, which hold all small metadata. A checked file has one line of JSON, whose first field is
+ * `format`, and one line with its CRC-32 in eight hexadecimal digits. Any further bytes are defined by the code that
+ * owns the file. The JSON is human-readable, but only Flotilla writes it.
  */
 export const STORED_FORMAT = 1;
 
-/** Eight digits and a line end. */
+/** Eight digits and a newline. */
 const CHECKSUM_LINE_BYTES = 9;
 
 export function encodeChecked(content: object): Buffer {
@@ -57,24 +57,24 @@ export function encodeChecked(content: object): Buffer {
   return Buffer.from(`${json}\n${checksumOf(json)}\n`);
 }
 
-/** What was encoded, and where it ends. */
+/** The decoded content and the offset at which its encoding ends. */
 interface Decoded<Content> {
   readonly content: Content & { readonly format: number };
   readonly end: number;
 }
 
-/** What `bytes` begin with, in whatever format; undefined where that is not what was written. */
+/** Decodes the checked content at the start of `bytes`, in any format. Returns undefined if it is corrupt. */
 export function decodeChecked<Content>(bytes: Uint8Array): Decoded<Content> | undefined {
   const lineEnd = bytes.indexOf(0x0a);
   const end = lineEnd + 1 + CHECKSUM_LINE_BYTES;
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, Math.min(end, bytes.byteLength));
   const json = text.toString('utf8', 0, Math.max(lineEnd, 0));
   if (json === '' || text.toString('latin1', lineEnd + 1, end - 1) !== checksumOf(json)) return undefined;
-  // The checksum has been verified: this is what `encodeChecked` wrote.
+  // The checksum matches, so `encodeChecked` wrote this JSON.
   return { content: JSON.parse(json) as Decoded<Content>['content'], end };
 }
 
-/** Throws FOREIGN_NODE where another version wrote it. */
+/** Throws FOREIGN_NODE if this release cannot read the file's format. */
 export function requireKnownFormat(
   path: string,
   { format }: { readonly format: number },
@@ -88,7 +88,7 @@ export function requireKnownFormat(
   );
 }
 
-/** Atomically replaces a checked file, or makes it; `rest` comes behind the checksum's line. */
+/** Atomically creates or replaces a checked file. `rest` is written after the checksum line. */
 export async function replaceCheckedFile(
   disk: Disk,
   path: string,
@@ -99,8 +99,8 @@ export async function replaceCheckedFile(
 }
 
 /**
- * Undefined where there is no such file. Throws DATA_LOSS where the content is
- * not what was written and FOREIGN_NODE where another version wrote it.
+ * Returns undefined if the file does not exist. Throws DATA_LOSS if it is corrupt, and FOREIGN_NODE if its format is
+ * unknown.
  */
 export async function readCheckedFile<Content>(
   disk: Disk,
@@ -110,7 +110,7 @@ export async function readCheckedFile<Content>(
   return (await readCheckedFileAndRest<Content>(disk, path, newestFormat))?.content;
 }
 
-/** The same, with what follows the checksum's line. */
+/** Like `readCheckedFile`, but also returns the bytes after the checksum line. */
 export async function readCheckedFileAndRest<Content>(
   disk: Disk,
   path: string,
@@ -133,7 +133,7 @@ export function isDamage(error: unknown): error is FlotillaError {
   return error instanceof FlotillaError && error.code === 'DATA_LOSS';
 }
 
-/** What a file or a record holds; undefined where that is not what was written. Other failures stand. */
+/** Returns the result of a read, or undefined if it fails with DATA_LOSS. Rethrows other errors. */
 export async function unlessDamaged<Result>(reading: Promise<Result>): Promise<Result | undefined> {
   try {
     return await reading;

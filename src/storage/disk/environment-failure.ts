@@ -2,7 +2,7 @@ import { type ErrorCode, FlotillaError, isError, messageOf } from '../../base/in
 import { lacksDescriptors } from './budgeted-disk.js';
 import { type Disk, isDiskFull, systemCodeOf } from './disk.js';
 
-/** The host prevented a check, so nothing is known about the data. */
+/** A problem with the host prevented a check, so the state of the data is unknown. */
 export class EnvironmentFailure extends FlotillaError {
   /** `what` names the directory that could not be used. */
   constructor(what: string, cause: unknown) {
@@ -14,7 +14,7 @@ export class EnvironmentFailure extends FlotillaError {
 
 /** System errors that describe a file itself: it is missing, of the wrong type, or on an unreadable sector. */
 const FILE_FAULTS = ['ENOENT', 'ENOTDIR', 'EISDIR', 'EIO', 'EBADMSG', 'EUCLEAN'];
-/** The same in the words of LevelDB, which reports a read past the end of a table as an invalid argument. */
+/** The same errors in LevelDB's messages. LevelDB reports a read past the end of a table as an invalid argument. */
 const LEVEL_FILE_FAULTS = /No such file|Not a directory|Is a directory|Input\/output error|Invalid argument/;
 const OUT_OF_MEMORY = /allocation failed|failed to allocate|cannot allocate memory|not enough memory|out of memory/i;
 
@@ -37,7 +37,7 @@ export function rethrowEnvironmentFailure(error: unknown): undefined {
   return undefined;
 }
 
-/** The names in a directory, or undefined if it is missing or corrupt. */
+/** Returns the names in a directory, or undefined if it is missing or corrupt. */
 export async function listIfPresent(disk: Pick<Disk, 'list'>, path: string): Promise<string[] | undefined> {
   try {
     return await disk.list(path);
@@ -47,7 +47,7 @@ export async function listIfPresent(disk: Pick<Disk, 'list'>, path: string): Pro
   }
 }
 
-/** The errors that wrap it may wrongly speak of corruption. */
+/** Returns the root cause, because the errors that wrap it may wrongly report corruption. */
 function rootOf(error: unknown): unknown {
   return isError(error) && isError(error.cause) ? rootOf(error.cause) : error;
 }

@@ -3,13 +3,13 @@ import type { Disk, DiskDatabase, DiskFile } from './disk.js';
 /** Both methods throw if the caller no longer owns its directory. */
 export interface Fence {
   check(): void;
-  /** May rely on a check that was made just before, so it is cheap enough for every append. */
+  /** May reuse the result of a very recent check, so it is cheap enough for every append. */
   checkRecently(): void;
 }
 
 /**
- * A disk that changes nothing by path once the directory is lost, because the path may belong to a new owner. It also
- * fails every fsync that completes after the loss, so that the write is not acknowledged.
+ * Wraps a disk so that it rejects changes by path once the directory is lost, because the path may belong to a new
+ * owner. It also fails every fsync that completes after the loss, so that the write is not acknowledged.
  */
 export function fencedDisk(disk: Disk, fence: Fence): Disk {
   const checked = async <Result>(action: () => Promise<Result>): Promise<Result> => {
@@ -43,7 +43,7 @@ function fencedFile(file: DiskFile, fence: Fence): DiskFile {
   };
 }
 
-/** LevelDB creates and deletes files by path when a write fills its buffer, and when it settles. */
+/** LevelDB creates and deletes files by path when a write fills its buffer, and on an explicit flush. */
 function fencedDatabase(database: DiskDatabase, fence: Fence): DiskDatabase {
   return {
     async write(entries, deleteFrom, deleteTo) {

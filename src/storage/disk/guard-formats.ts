@@ -2,7 +2,7 @@ import { FIRST_VERSION, VERSION_4, VERSION_5 } from '../../machine/index.js';
 
 /*
  * Every release reads a directory's identity, or a backup's manifest, before anything else, and stops if it does not
- * know the file's format. That format therefore stands for the cluster version that the other files may require.
+ * know the file's format. That format number therefore encodes the cluster version that the other files may require.
  */
 
 /** The cluster versions of the formats 1, 2 and so on. */
@@ -10,17 +10,20 @@ const GUARDED_VERSIONS = [FIRST_VERSION, VERSION_4, VERSION_5];
 
 export const NEWEST_GUARD_FORMAT = GUARDED_VERSIONS.length;
 
-/** The format that locks out the releases that do not support a cluster version. */
+/** Returns the format that locks out releases that do not support a cluster version. */
 export function guardFormatOf(version: number): number {
   return GUARDED_VERSIONS.findLastIndex((each) => each <= version) + 1;
 }
 
-/** The cluster version that the data behind an identity or a manifest may require. */
+/** Returns the cluster version that the data of a directory or backup may require, given its identity or manifest. */
 export function guardedVersionOf({ format = 1 }: { readonly format?: number }): number {
   return GUARDED_VERSIONS[format - 1] ?? FIRST_VERSION;
 }
 
-/** Raises the format of an identity or a manifest for a cluster version. Returns the same object if it suffices. */
+/**
+ * Raises the format of an identity or a manifest for a cluster version. Returns the same object if the format is
+ * already high enough.
+ */
 export function guardedFor<File extends { readonly format?: number }>(file: File, version: number): File {
   const format = guardFormatOf(version);
   return format > (file.format ?? 1) ? { ...file, format } : file;

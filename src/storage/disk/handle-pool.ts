@@ -1,10 +1,10 @@
 import type { BudgetUse } from '../../base/index.js';
 import type { Clock, Timer } from '../../raft-group/index.js';
 
-/** The holder of a slot. */
+/** A handle that occupies a slot in the pool. */
 export interface Evictable {
   readonly inUse: boolean;
-  /** Closes the handle and releases its slot. `isIdle`: nothing waits for the slot. Never rejects. */
+  /** Closes the handle and releases its slot. `isIdle` means that no caller is waiting for the slot. Never rejects. */
   evict(isIdle: boolean): Promise<void>;
 }
 
@@ -14,7 +14,7 @@ export interface Evictable {
  */
 export class HandlePool implements BudgetUse {
   readonly limit: number;
-  /** Slots of handles that are opening, open or closing. */
+  /** The number of slots held by handles that are opening, open or closing. */
   used = 0;
   private readonly clock: Pick<Clock, 'nowMs' | 'after'>;
   private readonly idleMs: number;
@@ -60,7 +60,7 @@ export class HandlePool implements BudgetUse {
     this.timer ??= this.clock.after(this.idleMs, () => void this.closeIdle());
   }
 
-  /** The handle is closing. */
+  /** Stops tracking a handle that is closing. */
   forget(handle: Evictable): void {
     this.lastUseMs.delete(handle);
   }

@@ -1,3 +1,5 @@
+/** Defines the disk interface, with crash-safe small files, free space tracking and file descriptor limits. */
+
 export * from './ballast-file.js';
 export * from './budgeted-disk.js';
 export * from './descriptors.js';

@@ -1,8 +1,8 @@
 /** A read that takes longer than this has probably waited for the device. */
 const CACHED_READ_MS = 0.05;
-/** Inline reads stop after they have blocked the event loop for this long in excess of that. */
+/** Inline reads pause once their time in excess of `CACHED_READ_MS` adds up to this. */
 const BLOCKED_MS_MAX = 25;
-/** They resume after this multiple of the blocked time. */
+/** Inline reads resume after this multiple of the blocked time. */
 const PAUSE_RATIO = 10;
 
 /**
