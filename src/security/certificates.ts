@@ -8,19 +8,19 @@ import { AUTHORITY_NAME, type Identity, NODE_NAME } from '../rpc/index.js';
 const COMMON_NAME = '2.5.4.3';
 const ECDSA_WITH_SHA256 = '1.2.840.10045.4.3.2';
 const DAY_MS = 24 * 60 * 60 * 1000;
-/** Clocks differ, and a certificate is needed at once. */
+/** Certificates are backdated by this much, so that they are valid immediately despite clock skew. */
 const AHEAD_MS = 2 * DAY_MS;
-/** What strict clients take at most: 825 days. */
+/** Strict clients reject certificates that are valid for more than 825 days. */
 const NODE_DAYS = 820;
 const AUTHORITY_BEGIN = new Date('2026-01-01T00:00:00Z');
 const AUTHORITY_END = new Date('2049-12-31T23:59:59Z');
 
 /**
- * The certificate authority of a cluster. Whoever has the cluster's key makes the same one: its key and name are what
- * counts when a chain is checked, and its certificate differs in nothing but the signature.
+ * A cluster's certificate authority. Every holder of the cluster key derives the same key and name, which are all that
+ * chain validation uses. Their CA certificates differ only in the signature.
  */
 export class CertificateAuthority {
-  /** PEM. */
+  /** The CA certificate in PEM format. */
   readonly certificate: string;
   private readonly key: KeyObject;
 
@@ -45,7 +45,7 @@ export class CertificateAuthority {
     });
   }
 
-  /** Makes a process of this cluster an identity, with a new key. `hosts`: by which names and IPs it is dialled. */
+  /** Issues a certificate with a new key pair. `hosts` lists the names and IP addresses that it is valid for. */
   identify(name: string, hosts: readonly string[], now = new Date()): Identity {
     const { x509 } = libraries();
     const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'prime256v1' });
@@ -68,7 +68,7 @@ export class CertificateAuthority {
     return { certificate, key: String(privateKey.export({ type: 'pkcs8', format: 'pem' })) };
   }
 
-  /** Two keys of a cluster, while one takes the place of the other, have authorities that are told apart. */
+  /** Includes the key id, so that the old and new authorities have distinct names during a key rotation. */
   private get name(): string {
     const identifier = keyIdentifier(createPublicKey(this.key)).toString('hex');
     return `${AUTHORITY_NAME} ${identifier.slice(0, 16)}`;
@@ -87,7 +87,7 @@ export class CertificateAuthority {
     const algorithm = new x509.AlgorithmIdentifier({ algorithm: ECDSA_WITH_SHA256 });
     const authority = new x509.KeyIdentifier(keyIdentifier(createPublicKey(this.key)));
     const serialNumber = Uint8Array.from(asked.serialNumber);
-    // A number above zero: RFC 5280, section 4.1.2.2.
+    // Serial numbers must be positive (RFC 5280, section 4.1.2.2).
     serialNumber[0] = ((serialNumber[0] ?? 0) & 0x3f) | 0x40;
     const content = new x509.TBSCertificate({
       version: x509.Version.v3,

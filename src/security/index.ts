@@ -1,3 +1,5 @@
+/** Derives certificates and token keys from the cluster key, and hashes passwords. */
+
 export { CertificateAuthority } from './certificates.js';
 export { ClusterKey } from './cluster-key.js';
 export { Passwords } from './passwords.js';

@@ -4,17 +4,17 @@ import { Allowance } from '../rpc/index.js';
 
 const derive = promisify<string, Buffer, number, ScryptOptions, Buffer>(scrypt);
 
-/** 32 MiB and three passes over them: OWASP's Password Storage Cheat Sheet. */
+/** 32 MiB of memory and three passes, as recommended by the OWASP Password Storage Cheat Sheet. */
 const COSTS = { N: 2 ** 15, r: 8, p: 3 };
 const SALT_BYTES = 16;
 const HASH_BYTES = 32;
 
-/** Stands for the password of users that there are not: to refuse them takes as long as to refuse a wrong password. */
+/** A dummy hash for unknown users, so that rejecting them takes as long as rejecting a wrong password. */
 const OF_NOBODY = textOf(COSTS, Buffer.alloc(SALT_BYTES), Buffer.alloc(HASH_BYTES));
 
 /**
- * Hashes passwords with scrypt (RFC 7914), one at a time: it takes long on purpose, and the threads that do it are also
- * those that write to the disk.
+ * Hashes passwords with scrypt (RFC 7914). It runs one hash at a time, because scrypt is deliberately slow and shares
+ * its thread pool with disk writes.
  */
 export class Passwords {
   private readonly turn = new Allowance({
@@ -22,13 +22,13 @@ export class Passwords {
     refusal: 'too many concurrent logins; try again or use another node',
   });
 
-  /** Rejects with TOO_MANY_REQUESTS. */
+  /** Rejects with TOO_MANY_REQUESTS if too many calls are waiting. */
   async hash(password: string): Promise<string> {
     const salt = randomBytes(SALT_BYTES);
     return textOf(COSTS, salt, await this.derive(password, salt, COSTS));
   }
 
-  /** Whether this password was hashed so; undefined: nobody has one. Rejects with TOO_MANY_REQUESTS. */
+  /** Checks a password against a hash, which is undefined for an unknown user. May reject with TOO_MANY_REQUESTS. */
   async matches(password: string, hash: string | undefined): Promise<boolean> {
     const [, costs = '', salt = '', expected = ''] = (hash ?? OF_NOBODY).split('$');
     const [N, r, p] = costs.split(',').map(Number);
@@ -39,7 +39,7 @@ export class Passwords {
   private async derive(password: string, salt: Buffer, costs: ScryptOptions): Promise<Buffer> {
     await this.turn.take(1);
     try {
-      // What one keyboard writes as one character, another one may write as two.
+      // Normalize, because keyboards can encode the same character differently.
       return await derive(password.normalize('NFKC'), salt, HASH_BYTES, { ...costs, maxmem: 64 * 1024 * 1024 });
     } finally {
       this.turn.give(1);
@@ -47,7 +47,7 @@ export class Passwords {
   }
 }
 
-/** The text begins with the function and its costs, so that they can be others one day. */
+/** The hash starts with the algorithm and its cost parameters, so that they can be changed later. */
 function textOf({ N, r, p }: typeof COSTS, salt: Buffer, hash: Buffer): string {
   return ['scrypt', [N, r, p].join(), salt.toString('base64url'), hash.toString('base64url')].join('$');
 }

@@ -3,12 +3,12 @@ import type Jwt from 'jsonwebtoken';
 import { FlotillaError } from '../base/index.js';
 import type { ClusterKey } from './cluster-key.js';
 
-/** The only one: a token can't choose how it is verified. */
+/** The only accepted algorithm, so that a token cannot choose how it is verified. */
 const ALGORITHM = 'HS256';
 
 /**
- * Signs and verifies the tokens of a cluster: JSON Web Tokens (RFC 7519) with HMAC-SHA-256. Every node with the
- * cluster's key can, and nobody else: there is no public key to hand out.
+ * Signs and verifies a cluster's tokens, which are JSON Web Tokens (RFC 7519) with HMAC-SHA-256. There is no public
+ * key, so only holders of the cluster key can do either.
  */
 export class TokenKeys {
   /** Loaded here, so that a node without a cluster key starts faster. */
@@ -16,31 +16,31 @@ export class TokenKeys {
   private readonly newest: Buffer;
   private readonly all: readonly Buffer[];
 
-  /** The first of the keys signs; tokens of any are taken, so that a key can be changed. */
+  /** Signs with the first key, but accepts tokens of any key to allow key rotation. */
   constructor(first: ClusterKey, ...others: readonly ClusterKey[]) {
     this.newest = Buffer.from(first.tokenKey);
     this.all = [this.newest, ...others.map(({ tokenKey }) => Buffer.from(tokenKey))];
   }
 
-  /** `expiresMs`: UTC milliseconds; it is good until the second before that has ended. */
+  /** Signs a token that expires at `expiresMs`, in UTC milliseconds, rounded down to a whole second. */
   sign(claims: Readonly<Record<string, unknown>>, expiresMs: number): string {
     const payload = { ...claims, exp: Math.floor(expiresMs / 1000) };
     return this.jwt.sign(payload, this.newest, { algorithm: ALGORITHM, noTimestamp: true });
   }
 
-  /** What was signed, with `exp`, its end in seconds. Throws UNAUTHENTICATED. */
+  /** Returns the token's claims, including its expiry `exp` in seconds. Throws UNAUTHENTICATED if it is invalid. */
   verify<Claims>(token: string): Claims & { readonly exp: number } {
     let reason: unknown;
     for (const key of this.all) {
       try {
-        // Whatever a node has signed is what it was asked to sign.
+        // The cast is safe, because only a node can have signed these claims.
         return this.jwt.verify(token, key, { algorithms: [ALGORITHM] }) as Claims & { readonly exp: number };
       } catch (cause) {
         if (cause instanceof this.jwt.TokenExpiredError)
           throw new FlotillaError('UNAUTHENTICATED', 'authorization: the token has expired: get another one', {
             cause,
           });
-        // Also a SyntaxError, where somebody has made one up.
+        // This includes a SyntaxError for a malformed token.
         reason = cause;
       }
     }

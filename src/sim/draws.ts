@@ -1,6 +1,6 @@
 import { present, type Random } from '../base/index.js';
 
-/** An integer, both bounds included. */
+/** A random integer from `low` to `high`, inclusive. */
 export function between(random: Random, low: number, high: number): number {
   return low + Math.floor(random() * (high - low + 1));
 }

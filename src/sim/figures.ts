@@ -1,63 +1,63 @@
-/** What a run has met, all of it nothing so far. A run that meets too little has shown nothing. */
+/** Creates zeroed counters of the scenarios that a run covered. A run that covers too few proves nothing. */
 export function noFigures() {
   return {
     elections: 0,
     crashes: 0,
-    /** Power cuts and ends of processes that took something that was on its way to the disk. */
+    /** Power failures and crashes that lost unsynced writes. */
     lostWrites: 0,
     truncations: 0,
-    /** Times that a log said that it begins later. */
+    /** Committed records that advanced the start of the log. */
     retentions: 0,
-    /** Logs that began later than before … */
+    /** Log compactions on a replica. */
     cuts: 0,
-    /** … and followers' that were replaced by what stands before another's begin. */
+    /** Snapshots that followers installed. */
     snapshots: 0,
-    /** Configurations that were committed. */
+    /** Committed Raft configurations. */
     memberChanges: 0,
     transfers: 0,
-    /** Times that a node quiesced, because nothing happened in the group. */
+    /** Times that a replica of an idle Raft group quiesced. */
     quiesced: 0,
-    /** Processes that stopped by themselves: a failed fsync, a full disk, damage found while running. */
+    /** Processes that stopped themselves after a failed fsync, a full disk or corruption found at run time. */
     failStops: 0,
     ...noCorruption(),
-    /** Nodes that were taken in by a command of group 0 … */
+    /** Nodes that were added through group 0. */
     joined: 0,
-    /** … and that have left, … */
+    /** Nodes that left the cluster. */
     left: 0,
-    /** … because they had lost what they had promised. */
+    /** Nodes that left because they had lost durable data. */
     replacements: 0,
     committed: 0,
     produced: 0,
     acknowledged: 0,
     unknownOutcomes: 0,
-    /** Acknowledgements of batches that had one before. */
+    /** Acknowledgements of batches that were already acknowledged. */
     knownAgain: 0,
-    /** Batches that were refused because of what their producer has in the stream. */
+    /** Batches that were rejected because of their producer's epoch or sequence. */
     sequenceRefusals: 0,
     producersOpened: 0,
-    /** Appends with conditions that went in … */
+    /** Conditional appends that succeeded. */
     conditionsHeld: 0,
-    /** … and that were refused for them. */
+    /** Conditional appends that were rejected because of their conditions. */
     conditionsBroken: 0,
     readsConfirmed: 0,
     recordsRead: 0,
-    /** Times that a stranger passed itself off as a member, and was not let in. */
+    /** Attempts to impersonate a member that were rejected. */
     outsidersRefused: 0,
     slowSyncs: 0,
-    /** Events that tails with a glob were given … */
+    /** Events delivered to filtered tails. */
     globEvents: 0,
-    /** … and times that an index told them what matches, or that nothing does. */
+    /** Reads of filtered tails that the index served, with or without matches. */
     indexAnswers: 0,
-    /** Events that members of a consumer group were given, and parked ones that were to come again. */
+    /** Events delivered to consumers, and parked events that were replayed. */
     deliveries: 0,
     replays: 0,
     channelsChanged: 0,
     aggregateSnapshots: 0,
-    /** Times of day that were set to something wrong, or right again. */
+    /** Wall-clock jumps, including corrections. */
     clocksSet: 0,
-    /** Times that log time was set back. */
+    /** Resets of log time. */
     logTimesSetBack: 0,
-    /** Times that events were given up for nothing but their age. */
+    /** Times that retention deleted events solely because of their age. */
     agedOut: 0,
   };
 }
@@ -65,7 +65,7 @@ export function noFigures() {
 function noCorruption() {
   return {
     damages: 0,
-    /** Damage that a start has refused to go on with. */
+    /** Nodes that stopped with DATA_LOSS after corruption. */
     damagesRefused: 0,
     /** Files and directories that were replaced by a copy from before the last start, and the journals among them. */
     staleFiles: 0,

@@ -1,3 +1,5 @@
+/** A deterministic simulator that runs a cluster under injected faults and checks invariants after every step. */
+
 export { Violation } from './checks/violation.js';
 export { addFigures, type Figures, figureNames, noFigures } from './figures.js';
 export { type Outcome, type RunOptions, runSeed, SimulationFailure, STEPS_DEFAULT } from './run-seed.js';

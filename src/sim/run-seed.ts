@@ -19,7 +19,7 @@ export interface Outcome {
   readonly figures: Figures;
 }
 
-/** What was found: which property broke, at which step, and how to see it again. */
+/** A failed run, with the violated property, the step and a command to reproduce it. */
 export class SimulationFailure extends Error {
   override readonly name = 'SimulationFailure';
   readonly seed: number;
@@ -45,7 +45,7 @@ export class SimulationFailure extends Error {
   }
 }
 
-/** A safety phase full of faults, then a liveness phase without any. Rejects with a {@link SimulationFailure}. */
+/** Runs a safety phase with faults, then a liveness phase without any. Rejects with a {@link SimulationFailure}. */
 export async function runSeed(options: RunOptions): Promise<Outcome> {
   const simulation = new Simulation(options);
   try {

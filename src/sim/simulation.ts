@@ -21,8 +21,8 @@ import { Operators } from './workloads/operators.js';
 import { SnapshotSaves } from './workloads/snapshot-saves.js';
 
 /**
- * What happens beside the rest draws from a source of its own: it comes and goes without another history for all
- * others.
+ * Seed offsets. Each optional workload or fault has a separate random stream, so that enabling it does not change the
+ * random choices of the others.
  */
 const GLOB_TAILS = 0x676c6f62;
 const SLOW_DISKS = 0x736c6f77;
@@ -34,10 +34,10 @@ const CHANNELS = 0x6368616e;
 const SNAPSHOT_SAVES = 0x736e6170;
 const STALE_FILES = 0x7374616c;
 
-/** So many events are given to the event loop at once; promises settle after each of them. */
+/** The number of events scheduled per event loop iteration. Promises settle after each one. */
 const EVENTS_PER_TURN = 256;
 
-/** How late the age of an event may be noticed. */
+/** The maximum delay before an expired event is deleted. */
 const LATE_MS = 1500;
 
 export interface SimulationOptions {
@@ -45,7 +45,7 @@ export interface SimulationOptions {
   readonly bug?: PlantedBug | undefined;
 }
 
-/** Servers, clients, operators and everything that goes wrong. One seed, one history. */
+/** A simulated cluster with its clients, operators and faults. The seed determines the whole run. */
 export class Simulation {
   readonly figures = noFigures();
   readonly cluster: Cluster;
@@ -119,13 +119,13 @@ export class Simulation {
     return this.cluster.traceHash;
   }
 
-  /** Runs until so many inputs were taken. Rejects with the first violation. */
+  /** Runs for the given number of steps. Rejects with the first violation. */
   async runSteps(steps: number): Promise<void> {
     const end = this.cluster.turns.steps + steps;
     await this.runWhile(() => this.cluster.turns.steps < end);
   }
 
-  /** Ends all faults; then a leader must come, and afterwards all logs must become equal. */
+  /** Stops all faults, then checks liveness: a leader must be elected, and all logs must converge. */
   async heal(): Promise<void> {
     const { cluster } = this;
     cluster.calm = true;
@@ -158,7 +158,7 @@ export class Simulation {
     if (this.losses !== undefined) await this.loseMajority(this.losses);
   }
 
-  /** A stream that has lost half of its replicas must wait for an operator, although all its nodes run. */
+  /** A stream that has lost half of its replicas must wait for an operator, even though all its nodes are running. */
   private async loseMajority(losses: ReplicaLosses): Promise<void> {
     const { cluster, figures } = this;
     for (const host of cluster.hosts.values()) cluster.start(host);
@@ -174,13 +174,13 @@ export class Simulation {
       throw new Violation('replacements do not count towards a majority before they are admitted', this.describe());
   }
 
-  /** A group in which nothing happens quiesces, and is led again when its leader vanishes. */
+  /** Checks that an idle Raft group quiesces, and that it elects a new leader if the current one crashes. */
   private async restAndWake(): Promise<void> {
     const { cluster, members } = this;
     const whole = members.every((actor) => cluster.hosts.get(actor)?.condition === 'whole');
     if (!whole || members.length < 3) return;
     const isQuiet = (actor: ActorId): boolean => cluster.hosts.get(actor)?.stream?.group.isQuiesced === true;
-    // What an operator began before the faults ended may still change who is a member.
+    // An operator command from before the faults stopped may still change the membership.
     await this.within(20, 'an idle Raft group quiesces', () => this.members.length > 0 && this.members.every(isQuiet));
     const { leader } = this;
     if (leader === undefined || this.members.length < 3) return;
@@ -207,13 +207,13 @@ export class Simulation {
     return leader && this.cluster.hosts.get(leader.actor);
   }
 
-  /** As the leader of the stream has them; none where nobody leads. */
+  /** The members in the stream leader's configuration, or none if there is no leader. */
   private get members(): ActorId[] {
     const membership = this.leader?.stream?.group.membership;
     return membership === undefined ? [] : membersOf(membership);
   }
 
-  /** All members vote in each group, and nobody else. */
+  /** Whether the voters of each Raft group are exactly the cluster's members. */
   private membersAreAgreed(): boolean {
     const { state, streamGroup, clusterGroup } = this.cluster;
     const members = state.members.map(({ actor }) => actor);
@@ -225,7 +225,7 @@ export class Simulation {
     });
   }
 
-  /** What is kept by the leader of a stream whose events may have an age, and whatever wrong clocks have said of it. */
+  /** Whether the leader has deleted all events older than `maxAgeMs`, regardless of earlier clock faults. */
   private nothingIsTooOld(): boolean {
     const { cluster } = this;
     const { leader } = cluster.streamGroup;
@@ -243,7 +243,7 @@ export class Simulation {
     );
   }
 
-  /** Every whole member gives out what was committed, from the first record to the last. */
+  /** Checks that every intact member serves all retained committed records. */
   private async readEverything(): Promise<void> {
     const { cluster } = this;
     const checks = this.members.flatMap((actor) => {
@@ -262,7 +262,7 @@ export class Simulation {
     const { stream } = host;
     for (let next = (stream?.group.begin.index ?? 0) + 1; stream !== undefined && next <= stream.group.commitIndex; ) {
       if (next <= stream.group.begin.index) {
-        // What is kept gets older while it is read.
+        // Retention can advance during the read.
         next = stream.group.begin.index + 1;
         continue;
       }
@@ -274,9 +274,9 @@ export class Simulation {
   }
 
   /**
-   * Runs events one by one. Each is an immediate of its own, because Node settles
-   * promises between two immediates: what an event leads to has happened before
-   * it is looked at, and before the next one.
+   * Runs events one at a time while a condition holds. Each event gets a separate `setImmediate`, because Node.js
+   * settles promises between immediates. An event's continuations therefore finish before it is checked and the next
+   * one runs.
    */
   private runWhile(goesOn: () => boolean): Promise<void> {
     const { cluster } = this;
@@ -303,7 +303,7 @@ export class Simulation {
   }
 }
 
-/** What was there when it was asked for may be given up before it is read from the disk. */
+/** Retention may delete records between the request and the disk read. */
 async function readOrRemoved(stream: Stream, from: LogIndex): Promise<readonly LogRecord[] | 'removed'> {
   try {
     return await stream.group.read(from, stream.group.commitIndex, 64 * 1024);

@@ -1,18 +1,16 @@
 import { createHistogram } from 'node:perf_hooks';
 
-/**
- * The figures cover at least this long a time: several scrapers that come shortly after each other see the same stall.
- */
+/** The minimum measurement window, so that several scrapers in quick succession see the same stall. */
 const WINDOW_MS = 10_000;
 
-/** How often the loop is looked at: what held it up for less may not be seen. */
+/** The sampling interval. Shorter stalls may be missed. */
 const LOOK_MS = 100;
 
-/** Each look wakes the process: one that takes less than this share of a processor is looked at less often. */
+/** Each sample wakes the process, so it is sampled less often while it uses less than this share of a CPU. */
 const IDLE_SHARE = 0.05;
 const IDLE_LOOK_MS = 500;
 
-/** How late the event loop runs its timers: a node that is late with its heartbeats loses its leadership. */
+/** Measures event loop delay. A node whose heartbeats are late loses its leadership. */
 export class EventLoopMonitor {
   private readonly histogram = createHistogram();
   private timer: NodeJS.Timeout;
@@ -25,7 +23,7 @@ export class EventLoopMonitor {
     this.timer = this.lookAfter(LOOK_MS);
   }
 
-  /** Of the delays in the latest window, and the longest stall since the process started. */
+  /** Returns the delays in the current window, and the longest stall since the process started. */
   read(): Readonly<Record<'p50Seconds' | 'p99Seconds' | 'maxSeconds' | 'stallMaxSeconds', number>> {
     const { histogram } = this;
     const delay = {
@@ -50,14 +48,13 @@ export class EventLoopMonitor {
   }
 
   /**
-   * A stall is a time for which the event loop stood still for work of this process. A loop that is late because the
-   * machine gave the process no processor does not count: of each delay counts what the process was at work for
-   * meanwhile.
+   * Takes a sample. A stall is capped at the CPU time that the process used, so time spent waiting for a CPU does not
+   * count.
    */
   private look(pauseMs: number): void {
     const nowMs = performance.now();
     const lateMs = nowMs - this.lookedMs - pauseMs;
-    // In microseconds; a histogram takes no zero.
+    // The histogram is in microseconds and does not accept 0.
     this.histogram.record(Math.max(1, Math.round(lateMs * 1000)));
     const workedMs = processorMs() - this.processorMs;
     this.longestStallMs = Math.max(this.longestStallMs, Math.min(lateMs, workedMs));

@@ -2,19 +2,19 @@ import { Counter, Gauge, Histogram, type Registry } from 'prom-client';
 
 export type Instruments = ReturnType<typeof instrumentsOf>;
 
-/** Makes the metrics of one registry. Everything of a closed set is there from the start, at 0. */
+/** Returns factories for the metrics of one registry. All values of a fixed label set are initialized to 0. */
 export function instrumentsOf(registry: Registry) {
   const registers = [registry];
   return {
     counter: (name: string, help: string) => new Counter({ name, help, registers }),
-    /** A counter for each value of its label, which are a closed set. */
+    /** A counter with one label that has a fixed set of values. */
     counterBy: <Label extends string, Value extends string>(
       name: string,
       help: string,
       label: Label,
       values: readonly Value[],
     ) => {
-      // Messages are counted by these: prom-client checks and hashes the labels in each call.
+      // Count locally until a scrape. This runs per message, and prom-client hashes the labels on every call.
       const uncollected = new Map(values.map((value) => [value, 0]));
       const counter = new Counter({ name, help, registers, labelNames: [label], collect });
       function collect(): void {
@@ -28,7 +28,7 @@ export function instrumentsOf(registry: Registry) {
       return { inc };
     },
     gauge: (name: string, help: string) => new Gauge({ name, help, registers }),
-    /** A gauge for each value of its label, which are a closed set. */
+    /** A gauge with one label that has a fixed set of values. */
     gaugeBy: <Label extends string, Value extends string>(
       name: string,
       help: string,
@@ -39,18 +39,18 @@ export function instrumentsOf(registry: Registry) {
       for (const value of values) gauge.labels(value).set(0);
       return { set: (value: Value, count: number) => gauge.labels(value).set(count) };
     },
-    /** A gauge for each stream, of which a bounded number is measured. `reset` forgets those that are gone. */
+    /** A gauge per stream, for a limited number of streams. `reset` removes stale series. */
     gaugeByStream: (name: string, help: string) => new Gauge({ name, help, registers, labelNames: ['stream'] }),
-    /** The same by peer, which only a leader measures. */
+    /** A gauge per stream and peer, which only the leader reports. */
     gaugeByStreamAndPeer: (name: string, help: string) =>
       new Gauge({ name, help, registers, labelNames: ['stream', 'peer'] }),
-    /** A gauge for each peer, by actor id. `reset` forgets one that left. */
+    /** A gauge per peer, labeled by actor id. `reset` removes the series of former peers. */
     gaugeByPeer: (name: string, help: string) => new Gauge({ name, help, registers, labelNames: ['peer'] }),
-    /** By consumer group, of which a stream has a bounded number. `reset` forgets those that only a leader measures. */
+    /** A gauge per consumer group, whose number is limited. `reset` removes the series after a leader change. */
     gaugeByGroup: (name: string, help: string) => new Gauge({ name, help, registers, labelNames: ['stream', 'group'] }),
     counterByGroup: (name: string, help: string) =>
       new Counter({ name, help, registers, labelNames: ['stream', 'group'] }),
-    /** One of a closed set of states: its gauge is 1, the others' are 0. */
+    /** An enum gauge: 1 for the current state and 0 for the others. */
     state: <State extends string>(name: string, help: string, label: string, states: readonly State[]) => {
       const gauge = new Gauge({ name, help, registers, labelNames: [label] });
       for (const state of states) gauge.labels(state).set(0);
@@ -69,7 +69,7 @@ export function instrumentsOf(registry: Registry) {
         reset: () => gauge.reset(),
       };
     },
-    /** `buckets`: upper bounds, ascending, in the metric's unit. */
+    /** `buckets` holds ascending upper bounds in the metric's unit. */
     histogram: (name: string, help: string, buckets: readonly number[]) =>
       new Histogram({ name, help, registers, buckets: [...buckets] }),
   };

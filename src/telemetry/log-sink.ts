@@ -1,17 +1,16 @@
 import { closeSync, constants, fstatSync, openSync, statSync, writeSync } from 'node:fs';
 import { isError, LIMITS } from '../base/index.js';
 
-/** How often a stalled reader is tried again. */
+/** The retry interval while the reader is stalled. */
 const RETRY_MS = 20;
 
-/** Log files may hold namespaces and addresses: they are for the user and the group. */
+/** Logs can contain namespaces and addresses, so only the file's owner and group may read them. */
 const FILE_MODE = 0o640;
 
 /**
- * Writes log lines at once, so that a crash loses none, and never waits: where the reader of a pipe or terminal has
- * stalled, lines are kept up to {@link LIMITS.logBufferBytes} and dropped beyond it. Neither the event loop nor a
- * thread of libuv's pool may hang in a write: the first would stop Raft, the second would keep the process from
- * exiting.
+ * Writes log lines synchronously, so that a crash loses none, but never blocks. If the reader of a pipe or terminal
+ * stalls, lines are buffered up to {@link LIMITS.logBufferBytes} and then dropped. A blocking write would stop Raft on
+ * the event loop, and would keep the process from exiting in the libuv thread pool.
  */
 export class LogSink {
   private readonly path: string | undefined;
@@ -21,10 +20,10 @@ export class LogSink {
   private waiting: Buffer[] = [];
   private waitingBytes = 0;
   private retry: NodeJS.Timeout | undefined;
-  /** The reader is gone for good. */
+  /** Whether the reader is permanently gone. */
   private broken = false;
 
-  /** `target`: a file, which is appended to, or an open descriptor. Throws what opening the file throws. */
+  /** `target` is a file to append to, or an open descriptor. Throws if the file cannot be opened. */
   constructor(target: string | number, onDrop: () => void = () => undefined) {
     this.path = typeof target === 'string' ? target : undefined;
     this.onDrop = onDrop;
@@ -39,7 +38,7 @@ export class LogSink {
     if (this.ownsDescriptor) closeSync(this.descriptor);
   }
 
-  /** Takes one line with its line end. */
+  /** Writes one line, which must include its newline. */
   write(line: string): void {
     const bytes = Buffer.from(line);
     if (this.broken || this.waitingBytes + bytes.length > LIMITS.logBufferBytes) {
@@ -48,11 +47,11 @@ export class LogSink {
     }
     this.waiting.push(bytes);
     this.waitingBytes += bytes.length;
-    // While a reader stalls, the timer alone tries again: not every line pays for a write that fails.
+    // While the reader is stalled, only the timer retries, to avoid a failing write for every line.
     if (this.retry === undefined) this.flushSync();
   }
 
-  /** Writes what the reader takes, without a wait for its caller. */
+  /** Writes as much as the reader accepts without blocking. */
   flushSync(): void {
     for (let next = this.waiting[0]; next !== undefined; next = this.waiting[0]) {
       const written = this.attempt(next);
@@ -72,9 +71,7 @@ export class LogSink {
     }
   }
 
-  /**
-   * Opens the file anew, after something like logrotate has moved it. Keeps the old one where that fails, and throws.
-   */
+  /** Reopens the file after log rotation. On failure, it throws and keeps using the old file. */
   reopen(): void {
     if (this.path === undefined) return;
     const fresh = openFile(this.path);
@@ -82,10 +79,7 @@ export class LogSink {
     this.descriptor = fresh;
   }
 
-  /**
-   * How many bytes of `line` were taken (all of them, as far as it matters, where it can't be written at all);
-   * undefined: not now.
-   */
+  /** Returns the number of bytes written, or undefined if the write would block. A dropped line counts as written. */
   private attempt(line: Buffer): number | undefined {
     try {
       return writeSync(this.descriptor, line);
@@ -95,7 +89,7 @@ export class LogSink {
         this.tryLater();
         return undefined;
       }
-      // A full disk or a reader that left must not stop a node; what can't be written is counted instead.
+      // A full disk or a closed pipe must not stop the node, so the line is counted as dropped.
       if (code === 'EPIPE') this.broken = true;
       this.onDrop();
       return line.length;
@@ -111,8 +105,8 @@ export class LogSink {
 }
 
 /**
- * Opens a file to append to it, without a wait for anybody. A FIFO is opened for reading, too: a node starts without
- * its reader, whoever reads later gets what fits into the pipe, and a reader that leaves can be followed by another.
+ * Opens a file for non-blocking appends. A FIFO is also opened for reading, so that the node can start without a
+ * reader. A later reader gets whatever fit into the pipe, and readers can come and go.
  */
 function openFile(path: string): number {
   const { O_RDWR, O_WRONLY, O_APPEND, O_CREAT, O_NONBLOCK } = constants;
@@ -121,10 +115,11 @@ function openFile(path: string): number {
 }
 
 /**
- * The same pipe or terminal by a descriptor that answers EAGAIN instead of blocking. The flag is set on a description
- * of our own: standard output is shared with the shell and with other processes, which don't expect it. A socket, which
- * is what a parent in Node.js gives, can't be opened again; Node sets its flag when its own stream is first asked for.
- * Files never block and keep their descriptor, and so their write position.
+ * Returns a descriptor for the same pipe or terminal that fails with EAGAIN instead of blocking. It is reopened,
+ * because stdout's file description is shared with the shell and other processes that do not expect O_NONBLOCK.
+ *
+ * A socket, which a Node.js parent process provides, cannot be reopened, but Node.js sets the flag when
+ * `process.stdout` is first accessed. Regular files never block, so they keep their descriptor and write position.
  */
 function withoutBlocking(descriptor: number): number {
   const kind = fstatSync(descriptor);
@@ -133,7 +128,7 @@ function withoutBlocking(descriptor: number): number {
   try {
     return openSync(`/proc/self/fd/${descriptor}`, constants.O_WRONLY | constants.O_NONBLOCK | constants.O_APPEND);
   } catch {
-    // No /proc, or the pipe belongs to another user: a stalled reader can then stall the node.
+    // There is no /proc, or the pipe belongs to another user. A stalled reader can then block the node.
     return descriptor;
   }
 }

@@ -5,23 +5,23 @@ import { escapeControls, escapeControlsInJson, oneLine } from '../base/index.js'
 import type { Logger } from '../raft-group/index.js';
 import { LogSink } from './log-sink.js';
 
-/** The parts of a node that log under a name of their own; `--log MODULE=LEVEL` takes these. */
+/** The module names that appear in log lines and in `--log MODULE=LEVEL`. */
 export const LOG_MODULES = ['node', 'raft', 'storage', 'peer', 'api', 'http', 'formation'] as const;
 
 export type LogModule = (typeof LOG_MODULES)[number];
 
-/** The levels, from everything to nothing. */
+/** The log levels, most verbose first. */
 export const LOG_LEVELS = ['debug', 'info', 'warn', 'error', 'silent'] as const;
 
 export type LogLevel = (typeof LOG_LEVELS)[number];
 
 export interface LogLevels {
-  /** Level of every module that has none of its own. */
+  /** The level of every module that is not listed in `modules`. */
   readonly default: LogLevel;
   readonly modules: Readonly<Partial<Record<LogModule, LogLevel>>>;
 }
 
-/** `stdout` is readable text on a terminal and JSON elsewhere; files and other descriptors get JSON. */
+/** `stdout` is human-readable on a terminal and JSON otherwise. Files get JSON, as do descriptors unless `readable`. */
 export type LogDestination =
   | { readonly kind: 'stdout' }
   | { readonly kind: 'file'; readonly path: string }
@@ -30,7 +30,7 @@ export type LogDestination =
 export interface LoggingOptions {
   readonly levels: LogLevels;
   readonly destination: LogDestination;
-  /** Stands in every line. */
+  /** The actor id, which is included in every line. */
   readonly actor: number;
   /** Called for each line that could not be written. */
   readonly onDrop?: () => void;
@@ -40,7 +40,7 @@ export interface Logging {
   logger(module: LogModule): Logger;
   /** Logs a final message before the process exits, and flushes synchronously as far as possible. */
   fatal(fields: Record<string, unknown>, message: string): void;
-  /** Resolves when everything is written, at the latest after LIMITS.logFlushMs. */
+  /** Resolves when everything is written, or after `LIMITS.logFlushMs`. */
   flush(): Promise<void>;
   /** Reopens the log file after rotation. On failure, it throws and keeps using the old file. */
   reopen(): void;
@@ -101,7 +101,7 @@ function moduleLogger(root: PinoLogger, module: LogModule, levels: LogLevels): P
 
 const COLOURS = { debug: 'blue', info: 'green', warn: 'yellow', error: 'red', fatal: 'red' } as const;
 
-/** What {@link createLogging} puts into every line. */
+/** The fields that {@link createLogging} includes in every line. */
 interface LogLine {
   readonly time: string;
   readonly level: keyof typeof COLOURS;
@@ -111,14 +111,14 @@ interface LogLine {
   readonly error?: { readonly stack?: string };
 }
 
-/** A line for people: local time, level, module and message, then the fields; the stack of an error stands below. */
+/** Formats a human-readable line: local time, level, module, message and fields, followed by any stack trace. */
 function readableLine(line: string): string {
   const { time, level, module, actor: _, msg, ...fields } = JSON.parse(line) as LogLine;
   const date = new Date(time);
   const localTime = new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(11, 23);
   const colouredLevel = styleText(COLOURS[level], level.toUpperCase(), { validateStream: false });
   const rest = JSON.stringify(fields, (key, value: unknown) => (key === 'stack' ? undefined : value));
-  // A stack starts with the error's message, whose lines must not pass for log lines.
+  // A stack starts with the error's message. Indent it so that its lines cannot be mistaken for log lines.
   const stack = fields.error?.stack?.replace(/\n(?! )/g, '\n    ');
   const words = [
     `[${localTime}] ${colouredLevel}: ${module}: ${oneLine(String(msg))}`,

@@ -30,7 +30,7 @@ const MESSAGE_TYPES = [
 
 const ERROR_CODES: readonly ErrorCode[] = Object.keys(ERRORS).filter(isErrorCode);
 
-/** Buckets from half a millisecond to the longest that a producer waits. */
+/** Buckets from half a millisecond to a producer's maximum wait. */
 const APPEND_SECONDS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
 const PERSIST_SECONDS = [0.0001, 0.00025, ...APPEND_SECONDS];
 const PERSIST_RECORDS = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024];
@@ -66,7 +66,7 @@ export function createMetrics({ ownsProcess = true } = {}) {
     threads: threadMetrics(instruments),
     ...processGauges,
     ...deprecatedMetrics(instruments),
-    /** Runs `callback` at each scrape, before anything is read: for gauges that mirror a state. */
+    /** Runs `callback` at the start of each scrape, so that it can update gauges. */
     onCollect: (callback: () => unknown): void => {
       callbacks.push(callback);
     },
@@ -325,9 +325,9 @@ function processMetrics({ counter, gauge }: Instruments) {
 }
 
 /**
- * process_* and nodejs_*: CPU, memory, descriptors, garbage collection. Left out: gauges that are misnamed `_total`,
- * for which promtool complains, and the package's own event-loop figures, which ours replace; its sampler can't be kept
- * out, but it can be kept from waking an idle node a hundred times a second.
+ * Adds the `process_*` and `nodejs_*` metrics for CPU, memory, descriptors and garbage collection. It omits gauges
+ * named `_total`, which promtool rejects, and prom-client's event loop metrics, which ours replace. Their sampler
+ * cannot be disabled, so it is slowed down to avoid waking an idle node 100 times a second.
  */
 function addDefaultMetrics(registry: Registry): void {
   collectDefaultMetrics({ register: registry, eventLoopMonitoringPrecision: 10_000 });

@@ -1,4 +1,6 @@
-// The declarations of this file are published as they are, so its exported types may only refer to the client.
+/** An in-memory test cluster for applications, with fault injection and a controllable clock. */
+
+// This file's declarations are published unchanged, so its exported types may only refer to the client.
 import type { ClientOptions, FlotillaClient } from '../client/index.js';
 import { MemoryCluster } from './memory-cluster.js';
 

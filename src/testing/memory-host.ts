@@ -7,7 +7,7 @@ import { EventQueue, SimulatedDisk } from '../sim/index.js';
 import { type Ballast, openPrivateDirectory } from '../storage/index.js';
 import type { Stream } from '../stream/index.js';
 
-/** A disk in memory is never full, so it reserves nothing. */
+/** An in-memory disk is never full, so it needs no ballast. */
 const NO_BALLAST: Ballast = {
   bytes: 0,
   journaledBytes: 0,

@@ -8,7 +8,7 @@ interface Alarm {
 }
 
 interface SkippingClockOptions {
-  /** It also provides the time of day. */
+  /** The clock for stream timers, which also provides the wall-clock time. */
   readonly streamClock?: Clock;
   /** The clock stops while a timer is this late, so it does not count time in which the process is blocked. */
   readonly latenessMs?: number;
@@ -21,7 +21,7 @@ export class SkippingClock implements Clock {
   private readonly options: SkippingClockOptions;
   private readonly alarms = new MinHeap<Alarm>((one, other) => one.dueMs - other.dueMs);
   private readonly originMs = Date.now() - performance.now();
-  /** The real time of the last reading. Adding only what elapsed since then keeps rounding from turning time back. */
+  /** The real time of the last reading. Adding only the time since then keeps the clock monotonic despite rounding. */
   private realMs = performance.now();
   private timeMs = this.realMs;
   private timer: Timer | undefined;

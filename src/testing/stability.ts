@@ -7,7 +7,7 @@ type Replica = Pick<
   'id' | 'role' | 'term' | 'tail' | 'leader' | 'leadsWithCertainty' | 'membership'
 > & { readonly members: { readonly isOut: boolean } };
 
-/** Whether the elections and the catching up that the network allows are complete. */
+/** Whether all elections and catch-ups that the current partitions allow are complete. */
 export function isStable(network: MemoryNetwork): boolean {
   return network.hosts.every((host) => host.node === undefined || isHostStable(host, network.sideOf(host)));
 }

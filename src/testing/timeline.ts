@@ -4,12 +4,12 @@ import type { MemoryNetwork } from './memory-network.js';
 import { SkippingClock } from './skipping-clock.js';
 import { isStable } from './stability.js';
 
-/** The cluster is idle after this many turns of the event loop without disk or network activity. */
+/** The cluster is idle after this many event loop iterations without disk or network activity. */
 const QUIET_TURNS = 8;
 /** An application may produce continuously, so each wait for an idle cluster is limited. */
 const BUSY_TURNS = 1000;
 const BUSY_TURNS_IN_ELECTION = 40;
-/** The real time that handlers get to settle a delivery before the clock moves on without them. */
+/** The real time that handlers get to settle a delivery before the clock advances anyway. */
 const HANDLER_WAIT_MS = 500;
 /** After this many steps that append nothing, only periodic checks are running, and the steps grow. */
 const EXACT_STEPS = 200;
@@ -29,7 +29,7 @@ export class Timeline {
   private stuckAt: number | undefined;
   /** Halves with each timeout in one advance, because a hung handler blocks every redelivery too. */
   private handlerWaitMs = HANDLER_WAIT_MS;
-  /** The last wait for an idle cluster reached its limit. */
+  /** Whether the last wait for an idle cluster reached its limit. */
   private isBusy = false;
   private isInterrupted = false;
 

@@ -7,16 +7,16 @@ export interface Network {
   readonly prefix: number;
 }
 
-/** What is not on the public internet, by IANA's registries of special addresses. */
+/** The non-public IPv4 ranges, from IANA's special-purpose address registries. */
 const IPV4 = [
   '0.0.0.0/8 10.0.0.0/8 100.64.0.0/10 127.0.0.0/8 169.254.0.0/16 172.16.0.0/12 192.0.0.0/24 192.0.2.0/24',
   '192.88.99.0/24 192.168.0.0/16 198.18.0.0/15 198.51.100.0/24 203.0.113.0/24 224.0.0.0/4 240.0.0.0/4',
 ];
-/** Of IPv6 only this is, but for parts of it: some of them lead to IPv4 addresses, which may be any. */
+/** The only public IPv6 range. `IPV6` lists its exceptions, some of which can embed any IPv4 address. */
 const GLOBAL_IPV6 = '2000::/3';
 const IPV6 = ['2001::/23 2001:db8::/32 2002::/16 3fff::/20'];
 
-/** Says which addresses webhooks may reach: those of the public internet, and those of `allowed` networks. */
+/** Restricts webhooks to public addresses and the `allowed` networks. */
 export class AddressGuard {
   private readonly allowed: BlockList;
   private readonly resolve: typeof lookUp;
@@ -26,13 +26,13 @@ export class AddressGuard {
     this.resolve = resolve;
   }
 
-  /** Why an address may not be connected to; undefined where it may. */
+  /** Returns the reason why an address is blocked, or undefined if it is allowed. */
   refusalOf(address: string): string | undefined {
     if (isPublic(address) || isIn(this.allowed, address)) return undefined;
     return `${address} is not a public address; to allow it, start every node with --webhook-allow ${address}`;
   }
 
-  /** In place of `dns.lookup`: what it returns is connected to, so that a name can't lead elsewhere in between. */
+  /** Replaces `dns.lookup`. The socket connects to exactly the checked addresses, which prevents DNS rebinding. */
   readonly lookup: LookupFunction = (hostname, options, onResult) => {
     this.resolve(hostname, { ...options, all: true }, (error, addresses) => {
       if (error !== null) {
@@ -50,7 +50,7 @@ export class AddressGuard {
   };
 }
 
-/** Throws an Error that says what is wrong. A single address is a network of its own. */
+/** Parses a CIDR range or a single address. Throws an Error if it is invalid. */
 export function parseNetwork(text: string): Network {
   const [, address = '', length] = /^([^/]+)(?:\/(\d{1,3}))?$/.exec(text) ?? [];
   const family = isIP(address);

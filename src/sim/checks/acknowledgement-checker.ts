@@ -8,7 +8,7 @@ import { CONDITION_REFUSALS, ConditionHistory } from './condition-history.js';
 import { ProducerHistory, SEQUENCE_REFUSALS } from './producer-history.js';
 import { Violation } from './violation.js';
 
-/** A node says with these that a batch was certainly not appended. */
+/** Error codes that guarantee that the batch was not appended. */
 const REFUSALS: ReadonlySet<ErrorCode> = new Set([
   'NO_LEADER',
   'NOT_LEADER',
@@ -20,25 +20,26 @@ const REFUSALS: ReadonlySet<ErrorCode> = new Set([
 
 interface Batch {
   readonly body: PackedBody;
-  /** The highest counter that was acknowledged when it was sent for the first time. */
+  /** The highest acknowledged counter at the time of the first attempt. */
   readonly after: number;
-  /** Attempts without an answer. */
+  /** The number of attempts in flight. */
   underWay: number;
-  /** What became of an attempt is unknown: a refusal of another says nothing. */
+  /** Whether an attempt had an unknown outcome. If so, the rejection of another attempt proves nothing. */
   doubtful: boolean;
   fate: 'open' | 'acknowledged' | 'refused';
-  /** The place at which it is committed. */
+  /** The position at which the batch is committed. */
   place: Proposed | undefined;
 }
 
 /**
- * What producers were told, held to what is committed: every acknowledged batch
- * is there once, whole and at its id; counters have no gaps; a batch that was
- * sent after another's acknowledgement comes after it; what was refused is not
- * there (an unknown outcome is never called a failure).
+ * Checks responses to producers against the committed log:
+ * - Every acknowledged batch appears once, whole and at its ids.
+ * - Counters have no gaps.
+ * - A batch that was sent after another was acknowledged is ordered after it.
+ * - A rejected batch never appears, so an unknown outcome is never reported as a failure.
  */
 export class AcknowledgementChecker {
-  /** Each batch by the checksum of its body, which is unlike for all of them. */
+  /** All batches by body checksum, which the workloads keep unique. */
   private readonly batches = new Map<number, Batch>();
   private readonly figures: Figures;
   private readonly producers = new ProducerHistory();
@@ -54,7 +55,7 @@ export class AcknowledgementChecker {
     return !this.batches.has(body.checksum);
   }
 
-  /** A batch is sent, for the first time or again. */
+  /** Records an attempt to append a batch, including a retry. */
   sent(body: PackedBody, conditions: readonly AppendCondition[] = []): void {
     this.figures.produced++;
     if (conditions.length > 0) this.conditions.sent(body, conditions);
@@ -72,7 +73,7 @@ export class AcknowledgementChecker {
     if (batch.fate === 'refused') batch.fate = 'open';
   }
 
-  /** A record is committed, for the first time anywhere. */
+  /** Called when a record is first committed on any node. */
   committed(record: LogRecord): void {
     if (record.firstCounter !== this.nextCounter)
       throw new Violation(
@@ -136,21 +137,18 @@ export class AcknowledgementChecker {
     this.acknowledgedUpTo = Math.max(this.acknowledgedUpTo, firstCounter + body.count - 1);
   }
 
-  /**
-   * A named producer was told what the stream has of it. `before`: how many batches of it were committed when it
-   * asked.
-   */
+  /** Checks the response to opening a named producer. `before` is its number of committed batches at the request. */
   opened(producer: OpenedProducer, before: number): void {
     this.figures.producersOpened++;
     this.producers.told(producer, before);
   }
 
-  /** Number of a producer's batches that are committed. */
+  /** The number of a producer's committed batches. */
   batchesOf(producer: number): number {
     return this.producers.batchesOf(producer);
   }
 
-  /** `before`: how many batches of its producer were committed when it was sent. */
+  /** Checks a failed append. `before` is the producer's number of committed batches when this one was sent. */
   rejected(body: PackedBody, error: unknown, stamp: ProducerStamp = NO_PRODUCER, before = 0): void {
     const batch = this.batchOf(body);
     batch.underWay--;
@@ -189,7 +187,7 @@ function placeText({ firstCounter, actor, index, term }: Proposed): string {
   return `${firstCounter}.${actor} in record ${index} of term ${term}`;
 }
 
-/** A confirmed read index is not below what was committed anywhere when it was asked for (section 6.4). */
+/** A read index must cover everything that was committed before the read started (Raft dissertation, section 6.4). */
 export function requireFresh(asked: number, confirmed: LogIndex): void {
   if (confirmed < asked)
     throw new Violation(

@@ -4,7 +4,7 @@ import { decodeLogBegin } from '../../machine/stream/index.js';
 import { batchesOf, eventsOf, type LogRecord, type PackedBody } from '../../wire/index.js';
 import { Violation } from './violation.js';
 
-/** What a producer is told because of its conditions. */
+/** The error codes for failed append conditions. */
 export const CONDITION_REFUSALS: ReadonlySet<ErrorCode> = new Set(['CONDITION_FAILED', 'POSITION_REMOVED']);
 
 interface CommittedEvent {
@@ -14,14 +14,14 @@ interface CommittedEvent {
 }
 
 /**
- * Appends with conditions, held against all that is committed: none is there behind an event that breaks one of its
- * conditions, and none was refused for an event that is not there.
+ * Checks conditional appends against the committed log. No batch may follow an event that violates its conditions, and
+ * none may be rejected because of an event that is not committed.
  */
 export class ConditionHistory {
-  /** By the checksum of a batch's body. */
+  /** The conditions of each batch, by body checksum. */
   private readonly conditions = new Map<number, readonly AppendCondition[]>();
   private readonly events: CommittedEvent[] = [];
-  /** Events below it had been removed by then. */
+  /** The first retained event as of the latest committed record. */
   private firstCounter = 1;
 
   sent({ checksum }: PackedBody, conditions: readonly AppendCondition[]): void {
@@ -34,7 +34,7 @@ export class ConditionHistory {
     if (record.kind !== 'events') return;
     for (const batch of batchesOf(record)) {
       for (const condition of this.conditions.get(batch.header.bodyChecksum) ?? []) {
-        // A removed event breaks nothing, except a condition that names an event before it.
+        // An event removed by retention can only violate a condition that specifies an earlier event.
         const from = condition.afterCounter > 0 ? 0 : this.firstCounter;
         const breaking = this.events.findLast((event) => event.counter >= from && breaks(event, condition));
         if (breaking !== undefined)

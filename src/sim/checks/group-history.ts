@@ -15,24 +15,24 @@ import type { Delivery } from '../../stream/index.js';
 import { batchesOf, eventsOf, type LogRecord } from '../../wire/index.js';
 import { Violation } from './violation.js';
 
-/** The group of the simulation: it gets everything but what nodes and members write. */
+/** The simulated consumer group. It receives all events except system events and its consumers' responses. */
 export const GROUP = 'members';
-/** What members answer to events. */
+/** The namespace of the events that consumers append in response to deliveries. */
 export const ANSWERS = '/answers';
 
-/** What the committed records say of a consumer group, and what its members are given, held to it. */
+/** Tracks a consumer group's committed state and checks deliveries against it. */
 export class GroupHistory {
   private readonly groups = new ConsumerGroups();
-  /** Counters of the events that concern the group, by namespace. */
+  /** The counters of the events that match the filter, by namespace. */
   private readonly wanted = new Map<string, number[]>();
   private last = 0;
-  /** Ids of events that are parked, by the counters of their copies … */
+  /** The ids of parked events, by the counter of their copy. */
   private readonly parked = new Map<number, string>();
-  /** … of those that were, and come to the group again … */
+  /** The ids of parked events that are being replayed, by the counter of their copy. */
   private readonly replayed = new Map<number, string>();
-  /** … and of those that have an answer. */
+  /** The ids of events that have a committed response. */
   private readonly answered = new Set<string>();
-  /** Counters of the events that concern the group and are not settled. */
+  /** The counters of matching events that are not settled. */
   private readonly open = new Set<number>();
   private firstCounter = 1;
 
@@ -40,7 +40,7 @@ export class GroupHistory {
     return this.groups.get(GROUP);
   }
 
-  /** Whether everything that concerns the group is settled. */
+  /** Whether all matching events are settled. */
   get isDone(): boolean {
     const { state } = this;
     if (state === undefined) return true;
@@ -101,12 +101,12 @@ export class GroupHistory {
       this.parked.delete(copy);
       this.replayed.set(copy, id);
     }
-    // Those that retention has taken count as parked until somebody looks: some were parked after this look began.
+    // Copies removed by retention count as parked until a scan misses them. Those parked after the scan remain.
     for (const copy of this.parked.keys())
       if (copy < this.firstCounter && this.parked.size > left) this.parked.delete(copy);
   }
 
-  /** A group passes an event that concerns it only by one answer, or where retention has taken it. */
+  /** Checks that each matching event is settled by exactly one acknowledgement, unless retention removed it. */
   private requireAnswers({ acknowledged, parked, replayed = [] }: GroupProgress): void {
     const settled = [...this.open].filter((each) => this.isSettled(each));
     for (const each of settled) this.open.delete(each);
@@ -121,7 +121,7 @@ export class GroupHistory {
       );
   }
 
-  /** The leader has given an event to a member. */
+  /** Checks an event that the leader delivered to a consumer. */
   delivered({ event: { id, namespace } }: Delivery): void {
     const text = formatEventId(id);
     const isReplay = [...this.replayed.values()].includes(text);

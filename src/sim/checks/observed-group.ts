@@ -13,7 +13,7 @@ export interface ObservedGroupOptions {
   readonly figures: Figures;
 }
 
-/** One Raft group, seen from outside: each node's copy of it, what is committed, and what must hold. */
+/** Observes one Raft group's replicas and committed history, and checks its invariants. */
 export class ObservedGroup {
   readonly history: CommittedHistory;
   private readonly replicas = new Map<ActorId, ObservedReplica>();
@@ -26,14 +26,14 @@ export class ObservedGroup {
     this.history = options.history;
   }
 
-  /** It outlives the node's processes. */
+  /** Returns a node's observed replica, which persists across process restarts. */
   replicaOf(actor: ActorId): ObservedReplica {
     const replica = this.replicas.get(actor) ?? new ObservedReplica(this.options.id, actor, this.known);
     this.replicas.set(actor, replica);
     return replica;
   }
 
-  /** A process takes part, with what it found on its disk. */
+  /** Called when a process has recovered its replica from disk. */
   started(actor: ActorId, group: RunningGroup, stream?: Stream): void {
     const replica = this.replicaOf(actor);
     replica.group = group;
@@ -54,14 +54,14 @@ export class ObservedGroup {
     for (const invariant of this.options.invariants) invariant.received?.(packet, this.replicaOf(packet.to), localMs);
   }
 
-  /** The node that leads and has committed a record of its own term. */
+  /** The leader, if it has committed a record of its own term. */
   get leader(): ObservedReplica | undefined {
     return [...this.replicas.values()].find((replica) => replica.leadsWithCertainty);
   }
 
   /**
-   * All members hold the same log, all of it committed, and no change of the members is under way. `isGone`: where a
-   * member has none any more.
+   * Whether all members have the same fully committed log and no membership change is in progress. Members for which
+   * `isGone` returns true have lost their log and are ignored.
    */
   areLogsEqual(isGone: (actor: ActorId) => boolean): boolean {
     const leader = this.leader?.group;
@@ -73,7 +73,7 @@ export class ObservedGroup {
     });
   }
 
-  /** A node's process has taken an input. True where that has made it the leader of a term. */
+  /** Checks the invariants after a node's step. Returns true if the node has just become the leader of a new term. */
   stepped(actor: ActorId): boolean {
     const replica = this.replicaOf(actor);
     const { group } = replica;

@@ -8,47 +8,45 @@ import type { Stream } from '../../stream/index.js';
 import type { LogRecord, LogTail } from '../../wire/index.js';
 import { Violation } from './violation.js';
 
-/** A node's copy of a group, as far as all groups are alike. */
+/** The part of a running replica that is common to all Raft groups. */
 export interface RunningGroup extends HostedGroup {
   readonly state: { readonly appliedIndex: LogIndex; readonly machine: StateMachine };
   matchIndexes(): ReadonlyMap<ActorId, LogIndex> | undefined;
 }
 
-/**
- * The records of a run by index and checksum. The checksum is chained, so it stands for the whole history before it.
- */
+/** All records of a run, by index and checksum. Checksums are chained, so each identifies the whole log prefix. */
 export type KnownRecords = Map<string, LogRecord>;
 
 /**
- * What is known from outside of one node's copy of a group: its log as its process sees it, and what its storage has
- * said to be durable. The invariants are held to this. A record of index i stands at i - 1.
+ * An external view of one replica for the invariants: the log as its process sees it, and the writes that its storage
+ * has confirmed as durable. The record with index i is at array position i - 1.
  */
 export class ObservedReplica {
   readonly id: GroupId;
   readonly actor: ActorId;
-  /** The log of the process that runs; the last one's where none does. */
+  /** The log of the running process, or of the last one if the node is down. */
   records: LogRecord[] = [];
-  /** Answered by the storage: from here on no crash may take it. */
+  /** The records that storage has confirmed. They must survive any crash. */
   stored: LogRecord[] = [];
   storedHardState: HardState = { term: term(0), vote: undefined };
-  /** Asked of the storage and not answered. */
+  /** The writes in flight. */
   private writing: PersistRequest[] = [];
-  /** Set while it takes part, as is the stream that runs on it, if one does. */
+  /** Set while the replica is running. So is `stream`, if the Raft group has one. */
   group: RunningGroup | undefined;
   stream: Stream | undefined;
-  /** Lowest index that the last step wrote; Infinity where it wrote none. */
+  /** The lowest index that the last step wrote, or Infinity if it wrote none. */
   changedFrom = Number.POSITIVE_INFINITY;
-  /** The one in force before the last step. */
+  /** The Raft configuration before the last step. */
   configurationBefore: Configuration = { voters: [], outgoing: [], learners: [] };
-  /** In the last step. */
+  /** The number of log truncations and installed snapshots in the last step. */
   truncations = 0;
   snapshots = 0;
-  /** After the step before: where its log began, and whether it had quiesced. */
+  /** The start of the log and the quiescence flag after the previous step. */
   beginIndex = 0;
   isQuiesced = false;
   private readonly known: KnownRecords;
   replicaId: number | undefined;
-  /** What this node's quarantined replicas had stored, by replica id. Their acknowledgements may still arrive. */
+  /** The stored records of this node's quarantined replicas, by replica id. Their acknowledgements may still arrive. */
   private readonly quarantined = new Map<number | undefined, readonly LogRecord[]>();
 
   constructor(id: GroupId, actor: ActorId, known: KnownRecords) {
@@ -57,7 +55,7 @@ export class ObservedReplica {
     this.known = known;
   }
 
-  /** It has committed a record of its own term. */
+  /** Whether it is the leader and has committed a record of its own term. */
   get leadsWithCertainty(): boolean {
     const { group } = this;
     return group?.role === 'leader' && this.records[group.commitIndex - 1]?.term === group.term;
@@ -91,7 +89,7 @@ export class ObservedReplica {
     return `${role} of group ${this.id} term ${current} ${log} voters ${membership.voters}${from}${learning}`;
   }
 
-  /** The process has ended. */
+  /** Called when the process ends. */
   ended(): void {
     this.group = undefined;
     this.stream = undefined;
@@ -107,7 +105,7 @@ export class ObservedReplica {
     this.changedFrom = Math.min(this.changedFrom, record.index);
   }
 
-  /** A snapshot took the log's place: the history up to its end is the leader's. */
+  /** Called when a snapshot replaces the log, which then has the leader's history up to the snapshot. */
   private replaced(before: LogTail): void {
     const history = this.historyOf(before);
     this.changedFrom = Math.min(this.changedFrom, 1 + sharedBy(this.records, history));
@@ -131,9 +129,8 @@ export class ObservedReplica {
   }
 
   /**
-   * A process has found this on the disk. All that was answered must be there;
-   * what was asked for may be. Throws where anything else is. True where
-   * something that the last process knew is gone.
+   * Checks the state that a process recovered from disk. It must include every confirmed write, may include writes that
+   * were in flight, and must include nothing else. Returns true if the previous process had records that are now lost.
    */
   recovered({ hardState, tail, replica }: RecoveredGroup): boolean {
     if (replica !== this.replicaId) this.replaceWith(replica);
@@ -167,7 +164,7 @@ export class ObservedReplica {
     return lost;
   }
 
-  /** Only a replica with a new id may start without its predecessor's promises. */
+  /** Only a replica with a new id may start without its predecessor's votes and acknowledged records. */
   private replaceWith(replicaId: number | undefined): void {
     if (this.quarantined.has(replicaId))
       throw new Violation('a replica id is never reused', `node ${this.actor} reused replica id ${replicaId}`);
@@ -179,13 +176,13 @@ export class ObservedReplica {
     this.storedHardState = { term: term(0), vote: undefined };
   }
 
-  /** So many of the stored records outlive a write, done or not. */
+  /** The number of stored records that must survive, whether or not this write completed. */
   private keptBy({ snapshot, truncateAfter }: PersistRequest): number {
     if (snapshot !== undefined) return sharedBy(this.stored, this.historyOf(snapshot.before));
     return truncateAfter ?? Number.POSITIVE_INFINITY;
   }
 
-  /** The records that a log with this end holds, given up or not. */
+  /** Reconstructs the full log that ends at `tail`, including any compacted prefix. */
   private historyOf(tail: { readonly index: LogIndex; readonly checksum: number }): LogRecord[] {
     const found: LogRecord[] = [];
     for (let { index, checksum } = tail; index > 0; index = logIndex(index - 1)) {
@@ -202,7 +199,7 @@ export class ObservedReplica {
   }
 }
 
-/** The length of the history that two logs have in common. */
+/** The length of the common prefix of two logs. */
 function sharedBy(one: readonly LogRecord[], other: readonly LogRecord[]): number {
   let shared = Math.min(one.length, other.length);
   while (shared > 0 && one[shared - 1]?.checksum !== other[shared - 1]?.checksum) shared--;
@@ -210,8 +207,8 @@ function sharedBy(one: readonly LogRecord[], other: readonly LogRecord[]): numbe
 }
 
 /**
- * The storage of a process, which tells its replicas what is asked of it, and what it has answered. `storing`: what
- * becomes of the requests on their way.
+ * Wraps a process's storage to report requested and confirmed writes to the observed replicas. `storing` lets a planted
+ * bug alter the requests before they reach the storage.
  */
 export function watched(
   storage: LevelStorage,

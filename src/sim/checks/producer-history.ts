@@ -5,7 +5,7 @@ import type { OpenedProducer } from '../../stream/index.js';
 import type { LogRecord, PackedBody } from '../../wire/index.js';
 import { Violation } from './violation.js';
 
-/** What a producer is told because of what the stream has of it. */
+/** The error codes for a producer's epoch or sequence. */
 export const SEQUENCE_REFUSALS: ReadonlySet<ErrorCode> = new Set([
   'PRODUCER_EXPIRED',
   'PRODUCER_FENCED',
@@ -15,17 +15,15 @@ export const SEQUENCE_REFUSALS: ReadonlySet<ErrorCode> = new Set([
 
 interface Producer {
   epoch: number;
-  /** Which some client was told to have. */
+  /** The epochs that have been granted to a client. */
   readonly held: Set<number>;
-  /** Checksums of the bodies of its batches, in the order of their sequences. */
+  /** The body checksums of its batches, in sequence order. */
   readonly batches: number[];
 }
 
 /**
- * What the committed records say of producers, from the records
- * alone: the batches of each are numbered without gaps, none is there twice, and
- * none of an earlier epoch comes after the next was opened. What producers are
- * told is held to it.
+ * Derives producer state from the committed records alone, and checks responses to producers against it. A producer's
+ * sequences must have no gaps or duplicates, and no batch of an old epoch may follow the opening of a new one.
  */
 export class ProducerHistory {
   private readonly producers = new Map<number, Producer>();
@@ -64,7 +62,7 @@ export class ProducerHistory {
     return this.producers.get(id)?.batches.length ?? 0;
   }
 
-  /** A producer has been opened, and was told which batch of it is the last; `before` were committed when it asked. */
+  /** Checks the response to opening a producer. `before` is its number of committed batches at the request. */
   told({ id, epoch, sequence }: OpenedProducer, before: number): void {
     const producer = this.of(id);
     if (producer.held.has(epoch))
@@ -78,7 +76,7 @@ export class ProducerHistory {
       );
   }
 
-  /** `before`: how many of its batches were committed when this one was sent. */
+  /** Checks a rejection. `before` is the producer's number of committed batches when this one was sent. */
   refused(
     { producer: id, epoch, sequence }: ProducerStamp,
     { checksum }: PackedBody,
@@ -86,7 +84,7 @@ export class ProducerHistory {
     before: number,
   ): void {
     const what = `${id} received ${code} for batch ${sequence} of epoch ${epoch}`;
-    // A producer without a name is known from its first batch on: before that none of its others goes in.
+    // An unnamed producer registers with its first batch, so its later batches are rejected until then.
     const isEarly = epoch === UNNAMED_EPOCH && sequence > 1 && before === 0;
     if (isEarly && (code === 'PRODUCER_EXPIRED' || code === 'SEQUENCE_GAP')) return;
     const producer = this.of(id);

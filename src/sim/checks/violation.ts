@@ -1,4 +1,4 @@
-/** A property that did not hold. */
+/** Thrown when a safety or liveness property is violated. */
 export class Violation extends Error {
   override readonly name = 'Violation';
   readonly property: string;

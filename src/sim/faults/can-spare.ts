@@ -4,7 +4,7 @@ import type { ObservedGroup } from '../checks/observed-group.js';
 import type { Cluster } from '../runtime/cluster.js';
 import type { SimulatedHost } from '../runtime/simulated-host.js';
 
-/** The hosts whose whole disk the cluster could lose now. There are none while a node is down. */
+/** The hosts whose disk the cluster can currently afford to lose. There are none while a node is down. */
 export function spareableHosts(cluster: Cluster, staying: ActorId[]): SimulatedHost[] {
   const hosts = [...cluster.hosts.values()];
   if (hosts.some(({ stream }) => stream === undefined)) return [];
@@ -14,7 +14,7 @@ export function spareableHosts(cluster: Cluster, staying: ActorId[]): SimulatedH
 
 /** Whether the other replicas are a quorum without `actor` in every configuration that may be in effect. */
 export function canSpare(cluster: Cluster, observed: ObservedGroup, actor: ActorId, staying: ActorId[]): boolean {
-  // Members leave one by one and in any order, so the damaged node may be the last of them.
+  // Members leave one at a time and in any order, so the corrupted node may be the last to leave.
   const others = staying.filter((each) => each !== actor);
   const spares = (half: readonly ActorId[]): boolean =>
     half.length === 0 || half.filter((each) => others.includes(each)).length >= 2;

@@ -7,18 +7,16 @@ import { Births, type TrueTime } from '../invariants/index.js';
 import type { EventQueue } from '../runtime/time.js';
 
 const DAY_MS = 24 * 60 * 60 * 1000;
-/** So far a clock is off that counts as right. */
+/** The maximum error of a clock that counts as correct. */
 const JITTER_MS = 20;
 
-/** The monotonic clocks of two hosts part by up to a quarter, which readings have to allow for. */
+/** Allows for the monotonic clocks of two hosts to drift apart by up to 25%. */
 export const SIMULATED_CLOCK_CHECKS: ClockChecks = { askMs: 600, readingMs: 3000, driftRate: 0.25, toleranceMs: 500 };
 
 /**
- * Times of day: right, but those of some founders, of a minority in most runs, which are set to
- * days ahead or behind and back again while processes run. A host with a wrong
- * clock stays one for the whole run, right as it may be in between: so what was
- * measured of it shortly before says nothing of a right one. Draws from a random
- * stream of its own.
+ * Injects wall-clock faults. The clocks of some founders, in most runs a minority, jump days ahead or back while their
+ * processes run. A faulty host counts as faulty for the whole run, even while its clock is correct, so a recent reading
+ * of it is never attributed to a correct clock. Uses a separate random stream.
  */
 export class ClockFaults implements TrueTime {
   readonly births = new Births();
@@ -39,7 +37,7 @@ export class ClockFaults implements TrueTime {
     this.queue = options.queue;
     this.figures = options.figures;
     const kind = this.random();
-    // In some runs more clocks may be wrong than any rule can outvote.
+    // In some runs, a majority of the clocks may be wrong.
     const most = kind < 0.4 ? options.founders : majorityOf(options.founders) - 1;
     const count = kind < 0.3 ? 0 : 1 + Math.floor(this.random() * most);
     const first = Math.floor(this.random() * options.founders);
@@ -51,7 +49,7 @@ export class ClockFaults implements TrueTime {
     if (this.wrong.size > 0) this.act();
   }
 
-  /** All are right from now on. */
+  /** Corrects all clocks for the rest of the run. */
   end(): void {
     this.calm = true;
     for (const actor of this.wrong.keys()) this.wrong.set(actor, 0);
@@ -65,7 +63,7 @@ export class ClockFaults implements TrueTime {
     this.figures.agedOut++;
   }
 
-  /** How far a host's time of day is ahead of the true one. */
+  /** The offset of a host's wall clock from true time. Positive means ahead. */
   offsetMs(actor: ActorId): number {
     const jitterMs = ((actor * 7919) % (2 * JITTER_MS)) - JITTER_MS;
     return jitterMs + (this.wrong.get(actor) ?? 0);
@@ -77,7 +75,7 @@ export class ClockFaults implements TrueTime {
     return judge(voters) && (outgoing.length === 0 || judge(outgoing));
   }
 
-  /** What is said about clocks gets lost and is late as everything else, and changes nothing of what does. */
+  /** Drops and delays clock messages like other traffic, without affecting the random choices for that traffic. */
   carry(deliver: () => void): void {
     if (!this.calm && this.random() < 0.05) return;
     const isLate = !this.calm && this.random() < 0.03;

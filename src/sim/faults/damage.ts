@@ -6,9 +6,8 @@ import { type Inode, SimulatedDirectory, SimulatedFile } from '../runtime/disk-t
 const SECTOR_BYTES = 4096;
 
 /**
- * Does to a disk that nobody uses what disks and LevelDB were seen to do to
- * data: one thing, in one place. Says what; undefined where it found nothing to
- * damage there.
+ * Corrupts one file or database on an unused disk, in a way observed on real disks and LevelDB. Returns a description,
+ * or undefined if it found nothing to corrupt.
  */
 export function damage(disk: SimulatedDisk, random: Random): string | undefined {
   const found = inodesBelow(disk.root, '');
@@ -20,8 +19,8 @@ export function damage(disk: SimulatedDisk, random: Random): string | undefined 
 }
 
 /**
- * A node can't notice the loss of records where a power cut also takes back the marker that tells of them. That is a
- * stated limit (docs/internals/write-ordering.md), so no run has both.
+ * Syncs all markers. A node cannot detect lost records if a power failure also reverts their marker. That is a
+ * documented limit (docs/internals/write-ordering.md), so no run combines the two.
  */
 export function writeBackMarkers(disk: SimulatedDisk): void {
   for (const [path, inode] of inodesBelow(disk.root, ''))

@@ -6,16 +6,16 @@ import type { Operators } from '../workloads/operators.js';
 import { spareableHosts } from './can-spare.js';
 import { damage } from './damage.js';
 
-/** What strikes, and how often compared with the others. */
+/** A fault and its relative frequency. */
 interface Disaster {
   readonly weight: number;
   readonly strike: () => void;
 }
 
-/** A leader that leads for so long is toppled. */
+/** A leader is deposed after leading for this duration. */
 const REIGN_MS_MAX = 2000;
 
-/** No disk can be spared while a node is down or the members change, which is often: damage waits for its moment. */
+/** Corruption is retried, because the cluster often cannot spare a disk: a node is down, or membership is changing. */
 const DAMAGE_TRIES = 20;
 const DAMAGE_RETRY_MS = 50;
 
@@ -25,16 +25,17 @@ export interface DisastersOptions {
   readonly operators: Operators;
   readonly gapMsMax: number;
   /**
-   * How many leaders fall soon after their election: old records spread that way, and are not yet safe (figure 3.7).
+   * The fraction of leaders that are deposed soon after their election. This spreads uncommitted records from old terms
+   * (Raft dissertation, figure 3.7).
    */
   readonly huntRate: number;
-  /** The longest wait before such a leader falls. */
+  /** The maximum delay before such a leader is deposed. */
   readonly huntMsMax: number;
-  /** Whether disks may also change what is on them. */
+  /** Whether to inject disk corruption. */
   readonly damages: boolean;
 }
 
-/** Everything that goes wrong, and what makes it worse. */
+/** Injects random crashes, pauses, partitions and disk faults, along with operator actions that compound them. */
 export class Disasters {
   private readonly cluster: Cluster;
   private readonly options: DisastersOptions;
@@ -97,7 +98,7 @@ export class Disasters {
     for (const host of this.cluster.hosts.values()) this.crash(host, power);
   }
 
-  /** It falls again while it is starting. */
+  /** Crashes a node repeatedly during startup. */
   private restartStorm(host: SimulatedHost): void {
     for (let atMs = 0; atMs < 60; atMs += this.cluster.between(3, 20)) {
       this.cluster.after(atMs, () => {
@@ -108,7 +109,7 @@ export class Disasters {
     }
   }
 
-  /** As an operator does it: everything is written and closed before. */
+  /** Restarts a node gracefully, after flushing and closing its storage. */
   private restart(host: SimulatedHost): void {
     const { cluster } = this;
     cluster.turns.inputAfter(0, host, (process) => {
@@ -121,12 +122,12 @@ export class Disasters {
     });
   }
 
-  /** Some outlast every time-out of the others. When it wakes up, a client is quicker than its clock. */
+  /** Pauses a process, sometimes for longer than every timeout. On resuming, it gets a read before its timers fire. */
   private pause(host: SimulatedHost): void {
     const { cluster } = this;
     const drawnMs = cluster.between(20, 600);
     const untilMs = cluster.queue.nowMs + (drawnMs < 550 ? drawnMs : (drawnMs - 549) * 400);
-    // What waits for the end of a pause does not hear of an earlier one.
+    // Never shorten a pause, because events that wait for its end are not rescheduled.
     host.pausedUntilMs = Math.max(host.pausedUntilMs, untilMs);
     this.options.clients.read(host);
   }
@@ -162,9 +163,8 @@ export class Disasters {
   }
 
   /**
-   * Only one at a time, and only where the others are a quorum without it in all
-   * memberships that may be in force: what is on a majority is then on a host
-   * that has not forgotten it.
+   * Corrupts one disk at a time, and only if the other nodes are a quorum in every configuration that may be in effect.
+   * Every committed record then survives on an intact host.
    */
   private damageDisk(drawn: SimulatedHost, tries = DAMAGE_TRIES): void {
     const { cluster } = this;
@@ -181,12 +181,12 @@ export class Disasters {
       host.condition = 'damaged';
     }
     cluster.restartAfter(cluster.between(10, 200), host);
-    // What it still gives out has to be right.
+    // Check that the data that the node still serves is correct.
     for (let reads = 0; reads < 8; reads++)
       cluster.after(cluster.between(100, 1500), () => this.options.clients.read(host));
   }
 
-  /** Luck may spare a leader for a whole run, which then shows nothing of elections. */
+  /** Deposes a long-lived leader. Otherwise one might survive a whole run, which would not test elections. */
   private limitReign(host: SimulatedHost): void {
     const { cluster } = this;
     const { stream } = host;
@@ -217,7 +217,7 @@ function isolationOf(inside: ReadonlySet<ActorId>): (from: ActorId, to: ActorId)
   return (from, to) => inside.has(from) !== inside.has(to);
 }
 
-/** Every host reaches its two neighbours and no other. */
+/** A partition in which every host reaches only its two neighbors. */
 function ringOf(actors: readonly ActorId[]): (from: ActorId, to: ActorId) => boolean {
   return (from, to) => {
     const distance = Math.abs(actors.indexOf(from) - actors.indexOf(to));
@@ -225,7 +225,7 @@ function ringOf(actors: readonly ActorId[]): (from: ActorId, to: ActorId) => boo
   };
 }
 
-/** Two halves that only one host reaches both of. */
+/** A partition into two halves, with one host that reaches both. */
 function bridgeOf(half: ReadonlySet<ActorId>, bridge: ActorId): (from: ActorId, to: ActorId) => boolean {
   return (from, to) => from !== bridge && to !== bridge && half.has(from) !== half.has(to);
 }

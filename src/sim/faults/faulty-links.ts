@@ -3,12 +3,12 @@ import { between } from '../draws.js';
 import { Links, type LinksOptions, type Network } from '../runtime/links.js';
 import type { Host, Letter } from '../runtime/process.js';
 
-/** So many letters are remembered, to be delivered once more when they are of another time. */
+/** The number of old messages that are kept for redelivery much later. */
 const REMEMBERED_LETTERS = 64;
 
-/** Loses, repeats, delays and reorders what it carries. */
+/** A network that drops, duplicates, delays and reorders messages. */
 class FaultyNetwork implements Network {
-  /** No faults any more. */
+  /** Disables all faults. */
   calm = false;
   private readonly random: Random;
   private readonly lossRate: number;
@@ -27,7 +27,7 @@ class FaultyNetwork implements Network {
     deliver(letter, this.delayMs());
     if (this.calm) return true;
     if (this.random() < this.duplicateRate) deliver(letter, this.delayMs() * 5);
-    // Now and then something comes once more that was sent long ago, in another term perhaps.
+    // Occasionally redeliver an old message, possibly from an earlier term.
     const position = this.sent++ % REMEMBERED_LETTERS;
     const old = this.remembered[position];
     if (old !== undefined && this.random() < this.duplicateRate * 0.1) deliver(old, this.delayMs());
@@ -39,14 +39,14 @@ class FaultyNetwork implements Network {
     return !this.calm && this.random() < this.lossRate;
   }
 
-  /** The delays have a heavy tail: some messages are of another time. */
+  /** Delays are heavy-tailed, so some messages are stale when they arrive. */
   delayMs(): number {
     if (this.calm) return 1 + this.random() * 4;
     return this.random() < 0.03 ? 20 + this.random() * 1000 : 1 + this.random() * 10;
   }
 }
 
-/** Links that get cut and heal, of which processes may hear late, or not at all. */
+/** Links that can be cut and healed. Processes may be notified late or not at all. */
 export class FaultyLinks extends Links {
   private readonly random: Random;
   private readonly network: FaultyNetwork;
@@ -59,12 +59,12 @@ export class FaultyLinks extends Links {
     this.network = network;
   }
 
-  /** No faults any more. */
+  /** Stops injecting network faults. */
   calm(): void {
     this.network.calm = true;
   }
 
-  /** Cuts the links that `cut` names, and tells some of the processes that used them. */
+  /** Cuts the links that `cut` selects, and notifies some of the affected processes. */
   cutWhere(cut: (from: ActorId, to: ActorId) => boolean): void {
     for (const host of this.hosts.values()) {
       for (const peer of this.hosts.values()) {
@@ -75,7 +75,7 @@ export class FaultyLinks extends Links {
     }
   }
 
-  /** Most peers of a process hear that it has ended. */
+  /** Notifies most peers that a host's process has ended. */
   tellOfEnd(host: Host): void {
     for (const peer of this.hosts.values())
       if (peer !== host && this.random() < 0.7) this.tell(peer, host, this.random() < 0.6 ? 'refused' : 'closed');

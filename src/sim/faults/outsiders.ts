@@ -11,9 +11,8 @@ import type { Process } from '../runtime/process.js';
 import { CLUSTER_ID, memberOf, type SimulatedHost } from '../runtime/simulated-host.js';
 
 /**
- * A stranger that reaches the nodes' port and knows what they tell to all that ask. It
- * says that it is a member, at the very door that the server has, and what it has
- * to say is what would do most harm. It must never be let in.
+ * Simulates an attacker that can reach the nodes and knows their public information. It impersonates a member in the
+ * server's real handshake and, if accepted, sends a harmful Raft message. The handshake must always reject it.
  */
 export class Outsiders {
   private readonly cluster: Cluster;
@@ -59,7 +58,7 @@ export class Outsiders {
       );
   }
 
-  /** What the server makes of the outsider's handshake. */
+  /** Runs the server's handshake with the outsider as the caller, and returns whether it is accepted. */
   private async isLetIn(target: SimulatedHost, victim: SimulatedHost): Promise<boolean> {
     const key = NodeKey.generate();
     const self = { ...memberOf(target.actor), instance: key.instance };
@@ -91,7 +90,7 @@ export class Outsiders {
     );
   }
 
-  /** Undefined where nothing runs that could be harmed. */
+  /** Forges a harmful Raft message. Returns undefined if the target is not running. */
   private forged({ process }: SimulatedHost): Message | undefined {
     const stream = process?.stream;
     if (stream === undefined) return undefined;

@@ -74,7 +74,7 @@ export class ReplicaLosses {
     return canSpare(cluster, observed, actor, this.operators.staying) ? cluster.hosts.get(actor) : undefined;
   }
 
-  /** Crashes the node while it moves the replica, creates the replacement or rejoins. */
+  /** Crashes the node while it quarantines the replica, creates the replacement or rejoins. */
   private interrupt(host: SimulatedHost): void {
     if (this.cluster.calm) return;
     this.cluster.crash(host, this.random() < 0.5);

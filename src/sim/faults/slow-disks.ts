@@ -5,18 +5,16 @@ import type { SimulatedHost } from '../runtime/simulated-host.js';
 
 const DELAY_MS_LEAST = 50;
 const DELAY_MS_MAX = 1000;
-/** One of so many syncs takes long. */
+/** A slow disk delays every Nth fsync, with N in this range. */
 const EVERY_LEAST = 3;
 const EVERY_MOST = 13;
 
 /**
- * Disks that take long for a sync now and then, however quick the others are:
- * what is committed is then known to a node before it is on its own disk, and
- * what a node does in several syncs stands half done for as long.
+ * Delays occasional fsyncs on otherwise fast disks. A node then learns that records are committed before they are
+ * locally durable, and operations that need several fsyncs stay half done for longer.
  *
- * In some runs no disk is like that, in some one host's is all the time, and
- * in the others each one's may be for a while. The numbers come from a source of
- * their own, so that a run without them is what it would be if there were none.
+ * A run has no slow disk, one permanently slow disk, or disks that are slow for random periods. This uses a separate
+ * random stream, so that it does not affect runs without slow disks.
  */
 export class SlowDisks {
   private readonly cluster: Cluster;
@@ -48,7 +46,7 @@ export class SlowDisks {
     });
   }
 
-  /** Every so many of its syncs take long from now on. */
+  /** Starts delaying every Nth fsync of a host. */
   private slow(host: SimulatedHost): SimulatedHost {
     const { figures } = this.cluster;
     const every = between(this.random, EVERY_LEAST, EVERY_MOST);

@@ -9,22 +9,22 @@ import type { Operators } from '../workloads/operators.js';
 import { spareableHosts } from './can-spare.js';
 import { writeBackMarkers } from './damage.js';
 
-/** Each host keeps one copy of each of its last runs. */
+/** The number of recent boots for which each host keeps one disk copy. */
 const COPIES_PER_HOST = 3;
 const JOURNAL = /\/journal$/;
 
 /** A copy of a host's whole disk. */
 interface Copy {
-  /** The number of the last start before it was taken. */
+  /** The boot counter when the copy was taken. */
   readonly boot: number;
-  /** How many records of the stream were durable then. */
+  /** The number of durable stream records at that time. */
   readonly records: number;
   readonly inodes: ReadonlyMap<string, Inode>;
 }
 
 /**
- * Stops a node and puts back one file or directory, alone or with its marker, as it was before the node's last start.
- * It may have been deleted since. The node must notice the copy, or lose nothing by it.
+ * Stops a node and restores one file or directory, alone or with its marker, from before the node's last start. It may
+ * have been deleted since. The node must detect the stale copy or lose no data.
  */
 export class StaleFiles {
   private readonly cluster: Cluster;
@@ -127,7 +127,7 @@ function kindOf(path: string): string {
   return path.replaceAll(/\d+/g, '#');
 }
 
-/** The marker that vouches for a path, or the path itself if there is none. */
+/** The marker that records the expected state of a path, or the path itself if there is none. */
 function markerOf(path: string): string {
   return JOURNAL.test(path) ? `${path}.marker` : path.replace(/(\/groups\/\d+)\/.*/, '$1/marker');
 }

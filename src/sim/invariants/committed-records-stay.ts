@@ -5,10 +5,10 @@ import type { ObservedReplica } from '../checks/observed-replica.js';
 import { Violation } from '../checks/violation.js';
 import type { Invariant } from './invariant.js';
 
-/** The one history of all committed records, as it comes about. The record of index i stands at i - 1. */
+/** The global sequence of committed records. The record with index i is at array position i - 1. */
 export class CommittedHistory {
   readonly records: LogRecord[] = [];
-  /** The term in which each was first called committed; never decreases. */
+  /** The term in which each record was first seen as committed. Never decreases. */
   readonly terms: Term[] = [];
   private readonly onCommitted: (record: LogRecord) => void;
 
@@ -24,10 +24,9 @@ export class CommittedHistory {
 }
 
 /**
- * State machine safety (dissertation, figure 3.2): all commit the same record at
- * an index, none writes over it, and whoever calls it committed first is right:
- * it is on the disks of a quorum of its configuration, and under a leader it is
- * of the leader's own term (section 3.6.2).
+ * State machine safety (Raft dissertation, figure 3.2): all nodes commit the same record at an index, and none
+ * overwrites it. When a record is first committed, it must be durable on a quorum of its configuration. A leader may
+ * advance the commit index only to a record of its own term (section 3.6.2).
  */
 export function committedRecordsStay(history: CommittedHistory): Invariant {
   const property = 'committed records never change';

@@ -1,3 +1,5 @@
+/** The invariants that the simulator checks after every step. */
+
 import type { StoredMachine } from '../../raft-group/index.js';
 import { type CommittedHistory, committedRecordsStay } from './committed-records-stay.js';
 import type { Invariant } from './invariant.js';
@@ -18,7 +20,7 @@ export { CommittedHistory } from './committed-records-stay.js';
 export type { Invariant } from './invariant.js';
 export { Births, type TrueTime } from './young-events-stay.js';
 
-/** What must hold in every Raft group, whatever runs on it. Fresh ones, for one group of one run. */
+/** Creates the invariants of any Raft group. They are stateful, so each Raft group in a run needs its own. */
 export function invariantsOfGroup(
   history: CommittedHistory,
   kind: Pick<StoredMachine, 'initial'>,
@@ -39,7 +41,7 @@ export function invariantsOfGroup(
   ];
 }
 
-/** What must hold in the group of a stream beside that. */
+/** Creates the additional invariants of a stream's Raft group. */
 export function invariantsOfStream(history: CommittedHistory, time: TrueTime): Invariant[] {
   return [keptEventsStay(history), youngEventsStay(time)];
 }

@@ -2,14 +2,14 @@ import type { ActorId } from '../../base/index.js';
 import type { ObservedReplica } from '../checks/observed-replica.js';
 import type { Packet } from '../runtime/process.js';
 
-/** Something that must hold at every step. It is told what happens, and throws a Violation. */
+/** A property that must hold at every step. Its hooks throw a Violation if it does not. */
 export interface Invariant {
   readonly property: string;
-  /** A process takes part, with what it found on its disk. */
+  /** Called when a process has recovered its replica from disk. */
   readonly started?: (node: ObservedReplica) => void;
-  /** A node has taken an input. `node.changedFrom` is the lowest index that this step wrote. */
+  /** Called after a node has processed an input. `node.changedFrom` is the lowest index that this step wrote. */
   readonly stepped?: (node: ObservedReplica, nodes: ReadonlyMap<ActorId, ObservedReplica>) => void;
   readonly sent?: (packet: Packet, sender: ObservedReplica, localMs: number) => void;
-  /** Right before the node takes it in. */
+  /** Called just before the node processes the message. */
   readonly received?: (packet: Packet, receiver: ObservedReplica, localMs: number) => void;
 }

@@ -6,9 +6,8 @@ import type { CommittedHistory } from './committed-records-stay.js';
 import type { Invariant } from './invariant.js';
 
 /**
- * No node lacks a committed event that the log has not given up: a log begins,
- * on disk and for readers, no later than some committed record says; and for
- * readers of a process that runs it never begins earlier than it did.
+ * No node drops a retained event: the start of its log, on disk and for readers, never passes the committed retention
+ * point. Within one process, the start for readers never moves backwards.
  */
 export function keptEventsStay(history: CommittedHistory): Invariant {
   const property = 'retained events stay available';

@@ -3,7 +3,7 @@ import { Violation } from '../checks/violation.js';
 import type { CommittedHistory } from './committed-records-stay.js';
 import type { Invariant } from './invariant.js';
 
-/** Every leader holds what was committed in the terms before its own (dissertation, figure 3.2). */
+/** Every leader has all records committed in earlier terms (Raft dissertation, figure 3.2). */
 export function leaderCompleteness(history: CommittedHistory): Invariant {
   const property = 'leader completeness';
   const leaders = new Set<Term>();
@@ -15,7 +15,7 @@ export function leaderCompleteness(history: CommittedHistory): Invariant {
       const { term } = group;
       const position = history.terms.findLastIndex((each) => each < term);
       const last = history.records[position];
-      // By the chain of checksums, the last stands for all before it.
+      // Checksums are chained, so comparing the last record covers all earlier ones.
       if (last !== undefined && records[position]?.checksum !== last.checksum)
         throw new Violation(
           property,

@@ -3,14 +3,14 @@ import { Violation } from '../checks/violation.js';
 import type { Invariant } from './invariant.js';
 
 /**
- * A server that hears its leader grants no pre-vote: a server that was cut off or
- * removed would depose a leader that all others hear (sections 4.2.3 and 9.6).
- * What counts is when the request came: the answer may wait for the disk.
+ * A node with an active leader grants no pre-vote. Otherwise a partitioned or removed node could depose a healthy
+ * leader (Raft dissertation, sections 4.2.3 and 9.6). The request's arrival time counts, because the response may wait
+ * for the disk.
  */
 export function leadersAreLeftInPeace(electionTimeoutMs: number): Invariant {
   const property = 'no pre-vote while a leader is active';
   const heardMs = new Map<ActorId, number>();
-  /** Requests that came while no leader was heard: voter, candidate, term. */
+  /** The requests that arrived while no leader was active, keyed by voter, candidate and term. */
   const fair = new Set<string>();
   return {
     property,
@@ -23,7 +23,7 @@ export function leadersAreLeftInPeace(electionTimeoutMs: number): Invariant {
         if (message.term >= group.term) heardMs.set(actor, localMs);
       } else if (message.type === 'vote-request' && message.preVote) {
         const sinceMs = localMs - (heardMs.get(actor) ?? Number.NEGATIVE_INFINITY);
-        // A leader that campaigns leads no more.
+        // A leader that campaigns is no longer the leader.
         if (group.leader === undefined || group.leader === from || sinceMs >= electionTimeoutMs)
           fair.add(`${actor} ${from} ${message.term}`);
       }

@@ -3,9 +3,8 @@ import { Violation } from '../checks/violation.js';
 import type { Invariant } from './invariant.js';
 
 /**
- * Two logs that hold a record with the same index and term are equal up to it
- * (dissertation, figure 3.2). A record's checksum is chained through everything
- * before it, so it is enough that index and term settle the checksum.
+ * Two logs that hold a record with the same index and term are identical up to it (Raft dissertation, figure 3.2).
+ * Checksums are chained, so it is enough to check that index and term determine the checksum.
  */
 export function logMatching(): Invariant {
   const property = 'log matching';

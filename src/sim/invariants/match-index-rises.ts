@@ -2,7 +2,7 @@ import type { ActorId, LogIndex, Term } from '../../base/index.js';
 import { Violation } from '../checks/violation.js';
 import type { Invariant } from './invariant.js';
 
-/** What a leader knows a member to hold never shrinks within its term, as long as that stays a member. */
+/** Within a term, a leader's match index for a peer never decreases while that peer remains a member. */
 export function matchIndexRises(): Invariant {
   const property = 'the match index never decreases';
   const known = new Map<ActorId, { readonly term: Term; readonly matches: ReadonlyMap<ActorId, LogIndex> }>();

@@ -4,13 +4,10 @@ import type { ObservedReplica } from '../checks/observed-replica.js';
 import { Violation } from '../checks/violation.js';
 import type { Invariant } from './invariant.js';
 
-/**
- * The state that a node reached, by replay or through a snapshot, is the one that
- * the history says: the members are those of the last configuration in its log.
- */
+/** A node's membership equals the last configuration in its log, whether it replayed the log or used a snapshot. */
 export function membershipIsTheLogs(): Invariant {
   const property = 'membership matches the log';
-  /** The index of the last configuration, by node; 0 where there is none. */
+  /** The index of each node's last configuration record, or 0 if it has none. */
   const lastAt = new Map<ActorId, number>();
 
   const check = ({ actor, records, changedFrom, group }: ObservedReplica): void => {

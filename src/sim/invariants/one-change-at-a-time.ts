@@ -2,9 +2,8 @@ import { Violation } from '../checks/violation.js';
 import type { Invariant } from './invariant.js';
 
 /**
- * A leader changes the members only where the change before is committed, and
- * with it a record of its own term: only then does it know (section 4.1, and
- * Ongaro's correction of it, raft-dev 2015).
+ * A leader changes membership only after the previous change and a record of its own term are committed (Raft
+ * dissertation, section 4.1, and Ongaro's correction on raft-dev, 2015).
  */
 export function oneChangeAtATime(): Invariant {
   const property = 'one membership change at a time';

@@ -2,7 +2,7 @@ import type { ActorId, Term } from '../../base/index.js';
 import { Violation } from '../checks/violation.js';
 import type { Invariant } from './invariant.js';
 
-/** Election safety (dissertation, figure 3.2). */
+/** Election safety (Raft dissertation, figure 3.2). */
 export function oneLeaderPerTerm(): Invariant {
   const property = 'one leader per term';
   const leaders = new Map<Term, ActorId>();

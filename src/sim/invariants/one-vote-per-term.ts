@@ -3,8 +3,8 @@ import { Violation } from '../checks/violation.js';
 import type { Invariant } from './invariant.js';
 
 /**
- * A server gives one vote per term, whatever crashes lie between (section 3.4). A candidate's request is a vote for
- * itself.
+ * A node votes at most once per term, even across crashes (Raft dissertation, section 3.4). A candidate's request
+ * counts as a vote for itself.
  */
 export function oneVotePerTerm(): Invariant {
   const property = 'one vote per term';

@@ -1,14 +1,14 @@
 import { Violation } from '../checks/violation.js';
 import type { Invariant } from './invariant.js';
 
-/** No message leaves that speaks of a term, a vote or a record which a crash could undo (section 3.8). */
+/** No message reports a term, vote or record that a crash could undo (Raft dissertation, section 3.8). */
 export function promisesAreDurable(): Invariant {
   const property = 'state is durable before it is sent';
   return {
     property,
     sent({ from, to, message }, { storedHardState, stored }) {
       const { term, vote } = storedHardState;
-      // A granted pre-vote, and the request for one, name a term that no server is in yet.
+      // Pre-vote requests and grants carry a term that no node has entered yet.
       const isPreVote =
         (message.type === 'vote-request' && message.preVote) || (message.type === 'vote-response' && message.preVote);
       if (!isPreVote && message.term > term)

@@ -6,17 +6,16 @@ import type { CommittedHistory } from './committed-records-stay.js';
 import type { Invariant } from './invariant.js';
 
 /**
- * The state that a node has reached, by replay, from a checkpoint or through a
- * snapshot, is the one that the committed records lead to, and nothing else is.
- * So all who have applied as much agree, on where the log begins, too.
+ * A node's state equals a replay of the committed records, whether it came from the log, a checkpoint or a snapshot.
+ * Nodes at the same applied index therefore agree on everything, including the start of the log.
  */
 export function statesAreEqual(history: CommittedHistory, kind: Pick<StoredMachine, 'initial'>): Invariant {
   const property = 'snapshot state matches log replay';
   const truth = kind.initial();
-  /** The state by applied index. */
+  /** The expected state at each applied index. */
   const states: string[] = [textOf(truth.encode())];
 
-  /** The index at which each node's state was looked at last. */
+  /** The index at which each node's state was last checked. */
   const seen = new Map<ActorId, number>();
 
   const check = ({ actor, group }: ObservedReplica): void => {

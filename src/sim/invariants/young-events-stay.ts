@@ -5,21 +5,19 @@ import type { ObservedReplica } from '../checks/observed-replica.js';
 import { Violation } from '../checks/violation.js';
 import type { Invariant } from './invariant.js';
 
-/**
- * A leader may have looked at settings so long before it says what they lead to: reading from its disk takes its time.
- */
+/** A leader may act on settings that it read this long ago, because evaluating retention needs disk reads. */
 const LOOK_MS = 15_000;
 
 interface Birth {
   readonly atMs: number;
-  /** Every majority had a right clock in it. */
+  /** Whether every majority included a correct clock at the time. */
   readonly isTrusted: boolean;
 }
 
-/** When records were appended, by true time. */
+/** The true times at which records were appended. */
 export class Births {
   private readonly births = new Map<number, Birth>();
-  /** No record up to this one is judged: wrong clocks had the majority when it was appended. */
+  /** The last record appended while a majority had faulty clocks. Records up to it are not checked. */
   private distrustedIndex = 0;
 
   add({ checksum, index }: LogRecord, birth: Birth): void {
@@ -27,34 +25,33 @@ export class Births {
     if (!birth.isTrusted) this.distrustedIndex = Math.max(this.distrustedIndex, index);
   }
 
-  /** Undefined where it is not known. */
+  /** Returns undefined if the record is unknown. */
   ageMs({ checksum }: LogRecord, nowMs: number): number | undefined {
     const birth = this.births.get(checksum);
     return birth && nowMs - birth.atMs;
   }
 
-  /** Undefined where nothing can be said. */
+  /** Returns undefined if the record is unknown or exempt from the check. */
   appendedMs({ checksum, index }: LogRecord): number | undefined {
     return index > this.distrustedIndex ? this.births.get(checksum)?.atMs : undefined;
   }
 }
 
-/** True time, and which clocks are right. */
+/** The simulation's true time, and its knowledge of which clocks are correct. */
 export interface TrueTime {
   readonly births: Births;
-  /** What the age of an event may be misjudged by. */
+  /** The tolerated error in an event's age. */
   readonly errorMs: number;
   nowMs(): number;
-  /** Whether every majority of a configuration has a right clock in it. */
+  /** Whether every majority of a configuration includes a correct clock. */
   areJudges(configuration: Configuration): boolean;
-  /** Events were given up by nothing but their age. */
+  /** Called when events are deleted solely because of their age. */
   agedOut(): void;
 }
 
 /**
- * No event is given up for its age before it has that age by true time, as long
- * as every majority of the voters has a right clock in it: when it was appended,
- * and when it is given up.
+ * No event expires before its true age reaches the limit, provided that every majority of the voters includes a correct
+ * clock both when it is appended and when it is deleted.
  */
 export function youngEventsStay(time: TrueTime): Invariant {
   const { births } = time;
@@ -79,7 +76,7 @@ export function youngEventsStay(time: TrueTime): Invariant {
     const isOld = inForce.some(
       ({ settings: { maxAgeMs = Number.POSITIVE_INFINITY } }) => ageMs >= maxAgeMs - time.errorMs,
     );
-    // Bytes are not counted here: where they have a bound, it may be the reason.
+    // Sizes are not tracked here, so any byte limit counts as a valid reason.
     const isTooMuch = inForce.some(
       ({ settings: { maxEvents, maxBytes } }) =>
         maxBytes !== undefined || (maxEvents !== undefined && firstCounter <= record.firstCounter - maxEvents),

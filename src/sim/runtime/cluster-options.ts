@@ -6,25 +6,25 @@ import type { Figures } from '../figures.js';
 import type { Packet } from './process.js';
 
 /**
- * A defect to be planted into the nodes of a run, to see the checks find it. Each hook is a place where it may sit;
- * those with a stream are told of its group only.
+ * A bug that is injected into the nodes to verify that the checks detect it. Each hook is an injection point. Hooks
+ * that take a stream are called only for the stream's Raft group.
  */
 export interface PlantedBug {
-  /** It shows only where there are conditions and groups; others are found sooner without these. */
+  /** Whether the bug needs conditional appends or consumer groups. Other bugs are found sooner without them. */
   readonly concernsClients?: true;
-  /** It shows only if replicas are quarantined. */
+  /** Whether the bug needs quarantined replicas. */
   readonly concernsQuarantine?: true;
-  /** It shows only with stale files. Every seed then has them, and uses the journal. */
+  /** Whether the bug needs stale files. Every seed then injects them and uses the journal. */
   readonly concernsStaleFiles?: true;
-  /** A node is about to open its storage. */
+  /** Called before a node opens its storage. */
   readonly opening?: (options: StorageOptions) => Promise<StorageOptions>;
-  /** A stream was made; it has not begun. */
+  /** Called after a stream is constructed and before it starts. */
   readonly started?: (stream: Stream, storage: LevelStorage) => void;
   readonly beforeStep?: (stream: Stream, packet: Packet) => void;
   readonly afterInput?: (stream: Stream) => void;
   readonly sending?: (stream: Stream, packet: Packet) => Packet;
   readonly storing?: (requests: readonly PersistRequest[]) => readonly PersistRequest[];
-  /** A stranger that names a member's ids passes for that member. */
+  /** Accepts any outsider that claims a member's ids. */
   readonly letsOutsidersIn?: boolean;
 }
 
@@ -35,9 +35,9 @@ export interface ClusterOptions {
   readonly spares: number;
   readonly segmentBytes: number;
   readonly cacheBytes: number;
-  /** Whether a group in which nothing happens quiesces. */
+  /** Whether idle Raft groups quiesce. */
   readonly quiescence: boolean;
-  /** Whether heartbeats are sparse however few groups are awake. */
+  /** Whether heartbeats are sparse regardless of the number of active Raft groups. */
   readonly sparseHeartbeats?: boolean;
   /** Whether all small appends go through the journal. Two Raft groups would not use it otherwise. */
   readonly usesJournal?: boolean;

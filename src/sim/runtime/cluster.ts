@@ -32,7 +32,7 @@ import { EventQueue, HostClock } from './time.js';
 
 const CONDITION_LABELS = { whole: 'data intact', damaged: 'data corrupt', lost: 'data lost' };
 
-/** Short times, so that many elections fit into a run. */
+/** Short timeouts, so that a run includes many elections. */
 export const SETTINGS: Settings = {
   electionTimeoutMs: 150,
   heartbeatIntervalMs: 30,
@@ -40,9 +40,7 @@ export const SETTINGS: Settings = {
 };
 const RETENTION_CHECK_MS = 40;
 
-/**
- * The hosts, what runs on them, and what is between them: everything that happens to them is an event of one queue.
- */
+/** The simulated hosts, their processes and the network between them, all driven by one event queue. */
 export class Cluster {
   readonly queue = new EventQueue();
   readonly turns = new Turns(this.queue);
@@ -53,26 +51,26 @@ export class Cluster {
   readonly acknowledgements: AcknowledgementChecker;
   readonly groupHistory = new GroupHistory();
   readonly clocks: ClockFaults;
-  /** The group of the stream, and that of the cluster. */
+  /** The stream's Raft group, and group 0. */
   readonly streamGroup: ObservedGroup;
   readonly clusterGroup: ObservedGroup;
-  /** No faults any more. */
+  /** Whether fault injection has stopped. */
   calm = false;
   /** Undefined if a node with a corrupt replica is replaced as a whole, as before cluster version 4. */
   replicaLosses: { readonly isHealing: boolean } | undefined;
   private lastReplicaId = 0;
-  /** Made of everything that happened, in order. */
+  /** A hash of the whole execution, for checking determinism. */
   traceHash = 0;
   /** Called when a node has become leader of the stream. */
   onElected: (host: SimulatedHost) => void = () => undefined;
   private readonly options: ClusterOptions;
   private readonly founders: Membership;
-  /** What the committed records of group 0 have led to. */
+  /** The state after applying the committed records of group 0. */
   private readonly machine = ClusterMachine.initial();
-  /** Nodes that no configuration names any more. */
+  /** The nodes that have been removed from the cluster. */
   readonly left = new Set<ActorId>();
   private lastActor = 0;
-  /** Checks that want to know what this event has committed. */
+  /** Checks that must run after the current event's commits have been observed. */
   private deferred: (() => void)[] = [];
   private violation: unknown;
 
@@ -97,12 +95,12 @@ export class Cluster {
 
   // Time
 
-  /** The next event, without what follows from it: promises settle once the caller has returned to the event loop. */
+  /** Runs the next event. Promises that it settles continue only after the caller returns to the event loop. */
   runNext(): void {
     this.queue.runNext();
   }
 
-  /** Looks at what the last event, and all that followed from it, has led to. Throws the first violation. */
+  /** Checks the effects of the last event and its continuations. Throws the first violation. */
   afterEvent(): void {
     const touched = this.turns.takeTouched();
     if (touched !== undefined) this.inspect(touched);
@@ -114,12 +112,12 @@ export class Cluster {
     this.queue.after(delayMs, run);
   }
 
-  /** Runs after this event's checks. */
+  /** Schedules a check to run after the current event's invariant checks. */
   defer(check: () => void): void {
     this.deferred.push(check);
   }
 
-  /** For what nobody waits for: that it was refused, or has an unknown outcome, is right, and anything else is not. */
+  /** The error handler for background requests. A FlotillaError is expected, and any other error fails the run. */
   readonly expectRefusal = (error: unknown): void => {
     if (error instanceof FlotillaError) return;
     this.defer(() => {
@@ -133,7 +131,7 @@ export class Cluster {
 
   // Hosts
 
-  /** The state of the cluster by the committed records of group 0. */
+  /** The cluster state according to the committed records of group 0. */
   get state(): ClusterState {
     return this.machine.state;
   }
@@ -145,7 +143,7 @@ export class Cluster {
     return host;
   }
 
-  /** It is carried away, for good. */
+  /** Removes a host permanently. */
   retire(host: SimulatedHost): void {
     this.end(host);
     this.hosts.delete(host.actor);
@@ -196,7 +194,7 @@ export class Cluster {
     void this.begin(host, process);
   }
 
-  /** The process ends, and with it, in a power cut, what the operating system had not written. */
+  /** Kills a host's process. If `power` is set, unsynced writes can also be lost. */
   crash(host: SimulatedHost, power: boolean): void {
     if (host.process === undefined) return;
     this.figures.crashes++;
@@ -209,7 +207,7 @@ export class Cluster {
     this.after(delayMs, () => this.start(host));
   }
 
-  /** One of those that think they lead the stream, or group 0; there may be several. Any host where there is none. */
+  /** A random host that believes it leads the stream or group 0, or any host if there is none. */
   anyLeader(of: 'stream' | 'cluster' = 'stream'): SimulatedHost {
     const leaders = [...this.hosts.values()].filter(({ process }) => process?.[of]?.group.role === 'leader');
     return leaders.length > 0 ? this.pick(leaders) : this.any();
@@ -223,7 +221,7 @@ export class Cluster {
     return pick(this.random, items);
   }
 
-  // What is said
+  // Messages
 
   private send(letter: Letter, process: Process): boolean {
     const { bug } = this.options;
@@ -241,9 +239,9 @@ export class Cluster {
     if (letter.group === DEFAULT_GROUP) this.options.bug?.beforeStep?.(stream, letter);
   }
 
-  // A process, from its start to its end
+  // Process lifecycle
 
-  /** Never rejects: a failure is the process's. */
+  /** Boots a process. Never rejects, because an error fails the process instead. */
   private async begin(host: SimulatedHost, process: Process): Promise<void> {
     const { segmentBytes, usesJournal, bug } = this.options;
     try {
@@ -294,7 +292,7 @@ export class Cluster {
     for (const replica of this.replicasOf(host.actor)) replica.ended();
   }
 
-  /** A process says that it can't go on. It must have a reason. */
+  /** Handles a process that stopped itself. It is a violation unless an injected fault explains it. */
   private failed(host: SimulatedHost, error: unknown): void {
     this.end(host);
     host.disk.crash(false);
@@ -316,7 +314,7 @@ export class Cluster {
     }
   }
 
-  // What follows
+  // Observation
 
   private observe(id: GroupId, history: CommittedHistory, more: readonly Invariant[]): ObservedGroup {
     const kind = present(GROUPS.get(id), 'Raft group has no state machine');

@@ -1,7 +1,7 @@
 import { present, type Random } from '../../base/index.js';
 import type { DatabaseEntry } from '../../storage/index.js';
 
-/** One batch in the write-ahead log: whole or not there. */
+/** One atomic batch in the write-ahead log. */
 export interface LoggedBatch {
   readonly deleteFrom: number;
   readonly deleteTo: number;
@@ -9,12 +9,12 @@ export interface LoggedBatch {
 }
 
 /**
- * LevelDB as it was measured: a write-ahead log of batches, which opening turns
- * into tables, and no check of either that would notice damage.
+ * A model of LevelDB's observed behavior: a write-ahead log of batches, which is flushed to tables on open. Corruption
+ * is detected in neither.
  */
 export class SimulatedDatabase {
   readonly kind = 'database';
-  /** Without `CURRENT` it is no database: its making was interrupted, or the file is gone. */
+  /** Whether `CURRENT` exists. If creation was interrupted or the file was lost, the database cannot be opened. */
   hasCurrent = false;
   readonly tables = new Map<number, Uint8Array>();
   log: LoggedBatch[] = [];
@@ -32,7 +32,7 @@ export class SimulatedDatabase {
     this.syncedBatches = this.log.length;
   }
 
-  /** Recovers what the log holds into tables, durably. */
+  /** Durably replays the write-ahead log into the tables. */
   open(): Map<number, Uint8Array> {
     for (const batch of this.log) carryOut(batch, this.tables);
     this.log = [];
@@ -57,7 +57,7 @@ export class SimulatedDatabase {
     return mine.size === theirs.size && [...mine].every(([index, bytes]) => theirs.get(index) === bytes);
   }
 
-  /** A power cut: the log is appended to, so a suffix of what was not synced is lost, and a torn batch is left out. */
+  /** Simulates a power failure, which loses a suffix of the unsynced batches. A torn batch is dropped whole. */
   loseUnsynced(random: Random): boolean {
     const unsynced = this.log.length - this.syncedBatches;
     const kept = this.syncedBatches + Math.floor(random() * (unsynced + 1));
@@ -67,20 +67,20 @@ export class SimulatedDatabase {
     return lost;
   }
 
-  /** A flipped bit in the log: the batches of its block are left out, silently. */
+  /** Simulates a flipped bit in the write-ahead log, which silently drops the batches in its block. */
   loseBatches(random: Random): void {
     const first = Math.floor(random() * this.log.length);
     this.log.splice(first, 1 + Math.floor(random() * 3));
     this.syncedBatches = this.log.length;
   }
 
-  /** The log is cut, or missing. */
+  /** Truncates the write-ahead log. A length of 0 simulates a missing file. */
   cutLog(length: number): void {
     this.log.length = length;
     this.syncedBatches = length;
   }
 
-  /** A flipped bit in a table: another value, and no error. */
+  /** Simulates a flipped bit in a table, which changes a value without an error. */
   damageTable(random: Random): void {
     const keys = [...this.tables.keys()];
     const key = present(keys[Math.floor(random() * keys.length)], 'table is empty');

@@ -1,12 +1,12 @@
 import { assert, type Random } from '../../base/index.js';
 import type { SimulatedDatabase } from './disk-database.js';
 
-/** Disks write this much at once, or nothing of it. */
+/** The unit of atomic disk writes. */
 const SECTOR_BYTES = 512;
 
 export type Inode = SimulatedFile | SimulatedDirectory | SimulatedDatabase;
 
-/** A file as the operating system sees it, and as much of it as is on the platter. */
+/** A file with its contents in the page cache and its durable contents on disk. */
 export class SimulatedFile {
   readonly kind = 'file';
   content: Buffer;
@@ -28,23 +28,21 @@ export class SimulatedFile {
     this.unsynced.push({ position, bytes: Uint8Array.from(bytes) });
   }
 
-  /** The first `writes` that are not on disk come there. */
+  /** Makes the first `writes` unsynced writes durable. */
   sync(writes = this.unsynced.length): void {
     for (const { position, bytes } of this.unsynced.splice(0, writes))
       this.durable = withBytes(this.durable, bytes, position);
   }
 
   /**
-   * After a failed fsync Linux takes the pages for clean: they are read back until a power cut, and no later fsync
-   * writes them.
+   * After a failed fsync, Linux marks the pages as clean. They remain readable until a power failure, but no later
+   * fsync writes them.
    */
   syncFailed(): void {
     this.unsynced = [];
   }
 
-  /**
-   * A power cut: of what was not synced any sectors are there, and the others are not. True where something is lost.
-   */
+  /** Simulates a power failure, in which each unsynced sector may survive. Returns true if anything was lost. */
   loseUnsynced(random: Random): boolean {
     const before = this.content;
     for (const { position, bytes } of this.unsynced) {
@@ -69,7 +67,7 @@ export class SimulatedFile {
     return other?.kind === 'file' && other.content.equals(this.content);
   }
 
-  /** Something else is on the platter than what was written. */
+  /** Replaces the contents on disk with corrupt ones. */
   damage(content: Buffer): void {
     this.content = content;
     this.durable = Buffer.from(content);
@@ -77,7 +75,7 @@ export class SimulatedFile {
   }
 }
 
-/** Gives `bytes` their place; what lies between the old end and them is 0. Overwrites in place where it fits. */
+/** Writes `bytes` at `position`, in place if they fit. Any gap after the old end is filled with zeros. */
 function withBytes(content: Buffer, bytes: Uint8Array, position: number): Buffer {
   const end = position + bytes.byteLength;
   const target = end > content.byteLength ? Buffer.concat([content, Buffer.alloc(end - content.byteLength)]) : content;
@@ -90,7 +88,7 @@ interface NameChange {
   readonly made: { readonly name: string; readonly inode: Inode } | undefined;
 }
 
-/** Names, each durable once the directory was synced; until then a power cut may undo the latest of the changes. */
+/** A directory whose entries are durable only after it is synced. A power failure can undo the latest changes. */
 export class SimulatedDirectory {
   readonly kind = 'directory';
   readonly entries = new Map<string, Inode>();
@@ -120,7 +118,8 @@ export class SimulatedDirectory {
   }
 
   /**
-   * A power cut. Journals keep the order of changes, so the latest are lost. True where something is, here or below.
+   * Simulates a power failure in this subtree. File system journals preserve order, so only the latest changes are
+   * lost. Returns true if anything was lost.
    */
   loseUnsynced(random: Random): boolean {
     const kept = Math.floor(random() * (this.unsynced.length + 1));

@@ -5,17 +5,17 @@ import { carryOut, SimulatedDatabase } from './disk-database.js';
 import { type Inode, SimulatedDirectory, SimulatedFile } from './disk-tree.js';
 import type { EventQueue, Schedule } from './time.js';
 
-/** What may go wrong with a disk while it is used. */
+/** The faults that are currently injected into a disk. */
 export interface DiskTroubles {
-  /** The next fsync fails, whatever it is of. */
+  /** Whether the next fsync of any file fails. */
   syncFails: boolean;
-  /** No space is left. */
+  /** Whether the disk is full. */
   full: boolean;
-  /** How many of its operations take long. */
+  /** The fraction of operations that are slow. */
   slowRate: number;
-  /** Nothing is finished before this time has passed. */
+  /** The minimum duration of every operation. */
   stallMs: number;
-  /** How much longer the next sync takes than others; undefined where all are alike. */
+  /** Returns the extra delay of the next fsync. Undefined if no fsync is delayed. */
   syncDelayMs: (() => number) | undefined;
 }
 
@@ -27,19 +27,19 @@ export const NO_TROUBLES: DiskTroubles = {
   syncDelayMs: undefined,
 };
 
-/** Between its call and its end an operation may have reached the disk, or not: only a crash asks. */
+/** An operation in flight. If the process crashes, it may or may not have reached the disk. */
 interface Underway {
   readonly carryOut: () => void;
 }
 
 /**
- * One host's disk. It outlives the processes that use it one after another:
- * each begins with {@link attach}, and {@link crash} ends what it had under way.
+ * One host's disk, which outlives its processes. Each process starts with {@link attach}, and {@link crash} ends its
+ * operations in flight.
  */
 export class SimulatedDisk implements Disk {
   readonly root = new SimulatedDirectory();
   troubles: DiskTroubles = { ...NO_TROUBLES };
-  /** Until then something takes that was begun while the disk was slow. */
+  /** The time at which the last slow operation completes. */
   busyUntilMs = 0;
   private readonly random: Random;
   private readonly queue: EventQueue;
@@ -56,9 +56,8 @@ export class SimulatedDisk implements Disk {
   }
 
   /**
-   * The process ends. What it had handed to the operating system stays; of what
-   * was under way anything may have been done. A power cut also takes what was
-   * not synced. True where something is lost.
+   * Simulates a process crash. Completed writes survive, and each operation in flight may or may not take effect. A
+   * power failure can also lose unsynced data. Returns true if anything was lost.
    */
   crash(power: boolean): boolean {
     let lost = false;
@@ -72,12 +71,12 @@ export class SimulatedDisk implements Disk {
     return lost;
   }
 
-  /** Nothing goes wrong any more. */
+  /** Clears all injected faults. */
   heal(): void {
     this.troubles = { ...NO_TROUBLES };
   }
 
-  /** The inode at a path; undefined where there is none. */
+  /** Returns the inode at a path, or undefined if there is none. */
   find(path: string): Inode | undefined {
     let inode: Inode | undefined = this.root;
     for (const name of namesOf(path)) inode = inode?.kind === 'directory' ? inode.entries.get(name) : undefined;
@@ -172,27 +171,27 @@ export class SimulatedDisk implements Disk {
     });
   }
 
-  /** @internal Something is read: a crash in between leaves nothing. */
+  /** @internal Runs a read, which has no effect if the process crashes first. */
   read<Result>(action: () => Result): Promise<Result> {
     return this.operate(action, undefined);
   }
 
-  /** @internal Something is changed: a crash in between leaves it done, or not. */
+  /** @internal Runs a write, which may or may not take effect if the process crashes first. */
   write<Result>(action: () => Result): Promise<Result> {
     return this.operate(action, { carryOut: action });
   }
 
-  /** @internal The same, where what is changed is also synced. */
+  /** @internal Like `write`, for an operation that includes an fsync. */
   sync<Result>(action: () => Result): Promise<Result> {
     return this.operate(action, { carryOut: action }, this.troubles.syncDelayMs?.() ?? 0);
   }
 
-  /** @internal Throws where no space is left. */
+  /** @internal Throws ENOSPC if the disk is full. */
   requireSpace(): void {
     if (this.troubles.full) throw systemError('ENOSPC', 'write');
   }
 
-  /** @internal Throws where this fsync is the one that fails. */
+  /** @internal Throws EIO if this fsync is set to fail. */
   syncOf(file: SimulatedFile | undefined): void {
     if (!this.troubles.syncFails) return;
     this.troubles.syncFails = false;
@@ -228,7 +227,7 @@ export class SimulatedDisk implements Disk {
     try {
       reachesDisk();
     } catch {
-      // The process that would have heard of the failure is gone.
+      // The process that would have received the error has crashed.
     }
   }
 
@@ -283,7 +282,7 @@ class OpenDatabase implements DiskDatabase {
   private readonly database: SimulatedDatabase;
   private readonly disk: SimulatedDisk;
   private readonly values: Map<number, Uint8Array>;
-  /** What became of this handle after a failed write: `lies` says yes to writes that will be gone, `fails` to none. */
+  /** The state after a failed write: `lies` confirms writes that are not persisted, and `fails` rejects all writes. */
   private state: 'sound' | 'lies' | 'fails' = 'sound';
 
   constructor(database: SimulatedDatabase, disk: SimulatedDisk) {

@@ -5,11 +5,11 @@ import type { ClockMessage } from '../../wire/index.js';
 import type { ForwardedBatch, Host, Letter, Process, Turns } from './process.js';
 import type { EventQueue } from './time.js';
 
-/** What becomes of what is on its way. */
+/** Decides the loss, delay and duplication of messages in transit. */
 export interface Network {
-  /** Calls `deliver` for each copy that is to arrive. False where the link is known to be down. */
+  /** Calls `deliver` for each copy that arrives. Returns false if the link is known to be down. */
   carry(letter: Letter, deliver: (letter: Letter, afterMs: number) => void): boolean;
-  /** Whether a call, or the answer to one, gets lost. */
+  /** Whether the next request or response is lost. */
   loses(): boolean;
   delayMs(): number;
 }
@@ -19,18 +19,18 @@ export interface LinksOptions {
   readonly turns: Turns;
   readonly hosts: ReadonlyMap<ActorId, Host>;
   readonly network: Network;
-  /** A batch that was handed to a leader and not answered for so long has an unknown outcome. */
+  /** The time after which a forwarded batch without a response has an unknown outcome. */
   readonly answerMs: number;
-  /** How long it takes until a process hears how a link stands. */
+  /** The delay until a process is notified of a link's state. */
   readonly newsMs: () => number;
-  /** Told of a letter right before the process takes it in. */
+  /** Called just before a process handles a message. */
   readonly onReceived?: (letter: Letter, process: Process) => void;
 }
 
-/** Between the processes: links that open, break and carry what they say, and nothing where they are cut. */
+/** The simulated links between processes. A cut link drops all messages. */
 export class Links {
   private readonly options: LinksOptions;
-  /** Directed, as `from` × 65,536 + `to`. */
+  /** The cut links, one entry per direction, encoded as `from` × 65,536 + `to`. */
   private readonly cuts = new Set<number>();
 
   constructor(options: LinksOptions) {
@@ -45,7 +45,7 @@ export class Links {
     return this.cuts.has(from * 65536 + to);
   }
 
-  /** No process is told. */
+  /** Cuts one direction of a link without notifying either process. */
   cut(from: ActorId, to: ActorId): void {
     this.cuts.add(from * 65536 + to);
   }
@@ -55,7 +55,7 @@ export class Links {
     for (const host of this.hosts.values()) this.open(host);
   }
 
-  /** Opens the links between a host and all others, both ways, where both take part and nothing is cut. */
+  /** Opens the links between a host and every running peer, unless either direction is cut. */
   open(host: Host): void {
     for (const peer of this.hosts.values()) {
       if (peer === host || this.isCut(host.actor, peer.actor) || this.isCut(peer.actor, host.actor)) continue;
@@ -65,7 +65,7 @@ export class Links {
     }
   }
 
-  /** A host's process hears how its link to a peer stands, unless that is no longer true by then. */
+  /** Notifies a host's process of a link's state after a delay, unless the state has changed by then. */
   tell(host: Host, peer: Host, state: LinkState): void {
     this.options.turns.inputAfter(this.options.newsMs(), host, (process) => {
       const isThere = peer.stream !== undefined && !this.isCut(host.actor, peer.actor);
@@ -85,12 +85,12 @@ export class Links {
       this.options.turns.inputAfter(0, host, ({ groups }) => groups?.onClock(from, message));
   }
 
-  /** A batch goes to the leader and the answer comes back; where either gets lost, its outcome is unknown. */
+  /** Forwards a batch to the leader. If the request or the response is lost, the outcome is unknown. */
   forward(from: Process, to: ActorId, { group, batch }: ForwardedBatch): Promise<Proposed> {
     return this.call(from, to, ({ streams }) => streams?.onForward(from.host.actor, group, batch));
   }
 
-  /** Where a process gets the records that its own disk has lost: it asks one peer after the other. */
+  /** The source from which a process refetches records that its disk has lost. It tries each peer in order. */
   recordSourceOf(from: Process): RecordSource {
     const fetch: RecordSource['fetch'] = async (group, first, last) => {
       for (const { actor, stream } of this.hosts.values()) {
@@ -107,7 +107,7 @@ export class Links {
     return { isAlone: false, fetch };
   }
 
-  /** `ask` gives undefined where the other process takes no part yet. */
+  /** Simulates an RPC. `ask` runs on the peer, and returns undefined if the peer has not started yet. */
   private call<Answer>(
     from: Process,
     to: ActorId,

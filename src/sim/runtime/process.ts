@@ -9,12 +9,12 @@ import { DEFAULT_GROUP, type NodeTransport, type Stream, type SubmittedBatch } f
 import type { ClockMessage, LogRecord } from '../../wire/index.js';
 import type { EventQueue, Schedule } from './time.js';
 
-/** Where the processes of one node run, one after another. */
+/** A machine that runs one node's successive processes. */
 export class Host {
-  /** The node, as it tells the others. */
+  /** The identity that the node presents to its peers. */
   readonly speaker: Speaker;
   process: Process | undefined;
-  /** Time stands still for the process until then: it was stopped, or its event loop is busy. */
+  /** The process is paused until this time, as if it were stopped or its event loop were blocked. */
   pausedUntilMs = 0;
 
   constructor(speaker: Speaker) {
@@ -25,25 +25,25 @@ export class Host {
     return this.speaker.actor;
   }
 
-  /** The stream `default`, while a process takes part in it. */
+  /** The stream `default`, while a process is running it. */
   get stream(): Stream | undefined {
     return this.process?.stream;
   }
 }
 
-/** Lets processes run, one after another, as the queue's events come to them; and knows the last that ran. */
+/** Runs processes one at a time from the event queue, and tracks which one ran last. */
 export class Turns {
-  /** Inputs that processes have taken. */
+  /** The number of inputs that processes have handled. */
   steps = 0;
   private readonly queue: EventQueue;
-  /** The host whose process has taken the event that runs. */
+  /** The host whose process handled the current event. */
   private touched: Host | undefined;
 
   constructor(queue: EventQueue) {
     this.queue = queue;
   }
 
-  /** Runs what belongs to a process while that lives, and not while its host stands still. */
+  /** Returns a process's scheduler. Callbacks are postponed while its host is paused, and dropped once it is dead. */
   scheduleOf(host: Host, process: { readonly isAlive: boolean }): Schedule {
     return (delayMs, run) => {
       const attempt = (): void => {
@@ -60,13 +60,13 @@ export class Turns {
     };
   }
 
-  /** Gives a host's process an input, when it is able to take one; none where it died meanwhile. */
+  /** Delivers an input to a host's process as soon as it can run. The input is dropped if the process dies first. */
   inputAfter(delayMs: number, host: Host, input: (process: Process) => void): void {
     const { process } = host;
     process?.schedule(delayMs, () => input(process));
   }
 
-  /** The host whose process has taken the last event, told once. */
+  /** Returns and clears the host whose process handled the last event. */
   takeTouched(): Host | undefined {
     const { touched } = this;
     this.touched = undefined;
@@ -74,40 +74,40 @@ export class Turns {
   }
 }
 
-/** A message of a group from one node to another, with the records of an append. */
+/** A Raft message between two nodes, including the records of an append. */
 export interface Packet {
   readonly from: ActorId;
-  /** The node that says it: its actor id may have been another's before. */
+  /** The sender's full identity, since actor ids can be reused. */
   readonly speaker: Seat;
   readonly to: ActorId;
-  /** The instance that the sender's link leads to: another node of that actor id would have refused the link. */
+  /** The intended receiver's instance. Another node with the same actor id would have rejected the link. */
   readonly wanted: string;
   readonly group: GroupId;
   readonly message: Message;
   readonly records: readonly LogRecord[];
 }
 
-/** Says that its sender's node lives, in the place of all groups that have quiesced. */
+/** A node-level heartbeat, which replaces the heartbeats of all quiesced Raft groups. */
 export interface NodeHeartbeat extends Pick<Packet, 'from' | 'speaker' | 'to' | 'wanted'> {
   readonly message: undefined;
 }
 
-/** Whatever one node sends to another. */
+/** Any message between nodes. */
 export type Letter = Packet | NodeHeartbeat;
 
-/** A batch on its way to the leader of its group. */
+/** A batch that is being forwarded to the stream's leader. */
 export interface ForwardedBatch {
   readonly group: GroupId;
   readonly batch: SubmittedBatch;
 }
 
-/** What a process has to do with others by. Whatever it says may get lost. */
+/** A process's connections to its peers. Any message may be lost. */
 export interface ProcessLinks {
-  /** False where the link is known to be down. */
+  /** Returns false if the link is known to be down. */
   send(letter: Letter): boolean;
   tellClock(to: ActorId, message: ClockMessage): void;
   forward(to: ActorId, batch: ForwardedBatch): Promise<Proposed>;
-  /** Absent: every stream is on every node. */
+  /** Omitted if every node has every stream. */
   readonly hasLetGo?: ReconcilingLinks['hasLetGo'];
 }
 
@@ -119,13 +119,13 @@ export interface ProcessOptions extends Pick<ReplicationOptions, 'settings' | 'c
   readonly clockOn: (schedule: Schedule) => Clock;
   readonly clockChecks: ClockChecks;
   readonly random: Random;
-  /** What the cluster begins with; undefined: nobody brings the groups in line with it. */
+  /** The cluster's founding members. If undefined, no reconcilers run. */
   readonly founding: { readonly clusterId: string; readonly members: readonly Member[] } | undefined;
-  /** As `ReconcilingOptions` has it. */
+  /** See `ReconcilingOptions`. */
   readonly replaceAfterMs?: number | undefined;
   readonly links: ProcessLinks;
   readonly onUnknownGroup: (group: GroupId) => void;
-  /** It must stop, or could not begin. Called once. */
+  /** Called once if the process must stop or cannot start. */
   readonly onFailed: (error: unknown) => void;
 }
 
@@ -136,14 +136,14 @@ const SILENT: Logger = {
   error: () => undefined,
 };
 
-/** One run of the server's code on a host, from start to crash: all that a node does between its ports. */
+/** One run of the server's code on a host, from start to crash. It includes everything except the network servers. */
 export class Process {
   isAlive = true;
   readonly schedule: Schedule;
   readonly clock: Clock;
   private replication: Replication | undefined;
   private storage: ReplicationOptions['storage'] | undefined;
-  /** The other nodes, as this process was told. */
+  /** The last reported link state of each peer. */
   private readonly peers = new Map<ActorId, { readonly speaker: Speaker; readonly state: LinkState }>();
   private readonly options: ProcessOptions;
   private hasFailed = false;
@@ -158,7 +158,7 @@ export class Process {
     return this.options.host;
   }
 
-  /** Its part in all groups; undefined before {@link takePart}. */
+  /** The process's Raft groups. Undefined before {@link takePart}. */
   get part(): Replication | undefined {
     return this.replication;
   }
@@ -180,7 +180,7 @@ export class Process {
     return this.streams?.get(DEFAULT_GROUP);
   }
 
-  /** Has all groups that are stored. They do nothing before {@link start}. */
+  /** Loads all stored Raft groups. They stay idle until {@link start}. */
   takePart(storage: ReplicationOptions['storage']): Replication {
     const replication = new Replication({
       ...this.options,
@@ -205,7 +205,7 @@ export class Process {
     this.replication?.reconcile({ founding, replaceAfterMs, links: { ...heard, ...asked }, logger: SILENT });
   }
 
-  // What others say
+  // Input from peers
 
   receive(letter: Letter): void {
     const { groups } = this;
@@ -231,7 +231,7 @@ export class Process {
     return [...this.peers.values()].filter(({ state }) => state === 'open').map(({ speaker }) => speaker);
   }
 
-  // Its end
+  // Termination
 
   fail(error: unknown): void {
     if (this.hasFailed || !this.isAlive) return;
@@ -240,13 +240,13 @@ export class Process {
     this.options.onFailed(error);
   }
 
-  /** It ends in order: everything is written, and closed. */
+  /** Stops gracefully, flushing and closing the storage. */
   async stop(): Promise<void> {
     this.replication?.stop();
     await this.storage?.close();
   }
 
-  /** It ends as by SIGKILL: nothing that waits in it hears of anything. */
+  /** Stops as if by SIGKILL. No pending callback runs. */
   kill(): void {
     this.isAlive = false;
   }

@@ -22,7 +22,7 @@ import { Host } from './process.js';
 import type { EventQueue } from './time.js';
 
 export const CLUSTER_ID = 'c'.repeat(32);
-/** The groups of every node, by the state machines that run on them. */
+/** The Raft groups on every node, and their state machines. */
 export const GROUPS = new Map<GroupId, StoredMachine & { readonly name: string }>([
   [CLUSTER_GROUP, CLUSTER_KIND],
   [DEFAULT_GROUP, STREAM_KIND],
@@ -31,15 +31,15 @@ const INCARNATION = '5'.repeat(32);
 const PATH = '/node';
 
 /**
- * How much is left of what a host had promised: `whole`, `damaged` (something
- * was changed on its disk) or `lost` (it has said so, and does not come back).
+ * The state of a host's durable data: `whole`, `damaged` (its disk was corrupted) or `lost` (the node reported the loss
+ * and never restarts).
  */
 export type Condition = 'whole' | 'damaged' | 'lost';
 
-/** A host with a disk and a clock of its own. */
+/** A host with a simulated disk and clock. */
 export class SimulatedHost extends Host {
   readonly disk: SimulatedDisk;
-  /** How fast its clock goes. */
+  /** The speed of its monotonic clock relative to true time. */
   readonly clockRate: number;
   condition: Condition = 'whole';
   /** The paths that were replaced by stale copies, for the report of a violation. */
@@ -75,7 +75,7 @@ export class SimulatedHost extends Host {
     return `${this.folder.groupsPath}/${group}`;
   }
 
-  /** Opens the server's storage on the disk. `membership`: groups that are not there yet begin with it. */
+  /** Opens the server's storage on the disk. On first start, the Raft groups are created with `membership`. */
   async openStorage(options: {
     readonly clock: Clock;
     readonly segmentBytes: number;
@@ -100,9 +100,9 @@ export class SimulatedHost extends Host {
   }
 
   /**
-   * A node that takes part has its open segment whole. Where a record is missing
-   * in it, or is another, the node had to refuse to start: it would lead with a log
-   * that it does not have. (Sealed segments are verified when they are read.)
+   * Checks that a running node's open segment is intact. If a record is missing or altered, the node should have
+   * refused to start, because it could lead with a log that it does not have. Sealed segments are verified when they
+   * are read.
    */
   requireOpenSegmentWhole(group: GroupId, records: readonly LogRecord[]): void {
     const segments = this.disk.find(`${this.pathOf(group)}/segments`);

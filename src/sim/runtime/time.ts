@@ -9,10 +9,10 @@ interface PlannedEvent {
   readonly run: () => void;
 }
 
-/** Runs something after a while, for as long as the process lives that wants it. */
+/** Runs a callback after a delay, unless its process has died. */
 export type Schedule = (delayMs: number, run: () => void) => void;
 
-/** Simulated time: what is to happen, in the order of its time, and of its planning where times are equal. */
+/** Simulated time. Events run in time order, with ties broken by the order in which they were scheduled. */
 export class EventQueue {
   nowMs = 0;
   private readonly events = new MinHeap<PlannedEvent>(
@@ -28,7 +28,7 @@ export class EventQueue {
     this.at(this.nowMs + delayMs, run);
   }
 
-  /** Time of the next event; Infinity where there is none. */
+  /** The time of the next event, or Infinity if there is none. */
   get nextMs(): number {
     return this.events.least?.atMs ?? Number.POSITIVE_INFINITY;
   }
@@ -44,16 +44,16 @@ export class EventQueue {
 export interface HostClockOptions {
   readonly queue: EventQueue;
   readonly schedule: Schedule;
-  /** How fast the monotonic clock goes. */
+  /** The speed of the monotonic clock relative to true time. */
   readonly rate: number;
-  /** How far the time of day is ahead. */
+  /** The offset of the wall clock from true time. */
   readonly offsetMs: () => number;
 }
 
-/** A host's clocks: a monotonic one, which goes faster or slower than the others', and a time of day. */
+/** A host's monotonic clock, which drifts relative to other hosts, and its wall clock. */
 export class HostClock implements Clock {
   private readonly options: HostClockOptions;
-  /** A timer never fires before its time: rounding must not make it do so. */
+  /** A lower bound for `nowMs`, so that rounding never makes a timer appear to fire early. */
   private leastMs = 0;
 
   constructor(options: HostClockOptions) {

@@ -3,11 +3,11 @@ import { channelCommand } from '../../machine/stream/index.js';
 import type { StreamGroup } from '../../stream/index.js';
 import type { Cluster } from '../runtime/cluster.js';
 
-/** In so many runs there are channels. */
+/** The share of runs that have channels. */
 const SHARE = 0.4;
 const NAMES = ['first', 'second', 'SECOND', 'third'];
 
-/** Operators make and delete channels: each node has to know the same ones, however it came by its state. */
+/** Creates and deletes channels. All replicas must agree on them, whether from replay, a checkpoint or a snapshot. */
 export class ChannelChanges {
   private readonly cluster: Cluster;
   private readonly random: Random;

@@ -9,12 +9,12 @@ import type { SimulatedHost } from '../runtime/simulated-host.js';
 import { SequencedClient } from './sequenced-client.js';
 
 const READ_BYTES = 2048;
-/** The last producer has none. */
+/** The producer names. The last producer is unnamed. */
 const NAMES = ['first', 'second', ''];
-/** The last letters of the namespaces; a batch has one of them. */
+/** The namespace suffixes. Each batch uses one of them. */
 const NAMESPACES = 'abcdefgh';
 
-/** Producers and consumers, at whichever node they like. What they are told is checked. */
+/** Appends and reads through random nodes, and checks the responses. */
 export class Clients {
   private readonly cluster: Cluster;
   private readonly sequenced: readonly SequencedClient[];
@@ -30,8 +30,8 @@ export class Clients {
   }
 
   /**
-   * A consistent read, and then the records up to it. A paused node takes the request when it wakes up, before it
-   * notices how late it is.
+   * Confirms a read index, then reads records up to it. A paused node handles the request as soon as it resumes, before
+   * it notices how much time has passed.
    */
   read(host: SimulatedHost): void {
     this.cluster.turns.inputAfter(0, host, (process) => void this.readFrom(host, process));
@@ -46,7 +46,7 @@ export class Clients {
   private act(): void {
     const { cluster } = this;
     if (cluster.calm) return;
-    // Now and then nobody wants anything for a while.
+    // Occasionally leave the cluster idle for a while.
     cluster.after(cluster.random() < 0.005 ? cluster.between(300, 2000) : cluster.between(2, 40), () => this.act());
     const host = cluster.random() < 0.7 ? cluster.anyLeader() : cluster.any();
     if (cluster.random() < 0.25) this.read(host);
@@ -105,7 +105,7 @@ export class Clients {
     }
   }
 
-  /** What a node gave out from a record on is what was committed there. */
+  /** Checks that the records that a node returned, starting at `from`, match the committed ones. */
   compare({ actor }: SimulatedHost, from: LogIndex, records: readonly LogRecord[]): void {
     const property = 'reads return committed records';
     if (records.length === 0) throw new Violation(property, `node ${actor} returned no records from index ${from}`);

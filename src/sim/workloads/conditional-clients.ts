@@ -4,18 +4,18 @@ import type { Stream } from '../../stream/index.js';
 import { type PackedBody, packBody } from '../../wire/index.js';
 import type { Cluster } from '../runtime/cluster.js';
 
-/** In so many runs there are any: what they append changes the history for all others. */
+/** The share of runs that have conditional appends, which change the log for all other workloads. */
 const SHARE = 0.5;
 const CLIENTS = 3;
 const NAMES = 12;
 const TYPES = ['', 'made', 'sold'];
 
-/** Producers that append only where something holds, and rivals of each other. */
+/** Producers that compete with each other using conditional appends. */
 export class ConditionalClients {
   private readonly cluster: Cluster;
   private readonly random: Random;
   private nonce = 0;
-  /** The last event that one of them was told of. */
+  /** The id in the latest receipt that any of them received. */
   private seen: EventId | undefined;
 
   constructor(cluster: Cluster, random: Random) {
@@ -55,7 +55,7 @@ export class ConditionalClients {
     }
   }
 
-  /** Nobody has the name; or nobody has touched it, or its like, since the last event that is known. */
+  /** Requires that the name is unused, or that it or similar names have no events after the last known one. */
   private conditionsFor(name: number): AppendCondition[] {
     const globs = [this.random() < 0.8 ? `/c/${name}` : `/c/${name % 3}*`];
     if (this.random() < 0.3) return compileConditions([{ globs }]);

@@ -9,13 +9,13 @@ import type { SimulatedHost } from '../runtime/simulated-host.js';
 
 const TAILS = 2;
 const GLOBS = ['/w/plain/b*', '/w/*/[a-c]', '/w/plain/g', '/w/**'];
-/** How often one goes elsewhere though it gets on. */
+/** The probability that a tail switches nodes even though it is making progress. */
 const MOVES = 0.1;
 const PROPERTY = 'filtered tails return every match once and in order';
 
 /**
- * Consumers that tail with a glob. The numbers come from a source of their own: they change nothing for others but what
- * they cost.
+ * Readers that tail the stream with a glob. They use a separate random stream, so they affect other workloads only
+ * through the load that they add.
  */
 export class GlobTails {
   private readonly tails: readonly GlobTail[];
@@ -32,7 +32,7 @@ export class GlobTails {
     for (const tail of this.tails) tail.begin();
   }
 
-  /** Whether each has been given everything that is committed. */
+  /** Whether every tail has received all committed matches. */
   get haveAll(): boolean {
     return this.tails.every(({ hasAll }) => hasAll);
   }
@@ -42,19 +42,17 @@ export class GlobTails {
   }
 }
 
-/**
- * One that stays with a node as long as it gets on there, and goes to another one when it does not, as a client does.
- */
+/** A tail that stays on a node while it makes progress and switches nodes otherwise, as a real client does. */
 class GlobTail {
   private readonly cluster: Cluster;
   private readonly random: Random;
   private readonly expected: ExpectedEvents;
   private readonly glob: Glob;
-  /** Whether it wants all there is, again and again; else it stays at the end of the log. */
+  /** Whether it restarts from the first record on each switch, instead of staying at the end of the log. */
   private readonly beginsAnew: boolean;
-  /** The record to go on with. */
+  /** The next record to read. */
   private next = logIndex(1);
-  /** What it was when it was last looked at. */
+  /** The value of `next` at the last progress check. */
   private seen = logIndex(1);
   private session = new AbortController();
   private ended = false;
@@ -94,7 +92,7 @@ class GlobTail {
     const { signal } = this.session;
     const { cluster } = this;
     const running = [...cluster.hosts.values()].filter(({ process }) => process !== undefined);
-    // What a node is told to be committed before its own disk has it is seen by those that read there.
+    // Prefer slow disks, where reads see records that are committed but not yet locally durable.
     const slow = running.filter(({ disk }) => disk.troubles.syncDelayMs !== undefined);
     const hosts = slow.length > 0 && this.random() < 0.5 ? slow : running;
     const host = hosts[this.below(hosts.length)];
@@ -121,7 +119,7 @@ class GlobTail {
     while (!signal.aborted) {
       await stream.arrivals.reached(this.next, signal);
       if (signal.aborted) return;
-      // What was given up meanwhile is not there to be had.
+      // Skip records that retention has deleted in the meantime.
       const from = logIndex(Math.max(this.next, stream.group.begin.index + 1));
       if (from > stream.group.commitIndex) return;
       const found = await reads.next(from, stream.group.commitIndex);
@@ -157,7 +155,7 @@ class GlobTail {
   }
 }
 
-/** What the committed records hold, by record; each is opened once. */
+/** The events of each committed record, decoded once and cached. */
 class ExpectedEvents {
   private readonly cluster: Cluster;
   private readonly known: { readonly namespace: string; readonly text: string }[][] = [];

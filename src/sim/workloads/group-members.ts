@@ -9,7 +9,7 @@ import type { Cluster } from '../runtime/cluster.js';
 import type { Process } from '../runtime/process.js';
 import type { SimulatedHost } from '../runtime/simulated-host.js';
 
-/** In so many runs there is a group: what it writes changes the history for all others. */
+/** The share of runs that have a consumer group, which changes the log for all other workloads. */
 const SHARE = 0.4;
 const MEMBERS = 3;
 const CREDIT = 8;
@@ -24,10 +24,10 @@ const SETTINGS: GroupSettings = {
   maxInFlightPerMember: CREDIT,
 };
 
-/** The events that members hold, by the term of their leader and their counter; `untilMs` is of that leader's clock. */
+/** The events that consumers hold, keyed by leader term and counter. `untilMs` uses that leader's clock. */
 type Leases = Map<string, { readonly id: number; readonly untilMs: number; readonly member: GroupMember }>;
 
-/** Members of a consumer group: some answer, some are slow, and some go away. */
+/** The consumers of a consumer group. They randomly respond, delay or go silent. */
 export class GroupMembers {
   private readonly cluster: Cluster;
   private readonly members: readonly GroupMember[];
@@ -39,7 +39,7 @@ export class GroupMembers {
     this.members = Array.from({ length: count }, () => new GroupMember(cluster, random, leases));
   }
 
-  /** Whether the group has got everything. */
+  /** Whether the consumer group has settled all events. */
   get haveAll(): boolean {
     return this.members.length === 0 || this.cluster.groupHistory.isDone;
   }
@@ -57,7 +57,7 @@ class GroupMember {
   private readonly cluster: Cluster;
   private readonly random: Random;
   private readonly leases: Leases;
-  /** What it has joined at; undefined where it is to join. */
+  /** The process that the consumer is connected to, or undefined if it needs to rejoin. */
   private process: Process | undefined;
   private hasEnded = false;
   private nonce = 0;
@@ -76,7 +76,7 @@ class GroupMember {
     this.hasEnded = true;
   }
 
-  /** Goes on at the leader where its node has died, or leads no more. */
+  /** Rejoins at the leader if the consumer's node has died or lost leadership. */
   private look(): void {
     if (this.hasEnded) return;
     this.begin();
@@ -127,7 +127,7 @@ class GroupMember {
     this.leases.set(key, { id, untilMs: nowMs + SETTINGS.ackTimeoutMs, member: this });
   }
 
-  /** Gives up one delivery, or all. */
+  /** Releases the lease of one delivery, or all leases of this consumer. */
   private release(delivery?: number): void {
     for (const [key, { id, member }] of this.leases)
       if (member === this && id === (delivery ?? id)) this.leases.delete(key);
@@ -138,7 +138,7 @@ class GroupMember {
     const { term } = stream.group;
     cluster.figures.deliveries++;
     cluster.defer(() => {
-      // One that has been replaced, and does not know it, knows nothing of what is settled since.
+      // Skip deliveries from a stale leader, which cannot know what has been settled since.
       const { leader } = cluster.streamGroup;
       if (leader?.actor === host.actor && leader.group?.term === term) cluster.groupHistory.delivered(delivery);
     });
@@ -149,7 +149,7 @@ class GroupMember {
     else cluster.after(this.below(40), () => cluster.turns.inputAfter(0, host, () => void this.answer(seat, delivery)));
   }
 
-  /** Never rejects: what is not taken comes again. */
+  /** Settles a delivery. Never rejects, because the event is redelivered on failure. */
   private async answer(seat: Seat, { id, event }: Delivery): Promise<void> {
     const { acknowledgements, calm } = this.cluster;
     this.release(id);
@@ -169,7 +169,7 @@ class GroupMember {
     seat.grant(1);
   }
 
-  /** Gives all parked events to the group again. Never rejects: where it fails, they may stay parked, or come. */
+  /** Replays all parked events. Never rejects. After a failure, they may either stay parked or be replayed. */
   private async replay(stream: Stream): Promise<void> {
     let count = 0;
     try {
@@ -182,7 +182,7 @@ class GroupMember {
             lastCopy = page.at(-1)?.id.counter ?? lastCopy;
           if (lastCopy > 0) copies.push([first, lastCopy]);
         }
-        // Those whose copies are gone count no more.
+        // Include the parked events whose copies have been deleted, so that they no longer count as parked.
         count = parked;
         return { copies, count, lost: 0, isReplay: true };
       });

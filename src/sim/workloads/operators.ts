@@ -5,18 +5,18 @@ import type { Cluster } from '../runtime/cluster.js';
 import { memberOf, type SimulatedHost } from '../runtime/simulated-host.js';
 
 export interface OperatorsOptions {
-  /** Whether they change the members for no reason, too. */
+  /** Whether they also change the membership at random. */
   readonly busy: boolean;
   readonly gapMsMax: number;
-  /** Where there are fewer, one is taken in. */
+  /** A node is added if the cluster has fewer members than this. */
   readonly membersLeast: number;
 }
 
-/** Operators take nodes in and out and hand leadership over, now and then two of them at once. */
+/** Simulates operators who add and remove nodes and transfer leadership, sometimes concurrently. */
 export class Operators {
   private readonly cluster: Cluster;
   private readonly options: OperatorsOptions;
-  /** Nodes that an operator has asked to take out: the command may take effect at any time. */
+  /** The nodes whose removal has been requested. It may take effect at any time. */
   private readonly dismissed = new Set<ActorId>();
   private signed = 0;
 
@@ -29,18 +29,18 @@ export class Operators {
     this.cluster.after(this.cluster.between(50, 400), () => this.act());
   }
 
-  /** The host that is not what it was and has to be replaced, if there is one. */
+  /** The host with corrupt or lost data that must be replaced, if any. */
   get broken(): SimulatedHost | undefined {
     return [...this.cluster.hosts.values()].find(({ condition }) => condition !== 'whole');
   }
 
-  /** The members that have a host, and that nobody has asked to take out. */
+  /** The members that have a host and whose removal has not been requested. */
   get staying(): ActorId[] {
     const { state, hosts } = this.cluster;
     return state.members.map(({ actor }) => actor).filter((actor) => hosts.has(actor) && !this.dismissed.has(actor));
   }
 
-  /** Of the stream, or of the group of the cluster. */
+  /** Transfers leadership of the stream or of group 0. */
   transfer(): void {
     const { cluster } = this;
     const to = cluster.random() < 0.5 ? undefined : cluster.any().actor;
@@ -53,7 +53,7 @@ export class Operators {
     });
   }
 
-  /** Less is kept, or more. A node that lacks what is given up needs a snapshot. */
+  /** Changes the retention limits. A node that lacks compacted records then needs a snapshot. */
   changeSettings(): void {
     const { cluster } = this;
     const changes: SettingsChanges = {
@@ -71,10 +71,10 @@ export class Operators {
     cluster.after(cluster.between(20, cluster.calm ? 100 : this.options.gapMsMax), () => this.act());
     if (cluster.state.clusterId === '') return;
     this.exchangeHosts();
-    // One that was taken in again by a command that was under way when it was carried away.
+    // A command that was in flight when a host was retired may have added it again.
     const missing = cluster.state.members.find(({ actor }) => !cluster.hosts.has(actor));
     if (missing !== undefined) this.remove(missing.actor);
-    // One that still runs, whatever is wrong with its disk, is left alone for a while.
+    // A corrupt node that is still running is left alone for a while.
     else if (broken?.condition === 'lost' || (broken !== undefined && (cluster.calm || cluster.random() < 0.2)))
       this.remove(broken.actor);
     else if (this.options.busy && !cluster.calm) {
@@ -83,7 +83,7 @@ export class Operators {
     }
   }
 
-  /** A node that has left does not come back: its host gives way to an empty one, which is taken in where one lacks. */
+  /** Replaces the hosts of removed nodes with empty ones, and adds a spare if the cluster needs a member. */
   private exchangeHosts(): void {
     const { cluster } = this;
     for (const host of cluster.hosts.values()) {
@@ -109,7 +109,7 @@ export class Operators {
     const host = cluster.any();
     if (cluster.left.has(host.actor)) return;
     if (!this.isMember(host)) this.takeIn(host);
-    // Nobody takes out a second node while one is broken: of three members the one that is left would be no majority.
+    // Never remove a second node while one is broken. With three members, the remaining one is not a majority.
     else if (cluster.random() < 0.5 && this.broken === undefined) this.remove(host.actor);
   }
 
@@ -128,7 +128,7 @@ export class Operators {
     });
   }
 
-  /** By a command to group 0, whose leader then brings all groups in line. */
+  /** Sends a command to group 0, whose leader then reconciles all Raft groups. */
   private change(make: (changes: ClusterChanges) => Promise<unknown>): void {
     const { cluster } = this;
     cluster.turns.inputAfter(0, cluster.anyLeader('cluster'), (process) => {

@@ -6,14 +6,12 @@ import type { PackedBody } from '../../wire/index.js';
 import { Violation } from '../checks/violation.js';
 import type { Cluster } from '../runtime/cluster.js';
 
-/** Batches that one has begun and has no ids of. */
+/** The maximum number of unacknowledged batches. */
 const OPEN_MAX = 3;
 
 /**
- * A producer whose batches have stamps. It sends what it has begun again and
- * again, at whichever node, until it is told the ids. Now and then it begins
- * anew, under its name or without one, or gives up on events whose outcome it
- * does not know and uses their sequence for others.
+ * An idempotent producer, which retries each batch through any node until it gets a receipt. Occasionally it reopens
+ * its name or takes a new id, or it abandons a batch with an unknown outcome and reuses the sequence for other events.
  */
 export class SequencedClient {
   private readonly cluster: Cluster;
@@ -22,12 +20,12 @@ export class SequencedClient {
   private opened: OpenedProducer | undefined;
   private readonly open = new Map<number, PackedBody>();
   private nextSequence = 1;
-  /** The last of its batches that it knows to be there. */
+  /** The last batch that it knows to be committed. */
   private acknowledged = { epoch: 0, sequence: 0 };
-  /** Where the log was when a producer without a name began. */
+  /** The applied index at which an unnamed producer started. */
   private bornAfter = logIndex(0);
 
-  /** The empty name: it has none. */
+  /** An empty name creates an unnamed producer. */
   constructor(cluster: Cluster, name: string, newBody: () => PackedBody) {
     this.cluster = cluster;
     this.name = name;
@@ -66,12 +64,12 @@ export class SequencedClient {
             `${this.name} received sequence ${opened.sequence} after ${this.acknowledged.sequence} was acknowledged`,
           );
       });
-      // A node that led may answer late, when the next epoch is open elsewhere.
+      // A former leader may respond late, after a newer epoch has been opened elsewhere.
       if (this.opened !== undefined && opened.epoch < this.opened.epoch) return;
       this.opened = opened;
       this.nextSequence = Math.max(opened.sequence, this.acknowledged.sequence, ...this.open.keys()) + 1;
     } catch (error) {
-      // It may have been opened all the same; another may be open already.
+      // The failed call may still have opened the producer, or a newer epoch may already be open.
       if (!(error instanceof FlotillaError)) throw error;
     }
   }
@@ -104,7 +102,7 @@ export class SequencedClient {
       this.settled(stamp);
     } catch (error) {
       this.cluster.defer(() => acknowledgements.rejected(body, error, stamp, before));
-      // Other events of its own are there: they were not given up in time.
+      // An abandoned batch with this sequence was committed after all.
       if (error instanceof FlotillaError && error.code === 'SEQUENCE_REUSED') this.settled(stamp);
     }
   }
