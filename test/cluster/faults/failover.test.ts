@@ -20,7 +20,7 @@ test(
       const leader = await cluster.leader();
       await leader.kill('SIGKILL');
       const killedMs = performance.now();
-      // Against the other two, while the killed one is still down.
+      // Writes must progress on the two survivors while the killed node is still down.
       await producers.progress(WORKERS + 1);
       context.diagnostic(
         `kill ${kill + 1}: the next acknowledgements after ${Math.round(performance.now() - killedMs)} ms`,
@@ -40,7 +40,7 @@ test(
 );
 
 test(
-  'produce --stdin that was pointed at the leader survives its death',
+  'produce --stdin survives the death of the leader that it is connected to',
   withReadyCluster({}, async (cluster) => {
     const leader = await cluster.leader();
     const command = startFlotilla(['produce', '-n', '/stdin', '--stdin', '-p', String(leader.port)]);
@@ -83,7 +83,7 @@ async function printsIds(command: CommandProcess, count: number): Promise<void> 
   );
 }
 
-/** The command line reads as many events at each node. */
+/** Asserts that the CLI reads `events` events from each node. Returns whether the outputs are identical. */
 async function followsEveryNode(cluster: Cluster, events: number): Promise<boolean> {
   const outputs = await Promise.all(cluster.nodes.map((node) => cluster.command(node, ['consume', '--json'])));
   for (const { code, stdout, stderr } of outputs) {

@@ -1,4 +1,4 @@
-/** Everything at once through the loss of leaders. LEADER_FAULTS=200 for more than the tests have time for. */
+/** Runs a mixed workload through repeated leader failures. Set LEADER_FAULTS=200 for a longer run. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -15,7 +15,7 @@ const FAULTS = Number(process.env['LEADER_FAULTS'] ?? scaled(3, 30));
 const PERIOD_MS = 100;
 const ARGS = ['--election-timeout', '400ms', '--heartbeat-interval', '50ms'];
 
-/** Kills, pauses or cuts off the leader until another node leads. */
+/** Kills, pauses or isolates the leader until another node is elected. */
 async function loseLeader(cluster: Cluster, round: number): Promise<void> {
   const leader = await cluster.leader();
   if (round % 3 === 0) await leader.kill();
@@ -31,7 +31,7 @@ async function loseLeader(cluster: Cluster, round: number): Promise<void> {
   await cluster.start();
 }
 
-/** Clients race for one seat after another; returns the id of each winner. */
+/** Makes the clients race for one seat after another. Returns the event id of each winner. */
 async function race(clients: readonly FlotillaClient[], signal: AbortSignal): Promise<string[]> {
   const winners: string[] = [];
   for (; !signal.aborted; await sleep(PERIOD_MS)) {
@@ -48,7 +48,7 @@ async function race(clients: readonly FlotillaClient[], signal: AbortSignal): Pr
   return winners;
 }
 
-/** A member that answers most events with an event, parks some, and gives some back. */
+/** Runs a consumer that responds to most events, parks some and retries some. */
 async function work(client: FlotillaClient, signal: AbortSignal): Promise<void> {
   const group = client.group('work', {
     glob: ['/event', '/seats/*'],
@@ -77,7 +77,7 @@ const idsOf = (events: readonly DumpedEvent[], pattern: RegExp): string[] =>
   events.filter(({ namespace }) => pattern.test(namespace)).map(({ id }) => id);
 
 test(
-  `producers, conditions, a group and a tail keep their promises through ${FAULTS} lost leaders`,
+  `producers, conditions, a consumer group and a tail stay correct through ${FAULTS} leader failures`,
   withReadyCluster({ proxies: true, args: ARGS }, async (cluster, context) => {
     const client = cluster.client({ timeoutMs: 60_000 });
     const clients = [client, cluster.client({ timeoutMs: 60_000, followLeader: false })];

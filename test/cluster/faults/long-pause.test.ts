@@ -6,9 +6,7 @@ import { withReadyCluster } from '../../support/processes/cluster.js';
 import { append, newEvent } from '../../support/processes/cluster-node.js';
 import { until } from '../../support/until.js';
 
-/**
- * Long enough that the others give up every connection of a paused node, those that it dialled as well as their own.
- */
+/** Long enough for the peers to close all connections with a paused node, both inbound and outbound. */
 const PAUSE_MS = 15_000;
 const WRITE_PERIOD_MS = 100;
 
@@ -21,7 +19,7 @@ test(
     assert.ok(follower !== undefined);
     const paused = [leader, follower];
     const others = cluster.nodes.filter((node) => !paused.includes(node));
-    // Appends are under way to both when they are paused, and to whatever they wake up to.
+    // Appends are in flight to both nodes when they are paused, and continue after they resume.
     const client = cluster.client({ hosts: others.map(({ address }) => address) });
     const producers = new RecordedProducers(
       async (event) => {
@@ -34,7 +32,7 @@ test(
     await producers.progress(50);
 
     for (const node of paused) node.pause();
-    // The pause itself is what is asked about: nothing can be awaited of a process that does not run.
+    // The pause duration is what is being tested, and a paused process offers nothing to wait for.
     await sleep(PAUSE_MS);
     for (const node of paused) node.resume();
 

@@ -12,15 +12,15 @@ import {
   readThrough,
 } from '../../support/processes/cluster-node.js';
 
-/** The contract: writes sent later than this after the loss are refused. */
+/** Writes sent more than this long after the loss of quorum must be rejected. */
 const GRACE_MS = 2000;
 const WRITE_PERIOD_MS = 100;
 const WRITES_AFTER_GRACE = 10;
 
-describe('two of three are killed', { concurrency: true }, () => {
+describe('two of three nodes are killed', { concurrency: true }, () => {
   for (const survivor of ['leader', 'follower'] as const)
     test(
-      `the ${survivor} is left: it refuses writes, serves what is committed, and goes on when they return`,
+      `a surviving ${survivor} rejects writes, serves committed events, and recovers with its peers`,
       withReadyCluster({}, async (cluster, context) => {
         const leader = await cluster.leader();
         const alone = survivor === 'leader' ? leader : (await cluster.followers())[0];
@@ -36,8 +36,7 @@ describe('two of three are killed', { concurrency: true }, () => {
           for (const { data, outcome } of writes.late) {
             assert.ok(outcome instanceof FlotillaError, `${data} was acknowledged without a majority`);
             assert.equal(ERRORS[outcome.code].grpc, 'UNAVAILABLE', outcome.message);
-            // Told by the node itself, in its trailers; the transport's own UNAVAILABLE would say that nothing can be
-            // reached.
+            // The code must come from the node's trailers. A transport-level UNAVAILABLE would map to UNREACHABLE.
             assert.equal(outcome.code, 'NO_LEADER', outcome.message);
           }
           await readsGoOn(cluster, alone, client);
@@ -68,10 +67,7 @@ interface Write {
   readonly outcome: 'acknowledged' | FlotillaError;
 }
 
-/**
- * Writes at a steady pace from now on, whatever becomes of those before, until enough were sent after the time of
- * grace.
- */
+/** Writes at a steady rate without awaiting responses, until enough writes were sent after the grace period. */
 async function writeThrough(client: EventClient): Promise<{ readonly early: Write[]; readonly late: Write[] }> {
   const lostMs = performance.now();
   const early: Promise<Write>[] = [];
@@ -107,7 +103,7 @@ async function readsGoOn(cluster: Cluster, alone: ClusterNode, client: EventClie
   assert.equal(consumed.code, 0, consumed.stderr);
   assert.deepEqual([...consumed.stdout.matchAll(/^b\d+$/gm)].map(String), before);
   assert.match(consumed.stderr, /^warning: the end of the stream could not be confirmed with a majority[^\n]*\n$/);
-  // Where its time ran out while an attempt was under way, it can't say more than that.
+  // If the command timed out with an attempt in flight, it can only report an unknown outcome.
   assert.match(
     produced.stderr,
     produced.code === 4 ? /^error: [^\n]*\(OUTCOME_UNKNOWN\)\n$/ : /^error: [^\n]*\(NO_LEADER\)\n$/,

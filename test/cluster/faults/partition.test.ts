@@ -8,17 +8,15 @@ import type { ClusterNode } from '../../support/processes/cluster-node.js';
 import { until } from '../../support/until.js';
 
 /**
- * How long one direction is cut: several election time-outs. The tests hold for
- * any time; PARTITION_SECONDS=60 is what has been asked for a release.
+ * The duration of a one-way partition, which spans several election timeouts. The tests hold for any duration. Use
+ * PARTITION_SECONDS=60 for a release.
  */
 const CUT_MS = Number(process.env['PARTITION_SECONDS'] ?? 4) * 1000;
-/**
- * The cluster is not loaded to its limit: a node that does not get the processor would look like one that is cut off.
- */
+/** Keeps the load moderate, because a node that is starved of CPU would look partitioned. */
 const WRITE_PERIOD_MS = 5;
 const WORKERS = 4;
 
-/** The leader and its term, as the two sides of a cut saw them. */
+/** A node's role and term, as reported by that node during the partition. */
 interface Sighting {
   readonly atMs: number;
   readonly actor: number;
@@ -26,10 +24,10 @@ interface Sighting {
   readonly term: number;
 }
 
-describe('a follower is cut off in one direction: the leader and its term stay, writes go on, it catches up', () => {
+describe('a one-way partition of a follower causes no election and does not stop writes', () => {
   for (const direction of ['can not be heard', 'can not hear'] as const)
     test(
-      `it ${direction}`,
+      `a follower that ${direction} does not disrupt the leader, and catches up afterwards`,
       withReadyCluster({ proxies: true }, async (cluster, context) => {
         const leader = await cluster.leader();
         const cut = cluster.nodes.find((node) => node !== leader);
@@ -52,14 +50,14 @@ describe('a follower is cut off in one direction: the leader and its term stay, 
 });
 
 /**
- * A leader that is not heard has to be replaced, and one that hears no node can commit nothing: it steps down within an
- * election time-out (check-quorum), or with the first word of its successor. Either way there is one change, and then
- * the same calm as above.
+ * A leader that cannot send must be replaced. A leader that cannot receive commits nothing, and steps down within an
+ * election timeout (CheckQuorum) or on its successor's first message. Either way, leadership changes once and then
+ * stays stable.
  */
-describe('the leader is cut off in one direction: it is replaced once, and then nothing changes any more', () => {
+describe('a one-way partition of the leader causes exactly one leader change', () => {
   for (const direction of ['can not be heard', 'can not hear'] as const)
     test(
-      `it ${direction}`,
+      `a leader that ${direction} is replaced once and does not disrupt its successor`,
       withReadyCluster({ proxies: true }, async (cluster, context) => {
         const former = await cluster.leader();
         const before = Number((await former.status())?.term);
@@ -86,13 +84,13 @@ describe('the leader is cut off in one direction: it is replaced once, and then 
 });
 
 interface Story {
-  /** During the cut, in order. */
+  /** The observations during the partition, in order. */
   readonly sightings: readonly Sighting[];
-  /** When it had healed, and the node had caught up. */
+  /** The leader and term after the partition has healed and the node has caught up. */
   readonly afterwards: { readonly leader: number; readonly term: number };
 }
 
-/** Cuts, writes all the time, heals, and looks at what the nodes say of themselves. */
+/** Partitions a node in one direction under load, records each node's status, then heals the network. */
 async function writeThroughCut(
   cluster: Cluster,
   context: TestContext,
@@ -142,7 +140,7 @@ async function writeThroughCut(
   await producers.stop();
   const leader = await cluster.leader();
   const afterwards = { leader: leader.actor, term: Number((await leader.status())?.term) };
-  // Only now: comparing that much holds up this process, and with it the proxies.
+  // Runs last because comparing this much data blocks this process, which also runs the proxies.
   producers.verify(await cluster.equalDumps());
   assert.equal(producers.refused.size + producers.unknown.size, 0, 'the client goes on by itself');
   context.diagnostic(

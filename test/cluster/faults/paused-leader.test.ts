@@ -8,21 +8,18 @@ import { withReadyCluster } from '../../support/processes/cluster.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
 import { until } from '../../support/until.js';
 
-/**
- * Longer than a follower waits for its leader, so that two leaders have been elected. PAUSE_SECONDS=5 is what has been
- * asked for a release.
- */
+/** Longer than the election timeout, so that a second leader is elected. Use PAUSE_SECONDS=5 for a release. */
 const PAUSE_MS = Number(process.env['PAUSE_SECONDS'] ?? 2.5) * 1000;
 const WRITE_PERIOD_MS = 10;
 const READS_AFTERWARDS = 30;
 
 test(
-  'a leader is paused, another one elected, and the first goes on: no consistent read that it answers is stale',
+  'a paused leader that resumes after being replaced serves no stale consistent read',
   withReadyCluster({}, async (cluster, context) => {
     const paused = await cluster.leader();
     const others = cluster.nodes.filter((node) => node !== paused);
     const newest = new Newest();
-    // Writers at every node: the one whose node is paused waits, the others go on.
+    // One writer per node. The writer on the paused node blocks while the others continue.
     const producers = cluster.nodes.map((node) => {
       const client = cluster.client({ hosts: [node.address], followLeader: false });
       const produce: ConstructorParameters<typeof RecordedProducers>[0] = async (event) => {

@@ -12,13 +12,13 @@ const WORKERS = 16;
 test(
   `all three are killed at once during writes, ${ROUNDS} times: everything acknowledged is there, in order, the ` +
     'same on all',
-  // A shorter time-out only makes the rounds shorter: what must hold does not depend on it.
+  // The short election timeout only speeds up the rounds. The guarantees do not depend on it.
   withReadyCluster({ args: ['--election-timeout', '400ms'] }, async (cluster, context) => {
     const client = cluster.client({ timeoutMs: 60_000 });
     const producers = new RecordedProducers((event) => client.produce(event), { workers: WORKERS, isPaced: true });
     let before: DumpedEvent[] = [];
     for (let round = 0; round < ROUNDS; round++) {
-      // From round to round another moment within the writes.
+      // Kills the nodes at a different point in each round.
       await producers.progress(20 + 7 * round);
       const acknowledged = [...producers.acknowledged];
       await Promise.all(cluster.nodes.map((node) => node.kill('SIGKILL')));

@@ -180,7 +180,7 @@ test(
 );
 
 test(
-  'a single node refuses a corrupt stream and serves the others, also after a restart',
+  'a single node rejects calls to a corrupt stream and serves the others, even after a restart',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const streams = await Streams.create(cluster, { a: 1, b: 1 });
     const node = cluster.node(1);

@@ -1,13 +1,13 @@
-/** A leader that says nothing costs its clients little more than one that has died. */
+/** Tests that an unresponsive leader delays clients little more than a dead one. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { gapsDuring, LEADER_OUTAGES } from '../../support/faults/leader-outages.js';
 import { withReadyCluster } from '../../support/processes/cluster.js';
 
-// The leader stays away until every call has succeeded without it. `npm run faults -- leader` measures the gaps.
+// The leader stays unavailable until every call has succeeded without it. `npm run faults -- leader` measures the gaps.
 for (const [what, outage] of Object.entries(LEADER_OUTAGES))
   test(
-    `a leader ${what}: no call of a client waits for it`,
+    `no client call waits for a leader ${what}`,
     withReadyCluster({ proxies: outage.isCut === true }, async (cluster, context) => {
       const gaps = await gapsDuring(cluster, outage, {});
       for (const [client, byCall] of Object.entries(gaps)) {

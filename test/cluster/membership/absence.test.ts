@@ -1,4 +1,4 @@
-/** Members that are gone for long, and members that are to lead nothing, in clusters of real nodes. */
+/** Tests long-absent and drained members in clusters of real nodes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { proto } from '../../../src/wire/index.js';
@@ -9,11 +9,11 @@ import { type ClusterNode, readThrough } from '../../support/processes/cluster-n
 import { until } from '../../support/until.js';
 
 const STREAMS = 8;
-/** So many of them have producers. */
+/** The number of streams that have producers. */
 const WRITTEN = 3;
 
 test(
-  'the streams of a member that is gone are copied to others and lose nothing, and it takes its share when it is back',
+  "an absent member's streams are re-replicated without loss, and rebalanced when it returns",
   withReadyCluster({ nodes: 4, args: ['--replace-after', '2s'] }, async (cluster) => {
     const client = cluster.client();
     const names = Array.from({ length: STREAMS }, (_, n) => `stream-${n}`);
@@ -70,7 +70,7 @@ test(
 );
 
 test(
-  'a drained member leads nothing, also after a restart, until that is ended, and one that could lead has to be left',
+  'a drained member stays drained across a restart, and the last possible leader cannot be drained',
   withReadyCluster({}, async (cluster) => {
     const client = cluster.client();
     for (const name of ['a', 'b', 'c', 'd', 'e']) await client.createStream(name);

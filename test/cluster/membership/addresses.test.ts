@@ -10,7 +10,7 @@ test(
   'each member is started at another port, one after the other, while producers write: nothing acknowledged is ' +
     'lost, and clients find the new ones',
   withReadyCluster({}, async (cluster) => {
-    // It is told of the first addresses only, none of which is left in the end.
+    // The client knows only the original addresses, all of which will be replaced.
     const client = cluster.client();
     const producers = new RecordedProducers((event) => client.produce(event), { workers: 4, isPaced: true });
     await producers.progress(20);
@@ -21,7 +21,7 @@ test(
     }
     await producers.stop();
     producers.verify(await cluster.equalDumps());
-    // What was written down is enough for a restart that is given no hints.
+    // The persisted addresses are enough to restart without any configured peers.
     await Promise.all(cluster.nodes.map((node) => node.kill('SIGKILL')));
     for (const node of cluster.nodes) node.peers = [];
     await cluster.start();
@@ -30,7 +30,7 @@ test(
 );
 
 test(
-  'the leader itself is started at another port, and goes on as a member there',
+  'the leader restarts on another port and remains a member',
   withReadyCluster({}, async (cluster) => {
     const leader = await cluster.leader();
     await moves(leader);
@@ -42,13 +42,13 @@ test(
 );
 
 test(
-  'all members are started at other ports at once, each with the new address of one other: they find each other',
+  'members that all restart on new ports find each other, given one new peer address each',
   withReadyCluster({}, async (cluster) => {
     const [one, two, three] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     assert.equal((await cluster.command(one, ['produce', '-n', '/before', '-d', 'x'])).code, 0);
     await Promise.all(cluster.nodes.map((node) => node.kill('SIGTERM')));
     await newPorts(cluster.nodes);
-    // Two and three never hear of each other but through one.
+    // Nodes 2 and 3 can discover each other only through node 1.
     one.peers = [two.address];
     two.peers = [`localhost:${one.port}`];
     three.peers = [one.address];
@@ -63,7 +63,7 @@ test(
 );
 
 test(
-  'two members exchange their ports',
+  'two members can swap their ports',
   withReadyCluster({}, async (cluster) => {
     const [, two, three] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await Promise.all([two.kill('SIGTERM'), three.kill('SIGTERM')]);
@@ -80,16 +80,14 @@ async function newPorts(nodes: readonly ClusterNode[]): Promise<void> {
   for (const [position, node] of nodes.entries()) node.port = ports[position] ?? 0;
 }
 
-/**
- * Stops it, and starts it elsewhere with what it was told before: the addresses of the others as they were at first.
- */
+/** Restarts a node on a new port, with the original peer addresses. */
 async function moves(node: ClusterNode): Promise<void> {
   assert.deepEqual(await node.kill('SIGTERM'), { code: 0, signal: null });
   await newPorts([node]);
   node.start();
 }
 
-/** Every node says of every member where it is now, and that it answers there. */
+/** Waits until every node reports every member as reachable at its current address. */
 async function knowsEverybody(cluster: Cluster): Promise<void> {
   await cluster.ready();
   for (const node of cluster.nodes) {

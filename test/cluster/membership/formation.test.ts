@@ -8,7 +8,7 @@ import { until } from '../../support/until.js';
 
 describe('forming a cluster', { concurrency: 2 }, () => {
   test(
-    'whoever names only one member is taken in; the lists need not be alike',
+    'a cluster forms if each node lists only one peer, even a different one',
     withCluster({}, async (cluster) => {
       const [first, second, third] = cluster.nodes.map(({ port }) => `localhost:${port}`);
       assert.ok(first !== undefined && second !== undefined && third !== undefined);
@@ -21,7 +21,7 @@ describe('forming a cluster', { concurrency: 2 }, () => {
   );
 
   test(
-    'a node that comes much later completes the cluster; until then nothing is taken in',
+    'a late founder completes the cluster, and calls are rejected until then',
     withCluster({}, async (cluster) => {
       const [first, second, third] = [cluster.node(1), cluster.node(2), cluster.node(3)];
       third.start();
@@ -38,10 +38,10 @@ describe('forming a cluster', { concurrency: 2 }, () => {
   );
 
   test(
-    'founders that are killed while the cluster forms find into the same one',
+    'founders that are killed during formation still form a single cluster',
     withCluster({}, async (cluster) => {
-      // Round by round another founder dies, at another moment: as soon as it listens, as soon as it has promised, as
-      // soon as it is in.
+      // Each round kills a different founder at a different stage: once it listens, once it has promised, and once it
+      // has joined.
       const moments: ((node: ClusterNode) => boolean)[] = [
         (node) => log(node).includes('"msg":"listening"'),
         (node) => identity(cluster, node).includes('"promised"'),
@@ -60,7 +60,7 @@ describe('forming a cluster', { concurrency: 2 }, () => {
   );
 
   test(
-    'a founder that died after its promise, before the others had heard of it, is waited for and recognised',
+    'a founder that dies right after its promise is waited for and recognized',
     withCluster({ nodes: 2 }, async (cluster) => {
       const [first, second] = [cluster.node(1), cluster.node(2)];
       first.start();
@@ -68,7 +68,7 @@ describe('forming a cluster', { concurrency: 2 }, () => {
       await until('node 2 has promised', () => identity(cluster, second).includes('"promised"'));
       await second.kill('SIGKILL');
       await first.kill('SIGKILL');
-      // Alone, each of them must wait for the other: it can't know what that one has done.
+      // A node that restarts alone must wait, because it cannot know what the other one has done.
       second.start();
       await until('node 2 is up', async () => (await second.readiness()) !== undefined);
       await cluster.start();
@@ -97,9 +97,9 @@ describe('forming a cluster', { concurrency: 2 }, () => {
   );
 });
 
-// It runs by itself: the end of a test kills the commands of those beside it.
+// Runs outside the concurrent suite, because the end of a test kills the commands of concurrent tests.
 test(
-  'a founder that does not come is left out on command, and joins when it comes after all',
+  'cluster form --without excludes a missing founder, which can still join later',
   withCluster({}, async (cluster) => {
     const [one, two, three] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     const form = async (asked: ClusterNode, ...addresses: string[]) =>
@@ -150,7 +150,7 @@ async function waitsFor(node: ClusterNode, missing: readonly ClusterNode[]): Pro
   });
 }
 
-/** All agree on the members and on the leader, and what is appended through one is on all. */
+/** Checks that all nodes agree on the members and the leader, and that an append through any node reaches all. */
 async function isOneCluster(cluster: Cluster, actors: readonly number[]): Promise<void> {
   const leader = await cluster.leader();
   for (const node of cluster.nodes) {

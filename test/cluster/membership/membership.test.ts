@@ -16,7 +16,7 @@ test(
     const [first, ...others] = cluster.nodes;
     assert.ok(first !== undefined);
     first.peers = [];
-    // The address of one member is enough.
+    // One member's address is enough to join.
     for (const node of others) node.peers = [first.address];
     first.start();
     await cluster.ready([first]);
@@ -37,7 +37,7 @@ test(
     await producers.progress(50);
     for (const actor of [2, 3]) await leaves(cluster, actor);
     await producers.progress(50);
-    // One, four and five make place for six, seven and eight; each of those first asks one that is still there.
+    // Nodes 6, 7 and 8 replace nodes 1, 4 and 5. Each joins through a member that is still running.
     for (const [leaving, joining] of [
       [1, 6],
       [4, 7],
@@ -56,7 +56,7 @@ test(
     );
     producers.verify(await cluster.equalDumps());
     assert.equal(producers.refused.size, 0, 'a change of the members refuses nothing');
-    // What a restart finds is the same cluster.
+    // The same cluster must come back after a restart.
     await Promise.all(cluster.running.map((node) => node.kill('SIGKILL')));
     for (const actor of [6, 7, 8]) cluster.node(actor).start();
     await cluster.ready();
@@ -65,7 +65,7 @@ test(
 );
 
 test(
-  'a node that is killed as soon as it has caught up lets in a leader that joined while it was away',
+  'a node that is killed right after catching up accepts a leader that joined while it was down',
   withCluster({ nodes: 4 }, async (cluster) => {
     const [one, two, three, four] = [1, 2, 3, 4].map((actor) => cluster.node(actor));
     assert.ok(one !== undefined && two !== undefined && three !== undefined && four !== undefined);
@@ -75,7 +75,7 @@ test(
     for (const node of founders) node.start();
     await cluster.ready(founders);
     const client = cluster.client();
-    // With each further record in the log of the cluster a node notes what it knew to be committed.
+    // Each new record in the cluster log makes a node persist the commit index that it knew.
     for (const name of ['one', 'two']) await client.createStream(name);
     await two.kill('SIGKILL');
     await joins(cluster, four);
@@ -83,9 +83,9 @@ test(
     await until('node 2 knows node 4', async () =>
       (await two.clusterStatus().catch(() => undefined))?.nodes.some(({ actorId }) => actorId === 4),
     );
-    // Its log has node 4 now. That this is committed it was told afterwards, and has noted nowhere.
+    // Node 2's log now includes node 4, but node 2 learned of the commit later and has not persisted it.
     await two.kill('SIGKILL');
-    // Who leads the cluster's group hands that over with the stream, so it is node 4's in the end, whoever had it.
+    // Leadership of the cluster's Raft group moves with the stream's, so it ends up on node 4 wherever it started.
     for (const next of [1, 3, 4])
       await until(`node ${next} leads`, async () => {
         return (await client.transferLeadership(next).catch(() => undefined)) === next;
@@ -96,7 +96,7 @@ test(
 );
 
 test(
-  'a member is not removed where the others could not go on, and once it is, it can not come back with its data',
+  'a removal that would lose quorum is rejected, and a removed member cannot rejoin with its data',
   withReadyCluster({}, async (cluster) => {
     const [one, two, three] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await three.kill('SIGKILL');
@@ -122,7 +122,7 @@ test(
 
     const produced = await cluster.command(one, ['produce', '-n', '/after', '-d', 'x']);
     assert.equal(produced.code, 0, produced.stderr);
-    // Its actor id is free for an empty directory.
+    // The actor id can be reused with an empty data directory.
     const port = await freePort();
     const dataDir = `${cluster.dataDir}-new`;
     const replacement = startFlotilla([
@@ -142,7 +142,7 @@ test(
 );
 
 test(
-  'a follower that was removed while it was down is dialled no more, also after a restart of the others',
+  'a follower that was removed while down is no longer dialed, even after the others restart',
   withReadyCluster({}, async (cluster, context) => {
     const [gone = assert.fail(), other = assert.fail()] = await cluster.followers();
     const client = cluster.client({ hosts: other.address });
@@ -166,7 +166,7 @@ test(
     };
     await client.removeMember(gone.actor);
     await isLeftAlone();
-    // Their --peer-addr still names it.
+    // Their --peer-addr flags still list the removed node.
     const staying = cluster.running;
     for (const node of staying) await node.kill('SIGKILL');
     for (const node of staying) node.start();
@@ -176,7 +176,7 @@ test(
 );
 
 test(
-  'a member that was away while all others were replaced finds the cluster again',
+  'a member that was down while all others were replaced finds the cluster again',
   withCluster({ nodes: 5 }, async (cluster) => {
     const [one, two, three, four, five] = cluster.nodes;
     assert.ok(
@@ -206,7 +206,7 @@ test(
 );
 
 test(
-  'a member that comes back at another address is found by a leader that has joined meanwhile',
+  'a member that returns at a new address is found by a leader that joined in the meantime',
   withCluster({ nodes: 4 }, async (cluster) => {
     const [one, two, three, four] = [cluster.node(1), cluster.node(2), cluster.node(3), cluster.node(4)];
     const founders = [one, two, three];
@@ -226,7 +226,7 @@ test(
 );
 
 test(
-  'an actor id that is taken by another data directory is refused, and the cluster goes on',
+  'a node whose actor id belongs to another data directory is rejected without affecting the cluster',
   withReadyCluster({}, async (cluster) => {
     await cluster.node(2).kill('SIGTERM');
     const port = await freePort();
@@ -248,7 +248,7 @@ test(
 );
 
 test(
-  'leadership is handed to the member that is named',
+  'cluster transfer moves leadership to the specified member',
   withReadyCluster({}, async (cluster) => {
     const [target] = await cluster.followers();
     assert.ok(target !== undefined);

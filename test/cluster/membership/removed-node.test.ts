@@ -29,7 +29,7 @@ test(
     await until('the consumer has received the event', () => handled > 0);
 
     await cluster.client({ hosts: leader.address }).removeMember(node.actor);
-    // The node reports its removal first, and stops serving once its peers refuse it.
+    // The node reports its removal first, and stops serving once its peers reject it.
     const refusal = await until('the node refuses reads', async () => {
       assert.ok(node.running, node.lastLogLines());
       const response = await node.http('/v1/streams/default/events');

@@ -1,4 +1,6 @@
-/** One of five voters is replaced under its actor id while another is away, which then meets it for the first time. */
+/**
+ * Replaces one of five voters under the same actor id while another voter is down and has never seen the replacement.
+ */
 import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,7 +12,7 @@ import type { ClusterNode } from '../../support/processes/cluster-node.js';
 import { flotilla } from '../../support/processes/command-process.js';
 import { until } from '../../support/until.js';
 
-/** Removes actor 4, empties its folder, and starts it again: it comes as another node and is a voter in the end. */
+/** Removes actor 4, wipes its directory, restarts it as a new node and waits until it is a voter. */
 async function replaceFour(cluster: Cluster): Promise<void> {
   const four = cluster.node(4);
   await four.kill('SIGKILL');

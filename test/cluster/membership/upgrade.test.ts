@@ -12,10 +12,10 @@ import { until } from '../../support/until.js';
 const VERSIONED_NODE = fileURLToPath(new URL('../../support/processes/versioned-node.mjs', import.meta.url));
 
 const TODAY = SPOKEN_VERSIONS.highest;
-/** What a Flotilla of tomorrow may speak. */
+/** A hypothetical future cluster version. */
 const NEWER = TODAY + 1;
 
-/** Runs a node that speaks no version above this one, and all from the first on. */
+/** Returns the program for a node that supports every version up to `highest`. */
 const speaking = (highest: number): readonly string[] => [VERSIONED_NODE, String(highest)];
 
 test(
@@ -33,7 +33,7 @@ test(
       await restartedAs(node, speaking(NEWER));
       await cluster.ready();
       await producers.progress(20);
-      // Until the last is upgraded, each of them could be taken back.
+      // Any node can be rolled back until the last one is upgraded.
       if (node.actor !== 2) continue;
       await restartedAs(node, speaking(TODAY));
       await cluster.ready();
@@ -69,7 +69,7 @@ test(
 );
 
 test(
-  'batches stay plain until version 4 is active, and the same client then compresses them',
+  'batches stay uncompressed until version 4 is active, and the same client then compresses them',
   withCluster({}, async (cluster) => {
     const [node, old] = [cluster.node(1), cluster.node(3)];
     old.program = speaking(3);
@@ -92,7 +92,7 @@ test(
 );
 
 test(
-  'an older node does not join a cluster whose version is higher, and a newer one does',
+  'a node cannot join a cluster with a higher active version until it is upgraded',
   withCluster({}, async (cluster) => {
     const [one, two, three] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     for (const node of [one, two]) node.program = speaking(NEWER);

@@ -12,7 +12,7 @@ import { until } from '../../support/until.js';
 import { releaseBuild } from '../compat/release-build.js';
 import { becomesVoter, killAll, launch, start, withOldClient } from './releases.js';
 
-/** Founds a cluster of the first three nodes. The others join when they are started. */
+/** Forms a cluster from the first three nodes. The others join when they are started. */
 async function found(cluster: Cluster): Promise<void> {
   const founders = cluster.nodes.slice(0, 3);
   for (const node of cluster.nodes) node.peers = founders.filter((each) => each !== node).map(({ address }) => address);
@@ -27,7 +27,7 @@ async function importBatches(cluster: Cluster, count: number, data = 'imported')
   });
 }
 
-/** The events, once every running node has applied the whole log and serves the same ones. */
+/** Returns the events once every running node has applied the whole log and serves the same ones. */
 async function appliedEvents(cluster: Cluster): Promise<unknown> {
   await until('every node confirms a read', async () => {
     const reads = await Promise.allSettled(cluster.running.map((node) => node.dump(proto.Consistency.CONFIRMED)));
@@ -36,7 +36,9 @@ async function appliedEvents(cluster: Cluster): Promise<unknown> {
   return await cluster.equalDumps();
 }
 
-/** The leader answers from its own state, so this checks what `node` has derived from the log. */
+/**
+ * Makes `node` the leader. A leader responds from its own state, so this checks the state that it derived from the log.
+ */
 async function assertLeads(cluster: Cluster, node: ClusterNode, lastSequence: number): Promise<void> {
   await becomesVoter(node);
   const client = cluster.client();
@@ -47,7 +49,7 @@ async function assertLeads(cluster: Cluster, node: ClusterNode, lastSequence: nu
   assert.equal((await client.openProducer('importer')).lastSequence, lastSequence);
 }
 
-/** Every running node has the same members, follows group 0, and still has its own data. */
+/** Checks that every running node has the same members, follows Raft group 0, and still has its own data. */
 async function assertMembers(cluster: Cluster, actors: readonly number[]): Promise<void> {
   await cluster.client().createStream('later');
   for (const node of cluster.running) {
@@ -102,7 +104,7 @@ test(
     const events = await appliedEvents(cluster);
     await killAll(cluster);
 
-    // The only possible leader is a node that the other voter has never heard of.
+    // The only possible leader is a node that the other voter does not know.
     await start(cluster, 'current', [lagging, joined]);
     await assertLeads(cluster, lagging, 4);
     await start(cluster, 'current', [absent]);
@@ -115,7 +117,7 @@ test(
 );
 
 test(
-  'a log cut by retention reaches a new member, and from it a member that is upgraded late',
+  'a compacted log is replicated to a new member, and from there to a member that is upgraded late',
   withCluster({ nodes: 4, args: ['--segment-bytes', '1MiB'] }, async (cluster) => {
     const [late, added] = [cluster.node(3), cluster.node(4)];
     await found(cluster);
@@ -142,7 +144,7 @@ test(
 );
 
 test(
-  'a corrupt member resyncs, whether it began to before the migration or after it',
+  'a corrupt member resyncs, whether the resync starts before or after the migration',
   withCluster({}, async (cluster) => {
     const corrupt = ({ actor }: ClusterNode): void =>
       writeFileSync(join(cluster.dataDir, `node-${actor}/groups/1/hard-state`), 'corrupt');

@@ -23,7 +23,7 @@ const ACTOR = actorId(1);
 const DAY_MS = 24 * 60 * 60 * 1000;
 const OPENED = 1500;
 
-test('records of a8c31cb lead to the same checkpoints and producers as in that release', async () => {
+test('records of a8c31cb produce the same checkpoints and producers as in that release', async () => {
   const release = await releaseBuild('a8c31cb');
   const built = await importBuilt<{ StreamMachine: { initial(): OldMachine } }>(release, 'src/machine/index.js');
   const old = built.StreamMachine.initial();
@@ -48,7 +48,7 @@ test('records of a8c31cb lead to the same checkpoints and producers as in that r
 
   apply('configuration', Buffer.from('{"members":[],"activeVersion":3}'));
   apply('settings', Buffer.from('{"format":1,"maxEvents":0,"maxBytes":7}'));
-  // The table overflows, names are reopened, forgotten producers append, and two leaps in time expire producers.
+  // The table overflows, names are reopened, evicted producers append, and two clock jumps expire producers.
   for (let id = 1; id <= OPENED; id++) {
     const name = id % 3 === 0 ? '' : `producer-${id % 701}`;
     apply('producer', openCommand(ACTOR, { id, name }).payload, id === 1200 || id === 1400 ? 4 * DAY_MS : 1);

@@ -51,7 +51,7 @@ export async function becomesVoter(node: ClusterNode): Promise<void> {
   await until(`node ${node.actor} votes`, async () => voting.includes((await node.status())?.role));
 }
 
-/** The release exits with the message and leaves every file of the node as it was. */
+/** Asserts that the release exits with `message` and leaves the node's files unchanged. */
 export async function assertRefused(
   cluster: Cluster,
   release: Release,

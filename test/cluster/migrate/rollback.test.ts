@@ -97,7 +97,7 @@ test(
 );
 
 test(
-  '9d5ed7a reopens its directory and reads backups until version 5 is needed, and then refuses them',
+  '9d5ed7a opens its directory and reads backups until version 5 is needed, and then rejects them',
   withCluster({ nodes: 2 }, async (cluster) => {
     const [one, two] = [cluster.node(1), cluster.node(2)];
     const client = cluster.client();

@@ -17,7 +17,7 @@ interface Summary {
 }
 
 test(
-  'a stream is backed up under load, twice, from a follower, and restored as another cluster, which grows and goes on',
+  'an incremental backup taken from a follower under load restores as a new cluster that can grow',
   withReadyCluster({}, async (cluster) => {
     const backup = join(cluster.dataDir, '..', 'backup');
     const [follower] = await cluster.followers();
@@ -76,7 +76,7 @@ test(
     assert.equal(Number(receipt.id.slice(0, 20)), second.lastCounter + 1, 'counters go on');
     await producer.close();
 
-    // What was backed up before is not of this stream.
+    // The restored stream is a new incarnation, so it cannot continue the old backup.
     const other = await cluster.command(two, ['backup', backup]);
     assert.equal(other.code, 1);
     assert.match(other.stderr, /^error: the stream does not continue the backup[^\n]*\(POSITION_MISMATCH\)\n$/);
@@ -84,7 +84,7 @@ test(
 );
 
 test(
-  'all streams are backed up, a remade one into another folder, and restored as a new cluster under their names',
+  'backup --all keeps a recreated stream in a new directory, and all streams restore by name',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const [node] = cluster.nodes;
     assert.ok(node !== undefined);

@@ -1,5 +1,5 @@
 /**
- * What a user may type, or a machine may hold, that is wrong: an exit code, one line that says what to do, no stack
+ * Tests invalid command lines and environments. Each must produce an exit code and one actionable line, without a stack
  * trace.
  */
 import assert from 'node:assert/strict';
@@ -24,7 +24,7 @@ import { COMMAND, type CommandOptions, type CommandResult, flotilla } from '../.
 import { freePort, freePorts } from '../../support/processes/free-ports.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'flotilla-bad-commands-'));
-// Another user must be able to look into it.
+// Another user must be able to read the directory.
 chmodSync(folder, 0o755);
 after(() => rmSync(folder, { recursive: true, force: true }));
 
@@ -34,7 +34,7 @@ interface BadCommand {
   readonly says: RegExp;
 }
 
-test('wrong command lines of a server end with 2 and name the option', async (context) => {
+test('invalid server command lines exit 2 and name the option', async (context) => {
   writeFileSync(join(folder, 'bad.yaml'), 'port: [3000');
   writeFileSync(join(folder, 'unknown.yaml'), 'prot: 3000\n');
   const peer = ['--actor-id', '1', '--peer-addr'];
@@ -63,7 +63,7 @@ test('wrong command lines of a server end with 2 and name the option', async (co
   });
 });
 
-test('wrong command lines of a client end with 2 and name the option', async (context) => {
+test('invalid client command lines exit 2 and name the option', async (context) => {
   await refuseAll(context, {
     'no namespace': { args: ['produce', '-d', 'x'], code: 2, says: /--namespace/ },
     'a blank namespace': { args: ['produce', '-n', ' '], code: 2, says: /--namespace/ },
@@ -91,7 +91,7 @@ test('wrong command lines of a client end with 2 and name the option', async (co
   });
 });
 
-test('where nobody listens a client ends with 3', async (context) => {
+test('a client command exits 3 if no node is listening', async (context) => {
   const port = await freePort();
   const nobody = { code: 3, says: new RegExp(`${port}.*UNREACHABLE`) };
   await refuseAll(context, {
@@ -102,7 +102,7 @@ test('where nobody listens a client ends with 3', async (context) => {
 });
 
 test(
-  'a start that can not be meant, or can not work, ends with 1, and the nodes that run do not notice',
+  'a conflicting or impossible start exits 1 without affecting the running nodes',
   withReadyCluster({ nodes: 2 }, async (cluster, context) => {
     const client = cluster.node(1).connect();
     await append(client, [newEvent({ namespace: '/good' })]);
@@ -169,7 +169,7 @@ async function refusesUnwritable(port: number): Promise<void> {
   chmodSync(dataDir, 0o555);
   const args = ['-d', dataDir, '-p', String(port)];
   const nobody = 65_534;
-  // Every directory is writable for root: another user must start the node, where that one may read the program at all.
+  // Root can write to any directory, so start the node as another user if that user can read the program.
   const isRoot = process.getuid?.() === 0;
   const options: CommandOptions = isRoot ? { uid: nobody, cwd: tmpdir() } : {};
   if (isRoot && !isReadableForAll(COMMAND)) args[1] = '/proc/flotilla';
@@ -200,7 +200,7 @@ async function refuseAll(
   }
 }
 
-/** A few at a time: starting up, or waiting in vain, is all that such a command does. */
+/** Runs three jobs at a time. These commands only start up or wait for a timeout. */
 async function inParallel<T>(jobs: (() => Promise<T>)[]): Promise<T[]> {
   const results: T[] = [];
   const waiting = [...jobs.entries()];

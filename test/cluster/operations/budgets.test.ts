@@ -32,7 +32,7 @@ async function forEachStream(run: (stream: string) => Promise<unknown>): Promise
   await Promise.all(STREAMS.map((stream) => turns.run(() => run(stream))));
 }
 
-/** Appends an event to every stream, and checks the ones before it. Clients retry while leaders change. */
+/** Appends an event to every stream and checks the earlier ones. Clients retry during leader changes. */
 function appendToAll(cluster: Cluster, expected: readonly string[]): Promise<void> {
   return forEachStream(async (stream) => {
     const client = cluster.client({ stream });
@@ -88,7 +88,7 @@ async function checkConnections(cluster: Cluster, held: HeldConnections): Promis
   assert.equal(await metric(node, 'flotilla_budget_used{budget="grpc_connections"}'), budget.grpcConnections);
   assert.equal(lostLinks(), lostBefore);
   await cluster.client().produce({ namespace: '/through-another-node', data: 'x' });
-  // The restarted peer has no majority unless it can connect to the full node.
+  // The restarted peer has no majority unless it can connect to the saturated node.
   await Promise.all([cluster.node(2).kill(), cluster.node(3).kill()]);
   cluster.node(2).start();
   await untilReady(cluster);
@@ -140,7 +140,9 @@ test(
       await forEachStream((name) => call(cluster.node(1), '', { name }));
       await appendToAll(cluster, ['one']);
     });
-    await t.test('serve peers, probes and existing clients when full', () => checkConnections(cluster, held));
+    await t.test('serve peers, probes and existing clients at the connection limits', () =>
+      checkConnections(cluster, held),
+    );
     await t.test('keep all streams across a restart', async () => {
       await Promise.all(cluster.nodes.map((node) => node.kill(node.actor === 1 ? 'SIGTERM' : 'SIGKILL')));
       assert.equal(cluster.node(1).exit?.code, 0);

@@ -6,7 +6,7 @@ import { ACTIONS } from '../../../src/base/index.js';
 import { Cluster } from '../../support/processes/cluster.js';
 import { flotilla } from '../../support/processes/command-process.js';
 
-test('a file of contexts says which cluster commands call', async (context) => {
+test('a contexts file selects the cluster that commands connect to', async (context) => {
   const cluster = await Cluster.plan({ nodes: 1, isSecure: true });
   context.after(() => cluster.close());
   await cluster.start();
@@ -31,20 +31,20 @@ contexts:
     ca: ca.pem
 `;
   write(contexts);
-  /** Exit code and what was said; never with the secret. */
+  /** Returns the exit code and output, and asserts that they do not contain the secret. */
   const run = async (line: string, env: Readonly<Record<string, string>> = {}): Promise<string> => {
     const { code, stdout, stderr } = await flotilla(line.split(' '), { env: { XDG_CONFIG_HOME: home, ...env } });
     assert.doesNotMatch(stdout + stderr, new RegExp(secret));
     return `${code} ${stdout}${stderr}`;
   };
 
-  await context.test('that in use holds, with its stream and its key', async () => {
+  await context.test('the current context supplies the stream and the API key', async () => {
     assert.match(await run('produce -n /a -d x'), /^0 /);
     assert.match(await run('consume'), /^0 .*\/a\n/s);
     assert.match(await run('consume --stream default'), /^0 $/);
   });
 
-  await context.test('another one is chosen by name, on the command line and in the environment', async () => {
+  await context.test('a flag or an environment variable selects another context', async () => {
     assert.match(await run('--context nobody consume'), /^1 error: .*UNAUTHENTICATED/);
     assert.match(await run('consume', { FLOTILLA_CLIENT_CONTEXT: 'nobody' }), /^1 error: .*UNAUTHENTICATED/);
     assert.match(
@@ -56,17 +56,14 @@ contexts:
     );
   });
 
-  await context.test(
-    'a flag wins over the file, and a variable does; so do another host and credential as a whole',
-    async () => {
-      assert.match(await run('consume --api-key wrong'), /^1 error: .*UNAUTHENTICATED/);
-      assert.match(await run('consume', { FLOTILLA_CLIENT_TOKEN: 'wrong' }), /^1 error: .*UNAUTHENTICATED/);
-      assert.match(await run('consume -p 1'), /^3 error: no node can be reached at localhost:1;/);
-      assert.match(await run(`user list --cluster-key ${clusterKey}`), /^0 NAME/);
-    },
-  );
+  await context.test('flags and variables override the file, replacing the host or credential as a whole', async () => {
+    assert.match(await run('consume --api-key wrong'), /^1 error: .*UNAUTHENTICATED/);
+    assert.match(await run('consume', { FLOTILLA_CLIENT_TOKEN: 'wrong' }), /^1 error: .*UNAUTHENTICATED/);
+    assert.match(await run('consume -p 1'), /^3 error: no node can be reached at localhost:1;/);
+    assert.match(await run(`user list --cluster-key ${clusterKey}`), /^0 NAME/);
+  });
 
-  await context.test('they are listed without secrets, and another one is taken into use', async () => {
+  await context.test('context list hides secrets, and context use switches the current context', async () => {
     assert.match(await run('context list'), /^0 .*NAME.*\n\* {2}work .*orders\n {3}nobody .*default\n$/);
     assert.match(
       await run('context use home'),
@@ -78,7 +75,7 @@ contexts:
     assert.equal(statSync(file).mode & 0o777, 0o600);
   });
 
-  await context.test('where others may read its secrets the user is told', async () => {
+  await context.test('warns if other users can read the secrets in the file', async () => {
     write(contexts);
     chmodSync(file, 0o644);
     assert.match(
@@ -88,7 +85,7 @@ contexts:
     chmodSync(file, 0o600);
   });
 
-  await context.test('a file that is wrong is told of, and not what stands there', async () => {
+  await context.test('reports an invalid file without printing its values', async () => {
     write(`contexts:\n  a: { key: ${secret} }`);
     assert.match(
       await run('consume'),

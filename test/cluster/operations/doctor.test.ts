@@ -53,7 +53,7 @@ test(
       assert.match(stdout, /HTTP port.*\n {2}next: flotilla doctor --help/);
     });
 
-    await context.test('a link that is down in one direction', async () => {
+    await context.test('reports a link that is down in one direction', async () => {
       cluster.network.link(2, 3).cut();
       const [link] = await finds(client, ['failure link 2']);
       assert.match(link.evidence, /node 2 has no link to node 3 .* the opposite direction works/);
@@ -72,13 +72,13 @@ test(
       assert.equal(code, 0, stdout);
     });
 
-    await context.test('nodes with an older version', async () => {
+    await context.test('warns about nodes with an older version', async () => {
       const program = [support('processes/versioned-node.mjs'), String(SPOKEN_VERSIONS.highest + 1)];
       await restart(cluster, three, { program });
       await finds(client, ['warning version 1', 'warning version 2']);
     });
 
-    await context.test('a dead node, and then a lost quorum', async () => {
+    await context.test('reports a dead node, and then a lost quorum', async () => {
       await three.kill();
       await finds(client, ['failure node 3']);
       two.pause();
@@ -97,7 +97,7 @@ test(
         );
     });
 
-    await context.test('no node at all', async () => {
+    await context.test('reports that no node is reachable', async () => {
       const { code, stdout } = await cluster.command(two, ['doctor']);
       assert.equal(code, 1);
       assert.match(stdout, /FAILURE node\n.*no node can be reached.*\n {2}next: systemctl status/);
@@ -124,26 +124,29 @@ test(
     const client = cluster.client();
     await client.produce({ namespace: '/job' });
 
-    await context.test('a stalled consumer group, unless it is paused, and parked events', async () => {
-      const group = client.group('mail', { start: 'beginning' });
-      await group.create();
-      await finds(client, [], { stalledAfterMs: DAY_MS });
-      const [stalled] = await finds(client, ['warning consumer-group default'], { stalledAfterMs: 1 });
-      assert.match(stalled.evidence, /"mail" has a backlog of 1, .* consumers: 0/);
-      assert.equal((await cluster.command(node, stalled.command.split(' ').slice(1))).code, 0);
-      await group.pause();
-      await finds(client, [], { stalledAfterMs: 1 });
-      await group.resume();
-      for await (const delivery of group) {
-        await delivery.park('no recipient');
-        break;
-      }
-      const [parked] = await finds(client, ['warning consumer-group default']);
-      assert.match((await cluster.command(node, parked.command.split(' ').slice(1))).stdout, /no recipient/);
-      await group.delete();
-    });
+    await context.test(
+      'warns about parked events, and about a stalled consumer group unless it is paused',
+      async () => {
+        const group = client.group('mail', { start: 'beginning' });
+        await group.create();
+        await finds(client, [], { stalledAfterMs: DAY_MS });
+        const [stalled] = await finds(client, ['warning consumer-group default'], { stalledAfterMs: 1 });
+        assert.match(stalled.evidence, /"mail" has a backlog of 1, .* consumers: 0/);
+        assert.equal((await cluster.command(node, stalled.command.split(' ').slice(1))).code, 0);
+        await group.pause();
+        await finds(client, [], { stalledAfterMs: 1 });
+        await group.resume();
+        for await (const delivery of group) {
+          await delivery.park('no recipient');
+          break;
+        }
+        const [parked] = await finds(client, ['warning consumer-group default']);
+        assert.match((await cluster.command(node, parked.command.split(' ').slice(1))).stdout, /no recipient/);
+        await group.delete();
+      },
+    );
 
-    await context.test('a failing webhook, until it recovers', async ({ signal }) => {
+    await context.test('warns about a failing webhook until it recovers', async ({ signal }) => {
       let status = 503;
       const server = createServer((_, response) => response.writeHead(status, { connection: 'close' }).end());
       await once(server.listen({ port: 0, host: '127.0.0.1', signal }), 'listening');
@@ -155,7 +158,7 @@ test(
       await finds(client, []);
     });
 
-    await context.test('an exhausted share of the file descriptors', async () => {
+    await context.test('reports an exhausted file descriptor budget', async () => {
       const url = `http://127.0.0.1:${node.port + 1000}/v1/streams/default/events`;
       const responses = [];
       while (responses.at(-1)?.statusCode !== 429)
@@ -165,7 +168,7 @@ test(
       for (const response of responses) response.destroy();
     });
 
-    await context.test('a slow and full disk, and a wrong advertised address', async () => {
+    await context.test('reports a slow and full disk, and a wrong advertised address', async () => {
       const marker = join(cluster.dataDir, '../slow');
       const environment = {
         SLOW_FSYNC_WHILE: marker,
@@ -178,7 +181,7 @@ test(
       await finds(client, ['failure disk-space 1', 'warning fsync 1', 'warning address 1']);
     });
 
-    await context.test('a quarantined replica', async () => {
+    await context.test('reports a quarantined replica', async () => {
       await restart(cluster, node, {});
       await client.createStream('orders');
       await cluster.client({ stream: 'orders' }).produce({ namespace: '/order', data: 'corrupt me' });

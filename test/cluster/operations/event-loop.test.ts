@@ -11,12 +11,15 @@ import { until } from '../../support/until.js';
 
 const SMALL_EVENTS = 40_000;
 const BATCH_EVENTS = 4000;
-/** The worst glob for names of a thousand `a`s. */
+/** The worst-case glob for namespaces that consist of a thousand `a`s. */
 const HOSTILE_GLOB = `/*${'a'.repeat(500)}b`;
 const READERS = scaled(6, 12);
 const CALL_TIMEOUT_MS = 120_000;
 
-/** Small events that the first of them caused, a batch of a name per event, and one of large metadata. */
+/**
+ * Appends many small children of the first event, a batch with one namespace per event, and a batch with large
+ * metadata.
+ */
 async function fill(node: ClusterNode): Promise<void> {
   const client = node.connect();
   const parentId = `1.${node.actor}`;
@@ -58,7 +61,7 @@ async function read(node: ClusterNode, request: Partial<proto.ReadRequest>): Pro
   }
 }
 
-/** An append on the condition that there is no event that a hostile glob selects. */
+/** Appends on the condition that no event matches the hostile glob. */
 async function appendUnless(node: ClusterNode): Promise<void> {
   const client = node.connect();
   const conditions = [{ globs: [HOSTILE_GLOB], exclude: [], types: [], after: '' }];
@@ -137,7 +140,7 @@ async function unaryCalls(node: ClusterNode): Promise<void> {
 const times = (count: number, action: () => Promise<void>): Promise<unknown> =>
   Promise.all(Array.from({ length: count }, action));
 
-/** Every call that reads, by many at once. */
+/** Every kind of read call, issued by many callers at once. */
 const CALLS: readonly (readonly [name: string, (node: ClusterNode) => Promise<unknown>])[] = [
   ['plain events', (node) => times(READERS, () => read(node, {}))],
   ['plain events backwards', (node) => times(READERS, () => read(node, { backwards: true }))],
@@ -160,7 +163,7 @@ async function leadership(cluster: Cluster): Promise<{ actor: number; term: numb
 }
 
 test(
-  'no call holds the event loop of a node, and no number of readers costs a leader its leadership',
+  "no call blocks a node's event loop, and many concurrent readers cause no leader change",
   withReadyCluster({}, async (cluster, context) => {
     const before = await leadership(cluster);
     const node = cluster.node(before.actor);
@@ -186,7 +189,7 @@ test(
 );
 
 test(
-  'a batch with a name for each event holds no loop: not where it is passed on, checked, indexed, or meets conditions',
+  'a batch with one namespace per event blocks no event loop during forwarding, indexing or conditions',
   withReadyCluster({ args: ['--segment-bytes', '1MiB'] }, async (cluster, context) => {
     const leader = await cluster.leader();
     const follower = cluster.nodes.find((node) => node !== leader) ?? leader;
@@ -196,7 +199,7 @@ test(
       const nameAt = (at: number): string => `/round/${round}/${at}/of/many`;
       const events = Array.from({ length: LIMITS.eventsPerBatch }, (_, at) => ({ namespace: nameAt(at) }));
       const appended = client.append(events);
-      // It comes behind the large batch, which takes longer to look at.
+      // This event must be ordered after the large batch, even though that takes longer to validate.
       const behind = await client.produce({ namespace: '/behind' });
       assert.equal(behind.eventId.counter, (await appended).eventId.counter + events.length);
       const claim = client.append([{ namespace: nameAt(7) }], { expectNone: nameAt(7) });

@@ -14,7 +14,7 @@ import { until } from '../../support/until.js';
 const folderOf = (cluster: Cluster, actor: number): string => join(cluster.dataDir, `node-${actor}`);
 
 test(
-  'two of three are lost for good: the third goes on with all that it holds, as another cluster, and grows again',
+  'the last of three nodes recovers as a new cluster with all of its data, and can grow again',
   withCluster({ nodes: 5 }, async (cluster) => {
     const [one, two, three, four, five] = cluster.nodes;
     assert.ok(
@@ -42,12 +42,12 @@ test(
     );
 
     await Promise.all(founders.map((node) => node.kill('SIGKILL')));
-    // What is left of the first is kept elsewhere, against all advice.
+    // Keeps a copy of node 1's data, contrary to the recovery instructions.
     const kept = `${cluster.dataDir}-kept`;
     cpSync(folderOf(cluster, 1), join(kept, 'node-1'), { recursive: true });
     for (const actor of [1, 2]) rmSync(folderOf(cluster, actor), { recursive: true });
 
-    // Alone it waits, for it can't know what the others have done.
+    // Without a recovery the node must wait, because it cannot know what the others have committed.
     three.start();
     await until('node 3 misses the others', async () =>
       (await three.readiness())?.reasons.some((reason) => reason.includes('no leader is known')),
@@ -94,7 +94,7 @@ test(
     assert.notEqual(clusterId, oldClusterId);
     assert.equal(nodes.length, 1);
 
-    // A consumer of before is not let go on as if nothing had happened.
+    // A reader from before the recovery must not resume silently.
     assert.notEqual(await incarnationOf(three), oldIncarnation);
     const consumer = three.connect();
     await assert.rejects(readThrough(consumer, { startAfter: before[3]?.id ?? '', incarnation: oldIncarnation }), {
@@ -102,7 +102,7 @@ test(
     });
     consumer.close();
 
-    // An actor id of before may be used again, by an empty directory.
+    // An old actor id can be reused with an empty data directory.
     one.peers = [three.address];
     four.peers = [three.address];
     one.start();
@@ -115,7 +115,7 @@ test(
     await again.close();
     assert.deepEqual((await cluster.equalDumps()).slice(0, before.length), before);
 
-    // What is left of a former member does not get in.
+    // A former member cannot join with its old data.
     await one.kill('SIGKILL');
     renameSync(folderOf(cluster, 1), `${cluster.dataDir}-new-1`);
     cpSync(join(kept, 'node-1'), folderOf(cluster, 1), { recursive: true });
@@ -135,7 +135,7 @@ test(
   }),
 );
 
-test('recover needs to be told which node is meant, and finds only what is there', async () => {
+test("recover requires an actor id and fails if that node's data is missing", async () => {
   const missing = await flotilla(['cluster', 'recover', '-d', '/nowhere']);
   assert.deepEqual([missing.code, missing.stdout], [2, '']);
   assert.match(missing.stderr, /^error: option '-A, --actor-id <id>' is missing[^\n]*\n$/);
@@ -148,7 +148,7 @@ test('recover needs to be told which node is meant, and finds only what is there
 });
 
 test(
-  'a recovery names the streams of which the survivor has no replica, before and afterwards',
+  'recovery lists the streams that the survivor has no replica of, in the preview and the result',
   withReadyCluster({}, async (cluster) => {
     const { actorIds } = await cluster.client().createStream('alone', { replicas: 1 });
     const survivor = cluster.nodes.find(({ actor }) => !actorIds.includes(actor)) ?? assert.fail();

@@ -1,4 +1,4 @@
-/** Backups that become streams of a running cluster: whole, or not at all. */
+/** Tests restoring a backup as a new stream in a running cluster, which must be all or nothing. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -8,7 +8,7 @@ import { encodeCheckpoint } from '../../../src/wire/index.js';
 import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
 
-/** All that a read gives out, in a form that compares. */
+/** Returns all events as JSON strings, for comparison. */
 async function eventsIn(client: FlotillaClient): Promise<string[]> {
   const events: string[] = [];
   for await (const event of client.read({ consistency: 'confirmed' })) events.push(JSON.stringify(event));
@@ -17,7 +17,7 @@ async function eventsIn(client: FlotillaClient): Promise<string[]> {
 
 const idsOf = (events: readonly string[]): string[] => events.map((event) => JSON.parse(event).id);
 
-/** Backs up a stream, from any node, into a folder beside the nodes' data. */
+/** Backs up a stream into a directory next to the nodes' data, and returns its path. */
 async function backedUp(cluster: Cluster, stream: string): Promise<string> {
   const directory = join(cluster.dataDir, '..', 'backup');
   const { code, stderr } = await cluster.command(cluster.node(2), ['backup', directory, '--stream', stream]);
@@ -26,7 +26,7 @@ async function backedUp(cluster: Cluster, stream: string): Promise<string> {
 }
 
 test(
-  'a backup becomes another stream of the same cluster, with the ids, settings, channels and groups of the first',
+  'a backup restores as a new stream with the original ids, settings, channels and consumer groups',
   withReadyCluster({ args: ['--segment-bytes', '1MiB'] }, async (cluster) => {
     const client = cluster.client();
     const orders = cluster.client({ stream: 'orders' });
@@ -40,14 +40,14 @@ test(
     await orders.channel('threes').create({ glob: '/orders/3' });
     await orders.webhook('shop').create({ url: 'https://127.0.0.1:1/hook', glob: '/none' });
     await until('old segments are gone', async () => (await orders.stream()).beginIndex > 0);
-    // From here on nothing else goes, so that both streams have the same events.
+    // Stops further deletions, so that both streams have the same events.
     await orders.setStream({ maxEvents: null, maxAgeMs: 86_400_000 });
     const group = ['consume', '-g', 'workers', '--stream', 'orders', '-l', '100'];
     const consumed = await cluster.command(cluster.node(1), group);
     assert.equal(consumed.code, 0, consumed.stderr);
     const [parentId] = idsOf(await eventsIn(orders));
     await orders.produce({ namespace: '/orders/child', parentId });
-    // A group writes down a moment later that it has passed events which its filter leaves out.
+    // A consumer group commits its progress past filtered-out events with a short delay.
     await until('the webhook has passed all events', async () => (await orders.webhook('shop').info()).lag === 0);
     const backup = await backedUp(cluster, 'orders');
     const expected = await eventsIn(orders);
@@ -77,7 +77,7 @@ test(
     assert.deepEqual(await pauses(), ['', '']);
     await assert.rejects(copy.produce({ namespace: '/typed/1', data: '5' }), { code: 'SCHEMA_VIOLATION' });
 
-    // Its replicas are no worse than those of others, and the first stream is none of its business.
+    // The copy tolerates a node failure like any other stream, and is independent of the original.
     await cluster.node(3).kill('SIGKILL');
     assert.match((await copy.produce({ namespace: '/after' })).id, /^0{16}2402/);
     cluster.node(3).start();
@@ -91,13 +91,13 @@ test(
     const early = ['restore', backup, '--into', 'early', '--through', '2100'];
     const cut = await cluster.command(cluster.node(1), early);
     assert.equal(cut.code, 0, cut.stderr);
-    // Through the batch that holds it.
+    // The restore includes the whole batch that contains event 2100.
     assert.match(idsOf(await eventsIn(cluster.client({ stream: 'early' }))).at(-1) ?? '', /^0{16}2200/);
   }),
 );
 
 test(
-  'a restore that is interrupted leaves no stream that can be read, and the next one takes its place',
+  'an interrupted restore leaves no readable stream, and the next restore replaces it',
   withReadyCluster({}, async (cluster) => {
     const client = cluster.client();
     for (let at = 0; at < 50; at++) await client.produce({ namespace: '/a', data: String(at) });
@@ -118,7 +118,7 @@ test(
     const nameTaken = async (): Promise<unknown> =>
       await until('its name is taken', async () => (await client.streams()).length === 2);
     const broken = interruptedBy(async () => {
-      // A name that is taken only after the caller has given up would look like that of the next restore.
+      // If the name were reserved only after the caller failed, it would be mistaken for the next restore's.
       await nameTaken();
       throw new Error('the backup is gone');
     });
@@ -147,7 +147,7 @@ test(
 );
 
 test(
-  'a restored stream gets as many replicas as --replicas says, which goes only with --into',
+  '--replicas sets the replica count of a restored stream, and requires --into',
   withReadyCluster({}, async (cluster) => {
     const client = cluster.client();
     await client.produce({ namespace: '/a', data: 'kept' });

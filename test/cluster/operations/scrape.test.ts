@@ -7,7 +7,7 @@ import { until } from '../../support/until.js';
 
 const EVENTS = 50;
 
-/** What an operator's dashboards and alerts stand on. */
+/** The metric families that operators' dashboards and alerts depend on. */
 const FAMILIES: Readonly<Record<string, 'counter' | 'gauge' | 'histogram'>> = {
   flotilla_raft_term: 'gauge',
   flotilla_raft_is_leader: 'gauge',
@@ -31,7 +31,7 @@ const FAMILIES: Readonly<Record<string, 'counter' | 'gauge' | 'histogram'>> = {
 };
 
 test(
-  'a scrape that is compressed, as those of Prometheus are, leaves no warning of Node.js in the log',
+  'a gzip-compressed scrape, as Prometheus requests, logs no Node.js warning',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const node = cluster.node(1);
     const response = await fetch(`http://127.0.0.1:${node.port + 1000}/metrics`);
@@ -43,7 +43,7 @@ test(
 );
 
 test(
-  '/metrics of every node has what is promised, with values that fit what happened',
+  "every node's /metrics has the documented families, with values that match the traffic",
   withReadyCluster({}, async (cluster) => {
     for (const node of cluster.nodes) await traffic(node);
     const leader = await cluster.leader();
@@ -113,7 +113,7 @@ test(
 );
 
 test(
-  'from SIGTERM on a node is not ready, and says why, until it is gone',
+  'a node reports not ready, with the reason, from SIGTERM until it exits',
   withReadyCluster({}, async (cluster) => {
     const leader = await cluster.leader();
     const tail = leader.connect();
@@ -132,7 +132,7 @@ test(
       tail.close();
     }
     const seen = [...new Set(answers)];
-    // The first answers may still be those of before the signal arrived.
+    // The first responses may predate the signal.
     assert.deepEqual(
       seen.filter((answer) => answer !== '200 '),
       ['503 the node is stopping', undefined].filter((answer) => seen.includes(answer)),
@@ -143,7 +143,7 @@ test(
 );
 
 test(
-  'only so many streams have metrics of their own as --metrics-streams says',
+  '--metrics-streams limits the number of streams with per-stream metrics',
   withReadyCluster({ nodes: 1, args: ['--metrics-streams', '2'] }, async (cluster) => {
     for (const name of ['second', 'third']) await cluster.client().createStream(name);
     const labels = (await cluster.node(1).http('/metrics'))?.text.match(/(?<=stream=")\w+/g);
@@ -169,13 +169,13 @@ async function isLive(node: ClusterNode): Promise<void> {
 }
 
 interface Scrape {
-  /** The samples by family. */
+  /** The type of each metric family. */
   readonly kinds: ReadonlyMap<string, string>;
-  /** The value of a sample, labels included. */
+  /** Returns the value of a sample, given its name and labels. */
   value(sample: string): number;
 }
 
-/** Reads Prometheus' text format, strictly: any line that is none fails. */
+/** Parses the Prometheus text format strictly. Fails on any invalid line. */
 async function scrapeOf(node: ClusterNode): Promise<Scrape> {
   const answer = await node.http('/metrics');
   assert.equal(answer?.status, 200);

@@ -50,7 +50,7 @@ test(
 
 for (const signal of ['SIGTERM', 'SIGINT'] as const) {
   test(
-    `${signal} while the cluster is forming ends a node with 0`,
+    `a node exits 0 on ${signal} while the cluster is forming`,
     withCluster({}, async (cluster) => {
       const node = cluster.node(1);
       node.start();
@@ -108,7 +108,7 @@ async function leavesNoOrphan(
   const launcher = new CommandProcess(program, args, { cwd: ROOT });
   const state = (): string => `${launcher.stdout}${launcher.stderr}\n${processesOn(dataDir).join('\n')}`;
   for (const port of ports) await until(`the node on port ${port} is ready`, () => isReady(port), { state });
-  // The nodes, at least, can be told by their data directory.
+  // At least the nodes can be identified by the data directory in their command lines.
   assert.ok(processesOn(dataDir).length >= ports.length, state());
   launcher.kill(signal);
   await until('all processes are gone', () => processesOn(dataDir).length === 0, { state });
@@ -124,7 +124,7 @@ async function isReady(port: number): Promise<boolean> {
   }
 }
 
-/** The command lines of all processes that name this directory or namespace. */
+/** Returns the command lines of all processes that mention this directory or namespace. */
 function processesOn(mark: string): string[] {
   return readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))
@@ -133,13 +133,13 @@ function processesOn(mark: string): string[] {
         const line = readFileSync(join('/proc', pid, 'cmdline'), 'utf8').replaceAll('\0', ' ');
         return line.includes(mark) ? [`${pid} ${line}`] : [];
       } catch {
-        // It ended meanwhile.
+        // The process has exited in the meantime.
         return [];
       }
     });
 }
 
-/** The longest time without an acknowledgement since it was asked to watch. */
+/** Tracks the longest gap between acknowledgements since `begin`. */
 class Gaps {
   longestMs = 0;
   private lastMs = performance.now();

@@ -4,7 +4,7 @@ import { Cluster } from '../../support/processes/cluster.js';
 import { getOverTls } from '../../support/processes/secure-cluster.js';
 import { until } from '../../support/until.js';
 
-test('what callers and nodes do is told in the status log, and nothing that is secret', async (context) => {
+test('the status log records client and node activity, but no secrets', async (context) => {
   const cluster = await Cluster.plan({ isSecure: true, args: ['--status-log', 'status'] });
   context.after(() => cluster.close());
   await cluster.start();
