@@ -1,3 +1,5 @@
+/** Persists Raft logs, hard state, event index files and the node's identity. */
+
 export {
   actorsIn,
   DirectoryGuard,

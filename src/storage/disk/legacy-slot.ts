@@ -12,8 +12,8 @@ interface LegacySlot<Content> {
 }
 
 /**
- * Reads a binary slot of release a8c31cb, or returns undefined if the bytes are not one. Such a file needs no
- * conversion: ordinary writes replace its slots one at a time. See docs/internals/formats.md for the layout.
+ * Decodes a binary slot of release a8c31cb, or returns undefined if the bytes are not a valid slot. Such a file needs
+ * no conversion, because ordinary writes replace its slots one at a time. See docs/internals/formats.md for the layout.
  */
 export function decodeLegacySlot<Content>(bytes: Uint8Array): LegacySlot<Content> | undefined {
   if (bytes.byteLength < HEADER_BYTES) return undefined;

@@ -9,12 +9,12 @@ const INLINE_READ_BYTES = 64 * 1024;
 const inlineReads = new InlineReads();
 
 /**
- * Limits the reads of databases and files that this process has in libuv's thread pool. Writes need those threads
- * too, and the results of hundreds of reads would all arrive in one turn of the event loop.
+ * Limits this process's concurrent database and file reads in libuv's thread pool. Writes need those threads too, and
+ * the results of hundreds of reads would all arrive in one event loop iteration.
  */
 export const pooledReads = new Semaphore(4);
 
-/** The file system of the host. */
+/** The host's file system. */
 export const nodeFiles: FileSystem = {
   readFile: (path) => orUndefined(readFile(path)),
   async writeFile(path, content) {
@@ -62,7 +62,7 @@ class NodeFile implements DiskFile {
   }
 
   write(content: Uint8Array, position: number): void {
-    // A disk that runs full takes a part, and says why it took no more when it is asked again.
+    // A nearly full disk may accept a partial write, and reports the error only on the next call.
     for (let done = 0; done < content.byteLength; ) {
       done += writeSync(this.handle.fd, content, done, content.byteLength - done, position + done);
     }

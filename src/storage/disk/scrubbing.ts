@@ -3,17 +3,19 @@ import { FlotillaError } from '../../base/index.js';
 import { systemCodeOf } from './disk.js';
 import { isDamage, STORED_FORMAT } from './durable-files.js';
 
-/** Counts bytes that the scrub has read, and waits as long as its rate limit requires. Rejects once it has stopped. */
+/**
+ * Counts bytes that the scrub has read, and waits as long as the rate limit requires. Rejects if the scrub has stopped.
+ */
 export type Pace = (bytes: number) => Promise<void>;
 
-/** Is notified of corruption in files that hold no records. */
+/** Receives reports of corruption in files that hold no records. */
 export interface FileObserver {
   fileDamaged?(path: string, reason: string): void;
   fileRepaired?(path: string): void;
   fileNotRepaired?(path: string, reason: string): void;
 }
 
-/** Undefined if a file that this process relies on is corrupt, unreadable on the device, or in a foreign format. */
+/** Returns the result of a read, or undefined if the file is corrupt, unreadable (EIO) or in an unknown format. */
 export async function unlessCorrupt<Result>(reading: Promise<Result>): Promise<Result | undefined> {
   try {
     return await reading;

@@ -3,11 +3,11 @@ import type { DiskPressure } from '../../raft/index.js';
 import type { Clock, Logger, Timer } from '../../raft-group/index.js';
 import { type BallastFile, bytesToOpen } from './ballast-file.js';
 
-/** What the guard asks of the storage. */
+/** The storage statistics that the guard needs. */
 export interface WrittenStorage {
-  /** Bytes of records that were written so far. */
+  /** The total bytes of records written so far. */
   readonly bytesWritten: number;
-  /** Nothing is being written, or waits for it. */
+  /** Whether no write is running or queued. */
   readonly isIdle: boolean;
 }
 
@@ -22,31 +22,31 @@ export interface SpaceGuardOptions {
   readonly storage: WrittenStorage;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Size of a segment. */
   readonly segmentBytes: number;
-  /** --min-free-space. Default: what two segments take. */
+  /** The value of --min-free-space. Default: the space needed for two segments. */
   readonly minFreeBytes: number | undefined;
 }
 
-/** Space counts as enough again when there is this much more than what was too little: a node must not waver. */
+/**
+ * Hysteresis factor. Free space must reach this multiple of a threshold to clear the pressure, which prevents flapping.
+ */
 const RELIEF = 1.25;
 
-/** The file system is asked again before a program that writes 4 GB a second has used up what is to spare. */
+/** The worst-case fill rate, 4 GB/s. The next poll happens before that rate could use up the spare space. */
 const FILLING_BYTES_PER_MS = 4_000_000;
 const LONGEST_PAUSE_MS = 5000;
 
 /**
- * Watches how much space the disk has left, so that a node stops taking events before a write fails, which would end
- * it. The file system is asked now and then; in between, what has been taken in since counts as gone.
+ * Monitors free disk space, so that the node stops accepting events before a write fails and stops it. The file system
+ * is polled periodically, and bytes accepted since the last poll count as used.
  *
- * Below the threshold the disk is `low`, below half of it `full`: see disk-pressure.ts of
- * consensus for what that means. Half the threshold is what remains for all that
- * goes on even so, above all for opening segments to be read.
+ * Pressure is `low` below the threshold and `full` below half of it (see src/raft/disk-pressure.ts). The remaining half
+ * is reserved for operations that must continue, mainly opening segments for reads.
  */
 export class SpaceGuard {
   private readonly options: SpaceGuardOptions;
   private measuredFree = Number.POSITIVE_INFINITY;
-  /** Bytes of records that were taken in so far, and how many of them the last measurement has seen as gone. */
+  /** The total bytes of accepted records. `seen` is the part that the last measurement already reflects. */
   private taken = 0;
   private seen = 0;
   private threshold = 0;
@@ -60,39 +60,39 @@ export class SpaceGuard {
     this.options = options;
   }
 
-  /** Measures once, and goes on until it is stopped. */
+  /** Takes the first measurement, and keeps polling until stopped. */
   static async start(options: SpaceGuardOptions): Promise<SpaceGuard> {
     const guard = new SpaceGuard(options);
     await guard.check();
     return guard;
   }
 
-  /** How much the disk takes, as far as is known at this moment. */
+  /** The current estimate of the disk pressure. */
   get pressure(): DiskPressure {
     this.compare();
     return this.state;
   }
 
-  /** `tell` hears of every change from now on, perhaps while a record is being taken. */
+  /** Sets the callback for pressure changes. It may be called synchronously while a record is being accepted. */
   onPressure(tell: (level: DiskPressure) => void): void {
     this.onChange = tell;
   }
 
   /**
-   * What the disk has left, less what is on its way there or has to be written once more, and less what the
-   * ballast lacks: what a start was given of it is for reading, not for events.
+   * The measured free space minus pending writes, journaled records that must still be flushed, and the ballast's
+   * deficit. Space released from the ballast at startup is meant for reads, not for new events.
    */
   get freeBytes(): number {
     const { journaledBytes, missingBytes } = this.options.ballast;
     return this.measuredFree - (this.taken - this.seen) - journaledBytes - missingBytes;
   }
 
-  /** The free space below which it is too little. */
+  /** The free space below which the pressure is `low`. */
   get thresholdBytes(): number {
     return this.threshold;
   }
 
-  /** Messages for people that say what is wrong; none while there is space. */
+  /** Warnings for the operator. Empty if there is enough space. */
   get warnings(): string[] {
     if (this.pressure === 'ok') return [];
     const mebibytes = (bytes: number): string => `${(Math.max(0, bytes) / 2 ** 20).toFixed(1)} MiB`;
@@ -106,7 +106,7 @@ export class SpaceGuard {
     return this.options.ballast.bytes;
   }
 
-  /** A record of this size was taken into a log of the node. */
+  /** Accounts for a record of this size that was appended to one of the node's logs. */
   take(bytes: number): void {
     this.taken += bytes;
     this.compare();
@@ -119,7 +119,7 @@ export class SpaceGuard {
     await this.checking;
   }
 
-  /** Never rejects: a measurement that fails is logged, and the last one stays in force. */
+  /** Never rejects. A failed measurement is logged, and the previous value is kept. */
   private check(): Promise<void> {
     if (this.stopped) return Promise.resolve();
     this.checking ??= this.look().finally(() => {
@@ -130,7 +130,7 @@ export class SpaceGuard {
     return this.checking;
   }
 
-  /** Other programs may fill the disk; each look wakes an idle node. */
+  /** The poll interval. Polling detects other programs that fill the disk, but each poll wakes an idle node. */
   private get pauseMs(): number {
     const fillingMs = (this.freeBytes - this.threshold) / FILLING_BYTES_PER_MS;
     return Math.min(Math.max(LIMITS.spaceCheckMs, fillingMs), LONGEST_PAUSE_MS);
@@ -138,21 +138,21 @@ export class SpaceGuard {
 
   private async look(): Promise<void> {
     const { storage, ballast, segmentBytes, minFreeBytes, logger } = this.options;
-    // What was truncated before it was written never will be: with nothing under way, nothing is.
+    // Records that were truncated before being written never will be. If the storage is idle, none are pending.
     const written = storage.isIdle ? this.taken : Math.min(this.taken, storage.bytesWritten);
     try {
       this.measuredFree = await ballast.freeBytes();
       this.seen = written;
       this.threshold = minFreeBytes ?? 2 * bytesToOpen(Math.max(segmentBytes, ballast.largestLogBytes));
       this.compare();
-      // What it lacks counts as gone already, so this changes nothing for events.
+      // The ballast's deficit already counts as used, so refilling it does not reduce the space for events.
       if (ballast.missingBytes > 0) this.measuredFree -= await ballast.refill();
     } catch (error) {
       logger.warn({ reason: messageOf(error) }, 'failed to measure free disk space');
     }
   }
 
-  /** Tells of a change as soon as there is one. */
+  /** Recomputes the pressure and reports any change. */
   private compare(): void {
     const next = pressureOf(this.freeBytes, this.threshold, this.state);
     if (next !== this.state) this.changed(next);
@@ -178,7 +178,7 @@ export class SpaceGuard {
   }
 }
 
-/** `now`: as it was until now; it takes more space to rise than it took to fall. */
+/** `now` is the current level. Leaving a level requires more free space than entering it. */
 function pressureOf(freeBytes: number, threshold: number, now: DiskPressure): DiskPressure {
   const isBelow = (bound: number, was: boolean): boolean => freeBytes < (was ? RELIEF * bound : bound);
   if (isBelow(threshold / 2, now === 'full')) return 'full';

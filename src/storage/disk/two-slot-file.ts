@@ -11,31 +11,30 @@ export const TWO_SLOT_FILE_BYTES = 2 * SLOT_SPACING_BYTES;
 type SlotNumber = 0 | 1;
 
 interface Slot<Content> {
-  /** The valid slot with the greater one is the newer. */
+  /** The valid slot with the higher sequence is the newer one. */
   readonly sequence: number;
   readonly content: Content;
 }
 
 /**
- * A few numbers that change often and must never be lost: a preallocated file of
- * two slots, written in place. A crash tears at most the slot that was being
- * written, and the other one stands.
+ * Stores a small value that changes often and must never be lost. The file is preallocated with two slots, which are
+ * overwritten in place. A crash can tear only the slot being written, so the other stays valid.
  *
- * Slots are checked lines at bytes 0 and 4096, so that they never share a sector.
+ * Slots are checksummed lines at offsets 0 and 4096, so they never share a sector.
  */
 export class TwoSlotFile<Content> {
   readonly path: string;
   private readonly disk: Disk;
-  /** What each slot on disk must hold. */
+  /** The expected contents of each slot on disk. */
   private readonly slots: [Slot<Content>, Slot<Content>];
   private opened: DiskFile | undefined;
-  /** Of the last write. Every release increases it. */
+  /** The sequence number of the last write. Writes by any release increment it. */
   sequence: number;
-  /** The slot that is on disk. It is not written again before the other one is, so a crash finds it whole. */
+  /** The slot known to be durable. It is not overwritten until the other slot is durable, so it survives a crash. */
   private durable: SlotNumber;
   private unsyncedWrites = 0;
   private content: Content;
-  /** Whether both slots held the same when the file was opened. */
+  /** Whether both slots had the same sequence when the file was opened. */
   readonly agreed: boolean;
 
   private constructor(disk: Disk, path: string, newest: SlotNumber, slot: Slot<Content>, agreed: boolean) {
@@ -48,15 +47,15 @@ export class TwoSlotFile<Content> {
     this.agreed = agreed;
   }
 
-  /** Makes the file, fsynced, with both slots alike. The caller syncs the directory. */
+  /** Creates and fsyncs the file with two identical slots. The caller must fsync the directory. */
   static async create<Content>(disk: Disk, path: string, content: Content): Promise<void> {
     await disk.writeFile(path, encodeFile({ sequence: 1, content }));
   }
 
   /**
-   * What it holds is durable: a process that was killed may have left it in the system's memory only, and a power cut
-   * would take it back from whoever has acted on it. Throws DATA_LOSS where the file is missing or neither slot is
-   * valid.
+   * Opens the file and makes its content durable. A killed process may have left the content only in the page cache,
+   * and a power failure could otherwise undo it after it has been acted on. Throws DATA_LOSS if the file is missing or
+   * neither slot is valid.
    */
   static async open<Content>(disk: Disk, path: string): Promise<TwoSlotFile<Content>> {
     const file = await openExisting(disk, path);
@@ -67,8 +66,9 @@ export class TwoSlotFile<Content> {
         throw new FlotillaError('DATA_LOSS', `${path} is corrupt: neither of its two slots is valid`);
       const slots = new TwoSlotFile(disk, path, newest === first ? 0 : 1, newest, first?.sequence === second?.sequence);
       slots.opened = file;
-      // The newest slot is on disk before the other one is touched, unless its fsync had failed: Linux takes such
-      // pages for clean (Rebello et al., "Can Applications Recover from fsync Failures?"). So it is written again.
+      // The newest slot must be durable before the other is overwritten. After a failed fsync, Linux marks the pages
+      // clean without writing them (Rebello et al., "Can Applications Recover from fsync Failures?"), so the content is
+      // also written again.
       await file.sync();
       await slots.writeOlder(newest.content);
       return slots;
@@ -78,22 +78,21 @@ export class TwoSlotFile<Content> {
     }
   }
 
-  /** What was written last; after {@link open}, what the newest valid slot holds. */
+  /** The last content written, or the content of the newest valid slot after {@link open}. */
   get current(): Content {
     return this.content;
   }
 
   /**
-   * Overwrites the slot that is not {@link durable}, and makes it so. Damage to it
-   * then rolls the content back by one write; use it where that is harmless. One
-   * write at a time.
+   * Overwrites and fsyncs the slot that is not {@link durable}. Corruption of that slot rolls the content back by one
+   * write, so use this only if that is harmless. Calls must not overlap.
    */
   async writeOlder(content: Content): Promise<void> {
     this.note(content);
     await this.sync();
   }
 
-  /** Overwrites both slots in turn, each durable before the next: afterwards no single damage can roll it back. */
+  /** Writes and fsyncs one slot and then the other, so that one corrupt slot cannot roll the content back. */
   async writeBoth(content: Content): Promise<void> {
     await this.writeOlder(content);
     this.writeOther();
@@ -101,9 +100,8 @@ export class TwoSlotFile<Content> {
   }
 
   /**
-   * Hands the content to the operating system and returns: it survives the end
-   * of this process, and with the next {@link sync} a power cut. Until then each
-   * further note goes to the same slot.
+   * Writes the content without fsync. It survives a process crash, and after the next {@link sync} also a power
+   * failure. Until then, further calls overwrite the same slot.
    */
   note(content: Content): void {
     this.content = content;
@@ -112,12 +110,13 @@ export class TwoSlotFile<Content> {
     this.writeOther();
   }
 
-  /** Resolves when everything noted before is on disk. */
+  /** Resolves when all earlier writes are durable. */
   async sync(): Promise<void> {
     const covered = this.unsyncedWrites;
     if (covered === 0) return;
     await this.file.sync();
-    // What was noted meanwhile may be half way to the disk; the slots change places when a sync finds no such thing.
+    // A write made during the fsync may not be durable yet. The slots swap roles only after an fsync with no such
+    // write.
     if (this.unsyncedWrites !== covered) return;
     this.unsyncedWrites = 0;
     this.durable = this.durable === 0 ? 1 : 0;
@@ -133,14 +132,14 @@ export class TwoSlotFile<Content> {
     await opened?.close();
   }
 
-  /** Allows writing again after {@link close}. The content in memory still applies, so nothing is read. */
+  /** Allows writes again after {@link close}. The in-memory content is still current, so the file is not read. */
   async reopen(): Promise<void> {
     this.opened ??= await openExisting(this.disk, this.path);
   }
 
   /**
-   * Whether the file at the path holds what was written, which an open descriptor would not show. A slot that is
-   * written during the check is skipped.
+   * Whether the file holds what was written. Reads by path, because an open descriptor would not reveal a replaced
+   * file. Skips a slot that is written during the check.
    */
   async isIntact(): Promise<boolean> {
     const expected = [...this.slots];
@@ -150,7 +149,7 @@ export class TwoSlotFile<Content> {
     return expected.every((slot, at) => slot !== this.slots[at] || isStoredAs(found?.[at], slot));
   }
 
-  /** Atomically replaces the file with the content in memory. It must be closed. */
+  /** Atomically replaces the file with the in-memory content. The file must be closed. */
   async restore(): Promise<void> {
     assert(this.opened === undefined, 'an open file cannot be replaced');
     const slot = { sequence: ++this.sequence, content: this.content };
@@ -170,17 +169,17 @@ export class TwoSlotFile<Content> {
   }
 }
 
-/** What is in such a file, read without being able to write to it. */
+/** The result of reading a two-slot file without opening it for writes. */
 export interface SlotsOnDisk<Content> {
-  /** Of the newest valid slot; undefined where neither is valid. */
+  /** The content of the newest valid slot, or undefined if neither is valid. */
   readonly newest: Content | undefined;
-  /** Of that slot, or 0. */
+  /** The sequence number of the newest valid slot, or 0. */
   readonly sequence: number;
-  /** The slots that are not valid: 0, 1. */
+  /** The numbers (0 or 1) of the invalid slots. */
   readonly damaged: readonly number[];
 }
 
-/** Undefined where there is no such file. */
+/** Returns undefined if the file does not exist. */
 export async function readSlots<Content>(disk: Disk, path: string): Promise<SlotsOnDisk<Content> | undefined> {
   const bytes = await disk.readFile(path);
   if (bytes === undefined) return undefined;

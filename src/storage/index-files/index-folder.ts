@@ -5,7 +5,7 @@ import { type DiskFile, type FileObserver, type FileSystem, type Pace, systemCod
 import type { OpenFiles } from './open-files.js';
 import { UncachedIndexReader } from './uncached-reader.js';
 
-/** What the index folders of a node share. */
+/** Settings and resources shared by all index directories of a node. */
 export interface IndexFileSettings {
   readonly disk: FileSystem;
   readonly segmentBytes: number;
@@ -14,7 +14,7 @@ export interface IndexFileSettings {
   readonly mergeInThread?: ((directory: string, job: MergeJob, signal: AbortSignal) => Promise<void>) | undefined;
 }
 
-/** The directory `index` of a replica. It is created with its first file. */
+/** A replica's `index` directory, which is created when its first file is written. */
 export class StoredIndexFolder implements IndexFolder {
   readonly segmentBytes: number;
   readonly hasSpaceFor: IndexFolder['hasSpaceFor'];
@@ -52,7 +52,7 @@ export class StoredIndexFolder implements IndexFolder {
 
   private async readInPool(path: string, position: number, bytes: number): Promise<Uint8Array> {
     const content = await this.settings.openFiles.read(path, position, bytes).catch((cause) => failRead(path, cause));
-    // The read may have waited, and opened the file after the folder was closed.
+    // A queued read may have opened the file after `close` was called.
     if (this.isClosed) this.settings.openFiles.close(path);
     if (content?.byteLength === bytes) return content;
     throw new IndexFault('corrupt', `${path} is ${content === undefined ? 'missing' : 'truncated'}`);
@@ -101,7 +101,7 @@ export class StoredIndexFolder implements IndexFolder {
     this.paths.clear();
   }
 
-  /** Refuses new operations and waits for the running ones, so that the replica's directory can be moved. */
+  /** Rejects new operations and waits for the running ones, so that the replica's directory can be moved. */
   async close(): Promise<void> {
     this.isClosed = true;
     this.closeFiles();

@@ -11,7 +11,7 @@ export type MergeOutcome = Pick<IndexFault, 'kind' | 'message'> | null;
 
 const WORKER = import.meta.url.endsWith('.ts') ? './merge-worker.ts' : './merge-worker.js';
 
-/** Merges runs on a thread that ends with the merge, so that it uses no memory in between. */
+/** Merges index runs on a worker thread that exits afterwards, so that it uses no memory between merges. */
 export async function mergeInThread(directory: string, job: MergeJob, signal: AbortSignal): Promise<void> {
   const workerData: MergeRequest = { directory, job };
   const worker = new Worker(new URL(WORKER, import.meta.url), {

@@ -7,7 +7,7 @@ import { OpenFiles } from './open-files.js';
 
 const { directory, job } = workerData as MergeRequest;
 // The main thread has checked the disk space and chosen the runs.
-/** These descriptors come out of the process's reserve. */
+/** These files use the process's reserved descriptors. */
 const openFiles = new OpenFiles(nodeFiles, 12);
 const settings = { disk: nodeFiles, openFiles, segmentBytes: 0, hasSpaceFor: () => true };
 const folder = new StoredIndexFolder(directory, settings);

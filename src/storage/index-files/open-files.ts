@@ -10,7 +10,7 @@ interface OpenFile {
   isEvicted: boolean;
 }
 
-/** The index files of all streams that are kept open for reading. The least recently used one is closed first. */
+/** An LRU cache of open index files, shared by all streams. */
 export class OpenFiles {
   private readonly disk: Pick<Disk, 'openFile'>;
   private readonly limit: number;

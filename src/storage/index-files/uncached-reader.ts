@@ -4,7 +4,7 @@ import { LIMITS, messageOf } from '../../base/index.js';
 import { IndexFault, type IndexReader } from '../../stream/event-index/index.js';
 import { type Pace, systemCodeOf } from '../disk/index.js';
 
-/** One for each level of a run, and for the copies. */
+/** The number of buffered chunks: one for each B-tree level of a run, and one for the event copies. */
 const CHUNKS = 6;
 
 interface Chunk {
@@ -13,11 +13,11 @@ interface Chunk {
   readonly content: Uint8Array;
 }
 
-/** Reads an index directory for one check. It opens files by name, so it also notices one that was replaced. */
+/** Reads an index directory for a single verification pass. Opens files by name, so it also detects a replaced file. */
 export class UncachedIndexReader implements IndexReader {
   private readonly directory: string;
   private readonly pace: Pace;
-  /** What this check has read ahead, newest first. */
+  /** The read-ahead buffers, newest first. */
   private chunks: Chunk[] = [];
 
   constructor(directory: string, pace: Pace = async () => undefined) {
@@ -41,7 +41,7 @@ export class UncachedIndexReader implements IndexReader {
 
   private async load(name: string, wanted: number, bytes: number): Promise<Chunk> {
     const path = join(this.directory, name);
-    // Aligned, because copies and child blocks precede what points to them.
+    // Align the read, because event copies and child blocks precede the entries that point to them.
     const position = wanted - (wanted % LIMITS.scrubReadBytes);
     const buffer = Buffer.allocUnsafeSlow(Math.max(LIMITS.scrubReadBytes, wanted + bytes - position));
     let content: Uint8Array;

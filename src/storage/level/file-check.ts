@@ -41,7 +41,7 @@ async function firstFault(directory: string, { first, last }: IndexRange): Promi
   return undefined;
 }
 
-/** Adds the indexes in a write-ahead log to `logged`. It yields to the event loop, because the log can be large. */
+/** Adds the indexes in a write-ahead log to `logged`. Yields to the event loop, because the log can be large. */
 async function scanLog(path: string, logged: Set<number>): Promise<LogFault | undefined> {
   const steps = verifiedRecords(await readLog(path));
   for (let bytes = 0; ; ) {

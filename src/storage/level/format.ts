@@ -1,6 +1,6 @@
 import { crc32c } from '@node-rs/crc32';
 
-/** Reads LevelDB's encodings from first to last. Throws a RangeError where there is less than asked for. */
+/** Reads LevelDB's encodings sequentially. Throws a RangeError if the input ends early. */
 export class FormatReader {
   private readonly bytes: Uint8Array;
   private at = 0;
@@ -13,7 +13,7 @@ export class FormatReader {
     return this.at >= this.bytes.byteLength;
   }
 
-  /** Seven bits a byte, the lowest first. */
+  /** Reads a varint: seven bits per byte, least significant first. */
   varint(): number {
     let value = 0;
     for (let scale = 1; scale < 2 ** 63; scale *= 128) {
@@ -25,7 +25,7 @@ export class FormatReader {
     throw new RangeError('unterminated varint');
   }
 
-  /** Bytes behind their number. */
+  /** Reads a length-prefixed byte string. */
   prefixed(): Uint8Array {
     return this.take(this.varint());
   }
@@ -37,7 +37,7 @@ export class FormatReader {
     return taken;
   }
 
-  /** So many bytes into `target`, from `offset` on. */
+  /** Copies the next `length` bytes into `target` at `offset`. */
   copy(length: number, target: Uint8Array, offset: number): void {
     for (let copied = 0; copied < length; copied++) {
       const byte = this.bytes[this.at++];
@@ -48,7 +48,9 @@ export class FormatReader {
   }
 }
 
-/** LevelDB turns the CRC-32C of what may itself hold one: 15 bits to the right, plus a constant. */
+/**
+ * LevelDB masks each CRC-32C, because the data may itself contain one. It rotates right by 15 bits and adds a constant.
+ */
 export function maskedChecksum(bytes: Uint8Array): number {
   return masked(crc32c(bytes));
 }
@@ -57,13 +59,13 @@ export function masked(crc: number): number {
   return (((crc >>> 15) | (crc << 17)) + 0xa282ead8) >>> 0;
 }
 
-/** LevelDB adds so much to a key: what was done when. */
+/** The size of the suffix that LevelDB appends to a key: the operation and the sequence number. */
 const KEY_SUFFIX_BYTES = 8;
 const INDEX_BYTES = 8;
 
 /**
- * The greatest index with a key that is not behind the given one, as LevelDB keeps it. Where LevelDB makes one up to
- * stand between two keys, it may be shorter than they are, and is then before all that begin with it.
+ * Returns the greatest index whose key sorts at or before a LevelDB internal key. A separator key that LevelDB
+ * generates may be shorter than a real key, and then sorts before all keys that start with it.
  */
 export function lastIndexUpTo(internalKey: Uint8Array, keyBytes = internalKey.byteLength): number {
   const given = Math.min(INDEX_BYTES, keyBytes - KEY_SUFFIX_BYTES);

@@ -1,3 +1,5 @@
+/** Implements the disk interface with the host's file system and LevelDB, and verifies LevelDB's files. */
+
 export { openLevelDatabase } from './level-database.js';
 export { liveTables } from './manifest.js';
 export { isThere, withMirror, withOriginalPath } from './mirror.js';

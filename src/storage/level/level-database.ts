@@ -16,14 +16,19 @@ import { type Hole, inspect, without } from './table-check.js';
 
 type Level = ClassicLevel<Uint8Array, Uint8Array>;
 
-/** LevelDB has one background thread. Further merges would only occupy libuv's threads while they wait for it. */
+/**
+ * LevelDB has one background thread. More concurrent compactions would only block libuv's threads while waiting for it.
+ */
 const merges = new Semaphore(2);
 
 export function createLevelDatabase(path: string, options: DatabaseOptions): Promise<DiskDatabase> {
   return openLevel(path, options, { createIfMissing: true, errorIfExists: true });
 }
 
-/** Never makes one: LevelDB takes a directory without `CURRENT` for a new database. See {@link inspect}. */
+/**
+ * Opens an existing database and never creates one, although LevelDB treats a directory without `CURRENT` as a new
+ * database. See {@link inspect} for the checks.
+ */
 export async function openLevelDatabase(path: string, options: DatabaseOptions): Promise<DiskDatabase> {
   const tables = await liveTables(path);
   if (options.required !== undefined) await requireLosslessRecovery(path, tables, options.required);
@@ -44,7 +49,7 @@ export async function openLevelDatabase(path: string, options: DatabaseOptions):
 const SMALL_TABLES = 8;
 const SMALL_TABLE_BYTES = 1024 * 1024;
 
-/** A LevelDB that was written to has a table or a byte of write-ahead log. */
+/** A LevelDB that has been written to has a table or a non-empty write-ahead log. */
 export async function levelDatabaseIsEmpty(path: string): Promise<boolean> {
   const files = (await readdir(path).catch(rethrowEnvironmentFailure)) ?? [];
   if (files.some((file) => file.endsWith('.ldb') || file.endsWith('.sst'))) return false;
@@ -55,7 +60,7 @@ class LevelDatabase implements DiskDatabase {
   private readonly path: string;
   private readonly level: Level;
   private holes: readonly Hole[];
-  /** Mean size of a value in the last read; the first read begins with a single value. */
+  /** The mean value size in the last read. Starts at infinity, so the first read fetches a single value. */
   private meanBytes = Number.POSITIVE_INFINITY;
 
   constructor(path: string, level: Level, holes: readonly Hole[]) {
@@ -66,7 +71,7 @@ class LevelDatabase implements DiskDatabase {
 
   async write(entries: readonly DatabaseEntry[], deleteFrom: number, deleteTo: number): Promise<void> {
     await this.put(entries, deleteFrom, deleteTo);
-    // What was written now is found before what a table has.
+    // Newly written keys shadow those in corrupt table blocks.
     if (deleteFrom <= deleteTo) this.holes = without(this.holes, deleteFrom, deleteTo);
     const [first, last] = [entries.at(0), entries.at(-1)];
     if (first !== undefined && last !== undefined) this.holes = without(this.holes, first.index, last.index);
@@ -84,8 +89,9 @@ class LevelDatabase implements DiskDatabase {
   }
 
   /**
-   * Reads by keys: the binding's iterators keep a copy of what they gave out last until JavaScript's part of them is
-   * collected, which knows nothing of those bytes. Readers of a long log would hold a gigabyte.
+   * Reads by key instead of using an iterator. The binding's iterators retain a copy of their last result until the
+   * JavaScript object is garbage collected, and the collector does not see that memory. Readers of a long log would
+   * hold a gigabyte.
    */
   async read(from: number, until: number, maxBytes: number): Promise<Uint8Array[]> {
     const hole = this.holes.find((each) => each.to >= from && each.from <= until);
@@ -95,7 +101,7 @@ class LevelDatabase implements DiskDatabase {
     for (let bytes = 0; bytes < maxBytes && from + values.length <= to; ) {
       const first = from + values.length;
       const fitting = Math.max(1, Math.ceil((maxBytes - bytes) / this.meanBytes));
-      // Larger ones may follow: so as many again as there are, and not at once all that would fit.
+      // Later values may be larger, so at most double the count instead of fetching all that seem to fit.
       const wanted = Math.min(fitting, Math.max(FIRST_ENTRIES, values.length), READ_ENTRIES, to - first + 1);
       for (const value of await this.getMany(first, wanted)) {
         if (value === undefined) return values;
@@ -121,9 +127,9 @@ class LevelDatabase implements DiskDatabase {
     }
   }
 
-  /** Reads by keys: an iterator looks at the block after the one that it is to end in. */
+  /** Reads by key, because an iterator also reads the block after the end of its range. */
   private async scanAroundHoles(visit: (entries: readonly DatabaseEntry[]) => void): Promise<void> {
-    // Opening has made tables of what the write-ahead log held.
+    // Opening the database converted the write-ahead log into tables.
     const tables = await liveTables(this.path);
     const last = Math.max(...tables.map((table) => table.last));
     for (let at = Math.min(...tables.map((table) => table.first)); at <= last; ) {
@@ -137,7 +143,10 @@ class LevelDatabase implements DiskDatabase {
     }
   }
 
-  /** The first index that has a value or begins a hole, of the next few; the one behind them where none does. */
+  /**
+   * Returns the first index in the next batch of keys that has a value or starts a hole, or else the index after that
+   * batch.
+   */
   private async nextFrom(at: number, last: number): Promise<number> {
     const hole = this.holes.find(({ to }) => to >= at);
     const end = Math.min(at + READ_ENTRIES, last + 1, hole?.from ?? last + 1);
@@ -152,16 +161,16 @@ class LevelDatabase implements DiskDatabase {
   }
 
   /**
-   * LevelDB writes its memory, which is all that the write-ahead log holds, as a
-   * table; it does so before it compacts any range, and this one is empty.
+   * LevelDB flushes its memtable, which holds the whole write-ahead log, to a table before compacting any range.
+   * Compacting an empty range therefore only flushes.
    */
   settle(): Promise<void> {
     return this.level.compactRange(NO_KEY, NO_KEY);
   }
 
   /**
-   * LevelDB merges only tables that overlap, and those of a log do not. Rewriting the first and last key unchanged
-   * creates a table that overlaps all of them. No other write may be in progress.
+   * LevelDB compacts only tables that overlap, and a Raft log's tables do not. Rewriting the first and last key
+   * unchanged creates a table that overlaps all of them. No other write may be in progress.
    */
   async merge(tables: readonly LiveTable[]): Promise<void> {
     const from = keyOf(Math.min(...tables.map(({ first }) => first)));
@@ -191,7 +200,7 @@ async function openLevel(
     const level: Level = new ClassicLevel(path, {
       keyEncoding: 'view',
       valueEncoding: 'view',
-      // Tables are compressed, in LevelDB's own thread; what is being written stays in the write-ahead log as it is.
+      // LevelDB compresses tables on its background thread. The write-ahead log stays uncompressed.
       compression: true,
       cacheSize: BLOCK_CACHE_BYTES,
       writeBufferSize: writeBufferBytes,
@@ -205,7 +214,7 @@ async function openLevel(
   }
 }
 
-/** LevelDB's own reason; DATA_LOSS where something that was there is missing or damaged. */
+/** Returns LevelDB's underlying error, or DATA_LOSS if a file is missing or corrupt. */
 function openFailure(path: string, error: unknown): unknown {
   const cause = isError(error) && error.cause !== undefined ? error.cause : error;
   const code = isError(cause) && 'code' in cause ? cause.code : undefined;
@@ -216,29 +225,28 @@ function openFailure(path: string, error: unknown): unknown {
 }
 
 /**
- * What a read of small records decompressed is kept for the next key, which lies
- * in the same block of 4 KiB as a rule. LevelDB divides it by sixteen, so that a
- * block of one large batch is not kept: what is hot is in the node's own cache.
+ * Caches decompressed blocks, because the next small record is usually in the same 4 KiB block. LevelDB splits the
+ * cache into 16 shards, so the block of one large batch does not fit. Hot records are in the node's own cache.
  */
 const BLOCK_CACHE_BYTES = 256 * 1024;
 
-/** Values that come over in one call of a read: how large they are is known from those before … */
+/** The maximum number of values per `getMany` call. Their size is estimated from the values read so far. */
 const READ_ENTRIES = 256;
-/** … and of the first ones only from the last read. */
+/** The maximum for a read's first call, whose size estimate comes only from the previous read. */
 const FIRST_ENTRIES = 8;
 
-/** LevelDB's values come over in one call; this bounds how many of the smallest ones. */
+/** The maximum number of entries per iterator call, which matters if values are very small. */
 const CHUNK_ENTRIES = 8192;
 
-/** Stands for a value in a damaged block. */
+/** A placeholder for a value in a corrupt block. */
 const UNREADABLE = new Uint8Array(0);
 
-/** Sorts behind every key that a record can have. */
+/** Sorts after every record key. */
 const NO_KEY = new Uint8Array(9).fill(0xff);
 
-/** Big-endian, so that LevelDB's order of keys is the order of indexes. */
+/** Keys are big-endian, so that LevelDB sorts them in index order. */
 function keyOf(index: number): Uint8Array {
-  // From Node's pool: a small array of its own is moved out of V8's heap when LevelDB looks at it.
+  // Use Node's buffer pool. A small standalone array would be moved off V8's heap when LevelDB accesses it.
   const key = Buffer.allocUnsafe(8);
   key.writeUInt32BE(Math.floor(index / 2 ** 32), 0);
   key.writeUInt32BE(index % 2 ** 32, 4);

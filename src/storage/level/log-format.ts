@@ -8,12 +8,12 @@ export interface LogFile {
   readonly fault: LogFault | undefined;
 }
 
-/** The first place in a log file that cannot be read. */
+/** The first unreadable position in a log file. */
 export interface LogFault {
   readonly offset: number;
   /** `cut`: the file ends inside a record. `corrupt`: a checksum or header is wrong. */
   readonly kind: 'cut' | 'corrupt';
-  /** An intact record starts after the fault, so an interrupted write cannot be the cause. */
+  /** Whether an intact record follows the fault, which rules out an interrupted write as the cause. */
   readonly isFollowed: boolean;
 }
 
@@ -35,7 +35,7 @@ export function parseLogFile(file: Uint8Array): LogFile {
   }
 }
 
-/** As {@link parseLogFile}, one record at a time. Returns the fault, if any. */
+/** Like {@link parseLogFile}, but yields one record at a time. Returns the fault, if any. */
 export function* verifiedRecords(file: Uint8Array): Generator<Uint8Array, LogFault | undefined> {
   const view = viewOf(file);
   let parts: Uint8Array[] = [];

@@ -5,19 +5,19 @@ import { rethrowEnvironmentFailure, systemCodeOf } from '../disk/index.js';
 import { FormatReader, lastIndexUpTo } from './format.js';
 import { parseLogFile } from './log-format.js';
 
-/** A table that LevelDB reads: what else lies in the directory, it deletes. */
+/** A table that the manifest lists. LevelDB deletes all other tables in the directory. */
 export interface LiveTable {
   readonly path: string;
   readonly level: number;
   readonly bytes: number;
-  /** The keys in it, as record indexes. */
+  /** The table's key range, as record indexes. */
   readonly first: number;
   readonly last: number;
 }
 
 /**
- * The tables of a database, as its manifest names them (LevelDB's doc/impl.md). Rejects with DATA_LOSS where `CURRENT`
- * or the manifest can't be made out: nothing is known to be sound in a database without a list of its tables.
+ * Returns the tables listed in a database's manifest (see LevelDB's doc/impl.md). Rejects with DATA_LOSS if `CURRENT`
+ * or the manifest is unreadable, because no data can be trusted without that list.
  */
 export async function liveTables(directory: string): Promise<LiveTable[]> {
   const tables = new Map<number, LiveTable>();
@@ -36,10 +36,10 @@ export async function liveTables(directory: string): Promise<LiveTable[]> {
   return [...tables.values()];
 }
 
-/** Codes for a file that is not there, or is no file, or stands on a part of the disk that can't be read. */
+/** Error codes for a file that is missing, is a directory or is on an unreadable sector. */
 const UNREADABLE = ['ENOENT', 'EISDIR', 'EIO'];
 
-/** Edits are fields behind numbers that say which (db/version_edit.cc). */
+/** An edit is a sequence of tagged fields (see LevelDB's db/version_edit.cc). */
 function applyEdit(directory: string, tables: Map<number, LiveTable>, edit: FormatReader): void {
   while (!edit.isAtEnd) {
     const field = edit.varint();
@@ -50,10 +50,10 @@ function applyEdit(directory: string, tables: Map<number, LiveTable>, edit: Form
       case 2: // write-ahead log
       case 3: // next file
       case 4: // last sequence
-      case 9: // write-ahead log before that
+      case 9: // previous write-ahead log
         edit.varint();
         break;
-      case 5: // where the next compaction of a level begins
+      case 5: // compaction pointer of a level
         edit.varint();
         edit.prefixed();
         break;
@@ -74,6 +74,6 @@ function addTable(directory: string, tables: Map<number, LiveTable>, edit: Forma
   const [level, number, bytes] = [edit.varint(), edit.varint(), edit.varint()];
   const [first, last] = [lastIndexUpTo(edit.prefixed()), lastIndexUpTo(edit.prefixed())];
   const path = join(directory, `${String(number).padStart(6, '0')}.ldb`);
-  // One that moves to another level is deleted and new in the same edit, deleted first.
+  // A table that moves to another level is deleted and then added again in the same edit.
   tables.set(number, { path, level, bytes, first, last });
 }

@@ -5,10 +5,10 @@ import { EnvironmentFailure, isEnvironmentFailure, systemCodeOf, unlessDamaged }
 import { liveTables } from './manifest.js';
 
 /**
- * Runs `action` on what looks like a folder of the node and may be written to. Opening a LevelDB writes: it makes a
- * table of the write-ahead log, replaces the manifest and deletes what is out of date; and a start writes to the files
- * beside it. So what is written in place is a copy, and everything else a link, of which no more is deleted than the
- * link.
+ * Runs `action` on a writable mirror of one of the node's directories, so that the original stays unchanged. Opening a
+ * LevelDB converts its write-ahead log into a table, replaces the manifest and deletes obsolete files, and startup
+ * writes to other files too. Files that are modified in place are therefore copied. The rest are symbolic links, so
+ * deleting them removes only the link.
  */
 export async function withMirror<Result>(
   path: string,
@@ -31,7 +31,7 @@ export async function withMirror<Result>(
   }
 }
 
-/** Reports a finding in a mirror under the node's own path. Only corruption becomes DATA_LOSS. */
+/** Rewrites an error from a mirror to show the original path. Only corruption becomes DATA_LOSS. */
 export function withOriginalPath(error: unknown, view: string, path: string): FlotillaError {
   if (error instanceof EnvironmentFailure) return error;
   const isCorrupt = ['LEVEL_CORRUPTION', 'EISDIR'].includes(systemCodeOf(error) ?? '');
@@ -73,7 +73,7 @@ async function mirror(path: string, view: string): Promise<void> {
   }
 }
 
-/** Files that a start may replace or delete, but never writes in place. */
+/** Files that startup may replace or delete, but never modifies in place. */
 const ONLY_READ = /^(\d+\.log|header|footer|checkpoint|namespaces)$/;
 /** LevelDB's lock and diagnostic log, and the files of the event index. */
 const NOT_NEEDED = /^(LOCK|LOG|LOG\.old|.*\.keys|.*\.events)$/;

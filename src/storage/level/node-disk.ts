@@ -18,5 +18,5 @@ const hostDisk: Disk = {
   isOfHost: true,
 };
 
-/** The host's file system, with LevelDB for databases. All its users share the process's limit of open files. */
+/** The host's file system, with LevelDB for databases. All its users share the process's open file limit. */
 export const nodeDisk: Disk = budgetedDisk(hostDisk, diskBudget(processBudget()));

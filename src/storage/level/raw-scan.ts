@@ -77,7 +77,7 @@ async function readableBytes(file: TableFile): Promise<Buffer> {
   return content;
 }
 
-/** A write is split only at block boundaries, so this makes every value contiguous. */
+/** Strips the header of each block. A write is split only at block boundaries, so every value becomes contiguous. */
 function withoutBlockHeaders(log: Buffer): Buffer {
   const parts: Buffer[] = [];
   for (let at = 0; at < log.byteLength; at += LOG_BLOCK_BYTES)

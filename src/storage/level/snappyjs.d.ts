@@ -1,4 +1,4 @@
 declare module 'snappyjs' {
-  /** Throws where the content is not what Snappy makes. */
+  /** Throws if the input is not valid Snappy data. */
   export function uncompress(compressed: Uint8Array, maxLength?: number): Uint8Array;
 }

@@ -5,22 +5,20 @@ import { logSizesIn, rethrowEnvironmentFailure, systemCodeOf } from '../disk/ind
 import { FormatReader, lastIndexUpTo, maskedChecksum } from './format.js';
 import type { LiveTable } from './manifest.js';
 
-/** What is damaged in a closed database, and how it can be opened all the same. */
+/** The corrupt ranges of a closed database, and the write buffer size that allows opening it safely. */
 export interface Inspection {
-  /** Ascending by where they begin. */
+  /** Sorted by start index. */
   readonly holes: readonly Hole[];
   readonly writeBufferBytes: number;
 }
 
 /**
- * LevelDB does not look at the checksums of what it reads from tables, and where keys or lengths are damaged it ends
- * the process (an assertion, or memory that no host has). So all tables are verified before it sees them, and what
- * stands in damaged blocks is not looked up.
+ * Verifies all tables before LevelDB opens them, so that keys in corrupt blocks are never looked up. LevelDB ignores
+ * table checksums, and a corrupt key or length crashes the process with an assertion or a huge allocation.
  *
- * What LevelDB reads by itself is what it merges: where it would have reason to
- * as soon as it is open, and something is damaged, this rejects with DATA_LOSS.
- * Lookups give it another, which needs keys that one table covers and only an
- * older one has; a segment's tables are not such.
+ * Compaction would read corrupt blocks anyway, so this rejects with DATA_LOSS if the database is corrupt and would
+ * compact on opening. Lookups can also trigger a compaction, but only for keys that one table covers and only an older
+ * table contains. That does not happen in a segment.
  */
 export async function inspect(
   path: string,
@@ -38,21 +36,24 @@ export async function inspect(
   return { holes, writeBufferBytes: buffer };
 }
 
-/** LevelDB merges level 0, where tables may overlap, once it has so many of them. */
+/** The number of tables in level 0, where they may overlap, that triggers a compaction. */
 const TABLES_TO_MERGE = 4;
-/** LevelDB merges level 1, where tables do not overlap, above this size; each further level takes ten times as much. */
+/**
+ * The size that triggers a compaction of level 1, where tables do not overlap. Each further level allows ten times as
+ * much.
+ */
 const LEVEL_BYTES = 10 * 1024 * 1024;
 
 /**
- * Whether LevelDB would read tables as soon as it is open. Opening makes one of each write-ahead log that the write
- * buffer takes.
+ * Whether LevelDB would compact tables right after opening. Opening adds one table per write-ahead log, provided that
+ * the log fits in the write buffer.
  */
 export function wouldMerge(tables: readonly LiveTable[], logs: number): boolean {
   if (tables.filter(({ level }) => level === 0).length + logs >= TABLES_TO_MERGE) return true;
   return tables.some((table) => {
     const sameLevel = tables.filter(({ level }) => level === table.level);
     const bytes = sameLevel.reduce((sum, each) => sum + each.bytes, 0);
-    // What nothing overlaps in the next level is moved there without reading it.
+    // A table that overlaps nothing in the next level is moved there without being read.
     const overlaps = tables.some(
       (next) => next.level === table.level + 1 && next.first <= table.last && next.last >= table.first,
     );
@@ -60,19 +61,22 @@ export function wouldMerge(tables: readonly LiveTable[], logs: number): boolean 
   });
 }
 
-/** What a byte of a write-ahead log may take in memory. A deletion takes most: 42 bytes for a key of ten. */
+/**
+ * The worst-case memtable size per byte of write-ahead log. A deletion is the worst case, at 42 bytes for a 10-byte
+ * key.
+ */
 const BYTES_IN_MEMORY = 5;
-/** LevelDB takes no more. */
+/** The largest write buffer that LevelDB accepts. */
 const WRITE_BUFFER_BYTES_MAX = 2 ** 30;
 
-/** Keys that are not to be looked up, because of the block that they would be found in. */
+/** A range of keys that must not be looked up, because their block is corrupt. */
 export interface Hole {
   readonly from: number;
   readonly to: number;
   readonly what: string;
 }
 
-/** What is left of holes where `from`..`to` is none. */
+/** Removes the range `from`..`to` from the holes. */
 export function without(holes: readonly Hole[], from: number, to: number): Hole[] {
   return holes
     .flatMap((hole) => [
@@ -83,8 +87,8 @@ export function without(holes: readonly Hole[], from: number, to: number): Hole[
 }
 
 /**
- * Reads a table and compares every block with its checksum, which LevelDB does
- * not (doc/table_format.md). Ascending.
+ * Verifies the checksum of every block in a table, which LevelDB does not do (see its doc/table_format.md). Returns the
+ * corrupt ranges in ascending order.
  */
 export async function holesIn(table: LiveTable): Promise<Hole[]> {
   const hole = (from: number, to: number, what: string): Hole => ({ from, to, what: `${table.path}: ${what}` });
@@ -95,7 +99,7 @@ export async function holesIn(table: LiveTable): Promise<Hole[]> {
     const damaged = await damagedBlocks(file, await dataBlocks(file, table));
     return damaged.map((block) => hole(block.from, block.to, `the block at ${block.offset} is corrupt`));
   } catch (error) {
-    // LevelDB itself misses a file before it reads any.
+    // LevelDB detects a missing table itself, before it reads any.
     if (systemCodeOf(error) === 'ENOENT') return [];
     if (error instanceof TableDamage || systemCodeOf(error) === 'EISDIR')
       return [hole(table.first, table.last, messageOf(error))];
@@ -107,7 +111,7 @@ export async function holesIn(table: LiveTable): Promise<Hole[]> {
 
 export class TableDamage extends Error {}
 
-/** A file that is to have so many bytes. */
+/** A table file with its expected size. */
 export class TableFile {
   readonly bytes: number;
   private readonly handle: FileHandle;
@@ -118,8 +122,8 @@ export class TableFile {
   }
 
   /**
-   * Undefined where that is not all within it, or on a part of the disk that can't be read: mapped, as LevelDB has it,
-   * that is a SIGBUS.
+   * Returns undefined if the range is outside the file or on an unreadable sector. LevelDB maps tables into memory, so
+   * such a read would raise SIGBUS there.
    */
   async read(offset: number, bytes: number): Promise<Buffer | undefined> {
     if (offset < 0 || offset + bytes > this.bytes) return undefined;
@@ -143,7 +147,7 @@ interface Block {
   readonly bytes: number;
 }
 
-/** A block with the key that stands for it, which is none before its last. */
+/** A block with its index key, which sorts at or after the block's last key. */
 interface NamedBlock extends Block {
   readonly lastIndex: number;
 }
@@ -155,12 +159,13 @@ interface DataBlock extends Block {
 
 const FOOTER_BYTES = 48;
 const MAGIC = 0xdb4775248b80fb57n;
-/** Each block is followed by how it is compressed (1 byte) and a checksum of both (4 bytes). */
+/** Each block is followed by its compression type (1 byte) and a checksum of both (4 bytes). */
 const TRAILER_BYTES = 5;
 const UNCOMPRESSED = 0;
 
 /**
- * Finds the blocks by the table's index. Throws {@link TableDamage} where what leads to the blocks is damaged itself.
+ * Locates the data blocks through the table's index. Throws {@link TableDamage} if the footer, index or filter is
+ * corrupt.
  */
 export async function dataBlocks(file: TableFile, table: LiveTable): Promise<DataBlock[]> {
   const footer = await file.read(file.bytes - FOOTER_BYTES, FOOTER_BYTES);
@@ -187,7 +192,8 @@ function blockOf(reader: FormatReader): Block {
 }
 
 /**
- * A block of keys and where what they stand for is; of each key, how much of the one before it shares, and the rest.
+ * Parses an index block, which maps keys to block locations. Each key is stored as the length of the prefix that it
+ * shares with the previous key, and the remaining bytes.
  */
 function blocksNamedIn(block: Uint8Array): NamedBlock[] {
   const restarts = viewOf(block).getUint32(block.byteLength - 4, true);
@@ -196,7 +202,7 @@ function blocksNamedIn(block: Uint8Array): NamedBlock[] {
   const blocks: NamedBlock[] = [];
   while (!reader.isAtEnd) {
     const [shared, own] = [reader.varint(), reader.varint()];
-    reader.varint(); // bytes of the value, which tells its own length
+    reader.varint(); // the value's length, which is not needed
     reader.copy(own, key, shared);
     blocks.push({ lastIndex: lastIndexUpTo(key, shared + own), offset: reader.varint(), bytes: reader.varint() });
   }
@@ -220,7 +226,7 @@ function isSound(content: Buffer, from: number, bytes: number): boolean {
   return maskedChecksum(content.subarray(from, end)) === content.readUInt32LE(end);
 }
 
-/** They lie one behind the other, and are read many at a time. */
+/** Returns the corrupt blocks. Blocks are contiguous, so each read covers many of them. */
 async function damagedBlocks(file: TableFile, blocks: readonly DataBlock[]): Promise<DataBlock[]> {
   const damaged: DataBlock[] = [];
   for (let first = 0, end = 0; first < blocks.length; first = end) {
@@ -251,8 +257,8 @@ function endOf({ offset, bytes }: Block): number {
   return offset + bytes + TRAILER_BYTES;
 }
 
-/** Checksums of so many bytes take half a millisecond, which holds nothing else up. */
+/** Checksumming this many bytes takes half a millisecond, so it does not stall the event loop. */
 const READ_BYTES = 1024 * 1024;
 
-/** The longest key that a table of ours has is the name of the filter. */
+/** The longest key in these tables is the filter's name. */
 const KEY_BYTES_MAX = 256;
