@@ -4,7 +4,7 @@ import type { Handlers } from '../rpc/index.js';
 import type { AccessUseCases, TokenUseCases } from '../service/index.js';
 import { permissionToProto, type proto } from '../wire/index.js';
 
-/** proto/flotilla/v1/access_service.proto. */
+/** Implements proto/flotilla/v1/access_service.proto. */
 export function accessHandlers(
   access: AccessUseCases,
   tokens: TokenUseCases,
@@ -49,12 +49,12 @@ export function accessHandlers(
   };
 }
 
-/** Without the port. */
+/** Strips the port from IP:PORT. */
 function addressOf(peer: string): string {
   return peer.slice(0, peer.lastIndexOf(':'));
 }
 
-/** What they have in common; the hashes stay here. */
+/** Maps the fields that API keys and users share. Secret and password hashes are never returned. */
 function accountToProto({ name, permissions, rateLimits = [], createdMs }: ApiKey | User): proto.ApiKey & proto.User {
   return {
     name,

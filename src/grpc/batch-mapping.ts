@@ -20,11 +20,11 @@ import {
 
 /** A request that carries a batch. */
 export interface BatchRequest extends proto.AppendRequest {
-  /** What came of its body where it was looked at before, away from the event loop; then there are no events. */
+  /** The result of validating the batch on a worker thread. If set, `events` is empty. */
   readonly taken?: PackedBody | FlotillaError | undefined;
 }
 
-/** Throws INVALID_ARGUMENT, and what came of the body away from the event loop. */
+/** Throws INVALID_ARGUMENT, or the validation error from the worker thread. */
 export function batchFromProto(request: BatchRequest, arrival: Arrival): NewBatch {
   const { stream, producer } = request;
   const content = contentFromProto(request);
@@ -36,7 +36,7 @@ export function batchFromProto(request: BatchRequest, arrival: Arrival): NewBatc
   return { stream, content, conditions, stamp, incarnation, firstSentAfterMs };
 }
 
-/** Throws INVALID_ARGUMENT. */
+/** Throws INVALID_ARGUMENT if the content is malformed. */
 export function contentFromProto({
   events,
   packed,
@@ -53,7 +53,7 @@ export function contentFromProto({
   return { kind: 'packed', packed };
 }
 
-/** A batch of a Produce stream: what is wrong with one does not concern the others. */
+/** Maps one batch of a Produce stream. Errors are returned, not thrown, so that other batches are unaffected. */
 export function numberedFromProto(
   request: proto.ProduceRequest & Pick<BatchRequest, 'taken'>,
   arrival: Arrival,
@@ -88,5 +88,5 @@ export function answerToProto(answer: ProduceAnswer): proto.ProduceResponse {
   }
 }
 
-/** What is about no batch. */
+/** The request id of responses that do not refer to a batch. */
 const NO_REQUEST = '0';

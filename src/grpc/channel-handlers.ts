@@ -4,7 +4,7 @@ import type { Handlers } from '../rpc/index.js';
 import type { ChannelUseCases } from '../service/index.js';
 import type { proto } from '../wire/index.js';
 
-/** proto/flotilla/v1/channel_service.proto. */
+/** Implements proto/flotilla/v1/channel_service.proto. */
 export function channelHandlers(channels: ChannelUseCases): Handlers<typeof proto.ChannelServiceDefinition> {
   return {
     createChannel: async (request, { caller }) => ({ channel: channelToProto(await channels.create(caller, request)) }),

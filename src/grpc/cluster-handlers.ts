@@ -2,7 +2,7 @@ import { type ChannelSecurity, type Handlers, RpcClient } from '../rpc/index.js'
 import type { AskNode, ClusterUseCases, NodeRole } from '../service/index.js';
 import { proto, SPOKEN_VERSIONS } from '../wire/index.js';
 
-/** How long a node that does not answer may hold up the picture of the cluster. */
+/** How long an unresponsive node may delay the cluster status. */
 const ASK_TIMEOUT_MS = 500;
 
 const ROLES: Readonly<Record<NodeRole, proto.NodeRole>> = {
@@ -13,7 +13,7 @@ const ROLES: Readonly<Record<NodeRole, proto.NodeRole>> = {
   learner: proto.NodeRole.LEARNER,
 };
 
-/** proto/flotilla/v1/cluster_service.proto. */
+/** Implements proto/flotilla/v1/cluster_service.proto. */
 export function clusterHandlers(cluster: ClusterUseCases): Handlers<typeof proto.ClusterServiceDefinition> {
   return {
     listMembers: async (_, { caller }) => {
@@ -53,7 +53,7 @@ export function clusterHandlers(cluster: ClusterUseCases): Handlers<typeof proto
   };
 }
 
-/** Asks another node for its status. Concurrent requests share a call, because each call opens a connection. */
+/** Requests another node's status. Concurrent requests share a call, because each call opens a connection. */
 export function askNodeOver(security: ChannelSecurity | undefined): AskNode {
   const ask = askingOver(security);
   const inFlight = new Map<number, ReturnType<AskNode>>();
@@ -75,7 +75,7 @@ const askingOver =
       const [role = 'unknown'] = (Object.keys(ROLES) as NodeRole[]).filter((each) => ROLES[each] === status.role);
       return { ...status, role };
     } catch {
-      // Whatever kept it from answering, its row says that it did not.
+      // Any failure is reported as an unreachable node.
       return undefined;
     } finally {
       client.close();

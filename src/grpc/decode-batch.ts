@@ -40,7 +40,7 @@ export interface BatchResult {
   readonly refusal?: ErrorRecord;
 }
 
-/** Decodes a server's large batches through `run`, which calls {@link runBatchTask} on some thread. */
+/** Decodes a server's large batches through `run`, which calls {@link runBatchTask}, usually on a worker thread. */
 export function largeBatches(limits: WorkerLimits, run: (task: BatchTask) => Promise<BatchResult>): LargeRequests {
   const decode = async (large: LargeRequest): Promise<AnyBatchRequest> => {
     const { request, taken, refusal } = await run({ request: large, limits });
@@ -67,8 +67,8 @@ function carriesBatch(path: string): boolean {
 }
 
 /**
- * Does for one large request what else the event loop does for a small one: returns it without its events, and with
- * what came of them. Throws where nothing of it can be told.
+ * Decodes and validates a large request, as the event loop does for a small one. Returns the request with the
+ * validation result in place of its events. Throws if the error cannot be attributed to a single batch.
  */
 export function decodeBatch({ path, schema, bytes, compression }: LargeRequest, limits: WorkerLimits): AnyBatchRequest {
   const plain = compression === undefined ? bytes : inflate(compression, bytes, limits.messageBytesMax);
@@ -94,8 +94,8 @@ export function decodeBatch({ path, schema, bytes, compression }: LargeRequest, 
 }
 
 /**
- * What stands for a batch of a Produce stream of which some value is refused: it has its number, and the other batches
- * are not touched. Undefined for bytes that are no message: then nothing is certain of what follows, either.
+ * Builds a placeholder for a rejected batch of a Produce stream. It keeps the request id, so other batches are
+ * unaffected. Returns undefined for a malformed message, because the rest of the stream cannot be trusted either.
  */
 export function refusedBatch(path: string, bytes: Uint8Array, error: FlotillaError): AnyBatchRequest | undefined {
   if (path !== PRODUCE || isMalformed(error)) return undefined;
@@ -103,5 +103,5 @@ export function refusedBatch(path: string, bytes: Uint8Array, error: FlotillaErr
   return { requestId, stream: '', events: [], packed: undefined, producer: undefined, conditions: [], taken: error };
 }
 
-/** Number of its field. */
+/** The field number of `request_id`. */
 const REQUEST_ID = 1;

@@ -2,7 +2,7 @@ import type { Handlers } from '../rpc/index.js';
 import type { AggregateUseCases, ProjectionStatus, ProjectionUseCases } from '../service/index.js';
 import type { proto } from '../wire/index.js';
 
-/** proto/flotilla/v1/aggregate_service.proto. */
+/** Implements proto/flotilla/v1/aggregate_service.proto. */
 export function aggregateHandlers(aggregates: AggregateUseCases): Handlers<typeof proto.AggregateServiceDefinition> {
   return {
     saveSnapshot: async (request, { caller }) => ({
@@ -12,7 +12,7 @@ export function aggregateHandlers(aggregates: AggregateUseCases): Handlers<typeo
   };
 }
 
-/** proto/flotilla/v1/projection_service.proto. */
+/** Implements proto/flotilla/v1/projection_service.proto. */
 export function projectionHandlers(useCases: ProjectionUseCases): Handlers<typeof proto.ProjectionServiceDefinition> {
   return {
     acquireProjection: async (request, { caller }) => ({

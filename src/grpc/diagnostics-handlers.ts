@@ -6,7 +6,7 @@ import { findingFromProto, findingToProto, proto } from '../wire/index.js';
 /** Longer than a node waits for its disk while it prepares a report. */
 const REPORT_TIMEOUT_MS = 4000;
 
-/** proto/flotilla/v1/diagnostics_service.proto. */
+/** Implements proto/flotilla/v1/diagnostics_service.proto. */
 export function diagnosticsHandlers(service: DiagnosticsUseCases): Handlers<typeof proto.DiagnosticsServiceDefinition> {
   return {
     getDiagnostics: async (request, { caller }) => {

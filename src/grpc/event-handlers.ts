@@ -7,7 +7,7 @@ import { answerToProto, batchFromProto, contentFromProto, numberedFromProto } fr
 import type { ProduceHandler } from './multiplex/multiplex-produce-session.js';
 import type { ReadHandlers } from './multiplex/multiplex-session.js';
 
-/** proto/flotilla/v1/event_service.proto. */
+/** Implements proto/flotilla/v1/event_service.proto. */
 export function eventHandlers(events: EventUseCases): Handlers<typeof proto.EventServiceDefinition> {
   return {
     append: async (request, call) => ({
@@ -25,7 +25,7 @@ export function eventHandlers(events: EventUseCases): Handlers<typeof proto.Even
   };
 }
 
-/** Plain events. A wrapper of the response stream must forward this object unchanged. */
+/** A pre-encoded response with plain events. Wrappers of the response stream must forward it unchanged. */
 class EncodedReadResponse extends EncodedMessage implements proto.ReadResponse {
   readonly content = undefined;
 }
@@ -54,10 +54,10 @@ export function readHandlers(events: EventUseCases): ReadHandlers {
   };
 }
 
-/** Their positions are the protocol's numbers. */
+/** Indexed by the protocol's enum values. */
 const CONSISTENCIES: readonly Consistency[] = ['default', 'confirmed', 'local'];
 
-/** Throws INVALID_ARGUMENT. */
+/** Throws INVALID_ARGUMENT for an unknown consistency or a timestamp in seconds. */
 export function readFromProto(request: proto.ReadRequest): ReadRequest {
   const consistency = CONSISTENCIES[request.consistency];
   if (consistency === undefined)

@@ -17,7 +17,7 @@ import { batchFromProto } from './batch-mapping.js';
 import { filterToProto } from './channel-handlers.js';
 import { deliveriesToProto, responseOf, settledToProto, settlementFromProto } from './member-mapping.js';
 
-/** proto/flotilla/v1/group_service.proto. */
+/** Implements proto/flotilla/v1/group_service.proto. */
 export function groupHandlers(groups: GroupUseCases): Handlers<typeof proto.GroupServiceDefinition> {
   return {
     createGroup: async ({ stream, name, settings, start }, { caller }) => ({
@@ -57,7 +57,7 @@ export function groupHandlers(groups: GroupUseCases): Handlers<typeof proto.Grou
             return onRequest(requestFromProto(message, call));
           }),
         answer: (answer) => {
-          // A handler that blocks its process cannot answer pings, but its lease is still valid.
+          // A handler that blocks its process cannot respond to pings, but its lease is still valid.
           if (answer.kind === 'joined') call.allowSilence?.(answer.group.settings.ackTimeoutMs);
           if (answer.kind === 'changed') call.allowSilence?.(answer.ackTimeoutMs);
           return stream.send(answerToProto(answer, isPacked));
@@ -74,7 +74,7 @@ export function groupHandlers(groups: GroupUseCases): Handlers<typeof proto.Grou
   };
 }
 
-/** Their positions, less one, are the protocol's numbers. */
+/** The protocol's enum values are positions in `GROUP_ORDERS` plus one. 0 means unspecified. */
 const orderOf = (order: proto.GroupOrder): NewGroupSettings['order'] => {
   if (order === 0) return undefined;
   const known = GROUP_ORDERS[order - 1];

@@ -1,3 +1,5 @@
+/** Maps the gRPC client API to the transport-independent service. */
+
 import type { RpcServer } from '../rpc/server.js';
 import type { Service } from '../service/index.js';
 import { proto } from '../wire/index.js';
@@ -18,7 +20,7 @@ export { askNodeOver } from './cluster-handlers.js';
 export { largeBatches } from './decode-batch.js';
 export { remoteReportsOver } from './diagnostics-handlers.js';
 
-/** Opens the door for gRPC clients. */
+/** Registers the client-facing gRPC services on a server. */
 export function addClientServices(server: RpcServer, service: Service, foundedByA8c31cb: () => boolean): void {
   const { events, streams, cluster, backups, restores, groups, channels, webhooks, traces, access, tokens } = service;
   const legacy = new LegacyClients(foundedByA8c31cb);

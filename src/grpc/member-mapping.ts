@@ -42,7 +42,7 @@ function refusalOf(
   return { id, retryMs: outcome.value.afterMs || undefined, error: outcome.value.error || undefined };
 }
 
-/** `isPacked`: the member takes events that were not delivered before packed together. */
+/** `isPacked`: the consumer accepts first deliveries in the packed encoding. */
 export function deliveriesToProto(deliveries: readonly Delivery[], isPacked: boolean): proto.ConsumeResponse {
   const [first] = deliveries;
   if (isPacked && first !== undefined && deliveries.every(isPackable)) {
@@ -73,7 +73,7 @@ function outcomeToProto(outcome: Receipt | FlotillaError | undefined): proto.Set
   return { $case: 'failure', value: failureToProto(outcome) };
 }
 
-/** Any response except `joined`. */
+/** Builds any response except `joined`. */
 export function responseOf(response: proto.ConsumeResponse['response']): proto.ConsumeResponse {
   return { response, incarnation: '', tracksLeases: false };
 }

@@ -2,7 +2,7 @@ import type { Handlers } from '../rpc/index.js';
 import type { ScheduleUseCases } from '../service/index.js';
 import { eventToProto, type proto } from '../wire/index.js';
 
-/** proto/flotilla/v1/schedule_service.proto. */
+/** Implements proto/flotilla/v1/schedule_service.proto. */
 export function scheduleHandlers(schedule: ScheduleUseCases): Handlers<typeof proto.ScheduleServiceDefinition> {
   return {
     listScheduled: async (request, { caller, signal }) => {

@@ -19,7 +19,7 @@ import { proto } from '../wire/index.js';
 
 const { ViolationPolicy } = proto;
 
-/** proto/flotilla/v1/stream_service.proto. */
+/** Implements proto/flotilla/v1/stream_service.proto. */
 export function streamHandlers(streams: StreamUseCases): Handlers<typeof proto.StreamServiceDefinition> {
   return {
     createStream: async ({ stream, replicas, settings }, { caller }) => {
@@ -44,11 +44,11 @@ export function streamHandlers(streams: StreamUseCases): Handlers<typeof proto.S
   };
 }
 
-/** proto/flotilla/v1/namespace_service.proto. */
+/** Implements proto/flotilla/v1/namespace_service.proto. */
 export function namespaceHandlers(streams: StreamUseCases): Handlers<typeof proto.NamespaceServiceDefinition> {
   return {
     listNamespaces: async (request, stream, call) => {
-      // The list may take its time; that the node is there shows at once.
+      // The listing can be slow, so send the headers now to show that the node is alive.
       call.sendHeaders();
       for await (const page of streams.namespaces(call.caller, request, call.signal))
         await stream.send({ namespaces: page.map(summaryToProto) });
@@ -56,7 +56,7 @@ export function namespaceHandlers(streams: StreamUseCases): Handlers<typeof prot
   };
 }
 
-/** proto/flotilla/v1/trace_service.proto. */
+/** Implements proto/flotilla/v1/trace_service.proto. */
 export function traceHandlers(traces: TraceUseCases): Handlers<typeof proto.TraceServiceDefinition> {
   return {
     trace: async (request, stream, call) => {
@@ -67,7 +67,7 @@ export function traceHandlers(traces: TraceUseCases): Handlers<typeof proto.Trac
   };
 }
 
-/** proto/flotilla/v1/backup_service.proto. */
+/** Implements proto/flotilla/v1/backup_service.proto. */
 export function backupHandlers(
   backups: BackupUseCases,
   restores: RestoreUseCases,
@@ -98,7 +98,7 @@ export function backupHandlers(
   };
 }
 
-/** What is 0 stays as it is. */
+/** A value of 0 leaves the setting unchanged. */
 function changesFromProto({ maxEvents, maxBytes, maxAgeMs }: proto.StreamSettings): SettingsChanges {
   return {
     ...(maxEvents === 0 ? {} : { maxEvents }),

@@ -6,7 +6,7 @@ import { proto } from '../wire/index.js';
 import { filterToProto } from './channel-handlers.js';
 import { groupToProto, startFromProto } from './group-handlers.js';
 
-/** proto/flotilla/v1/webhook_service.proto. */
+/** Implements proto/flotilla/v1/webhook_service.proto. */
 export function webhookHandlers(webhooks: WebhookUseCases): Handlers<typeof proto.WebhookServiceDefinition> {
   return {
     createWebhook: async ({ settings, start, ...request }, { caller }) =>
@@ -60,7 +60,7 @@ function settingsFromProto(settings: proto.WebhookSettings | undefined): Webhook
   };
 }
 
-/** Their positions, less one, are the protocol's numbers. */
+/** Maps an enum value to `words[value - 1]`. 0 means unspecified. */
 function wordOf<Word extends string>(field: string, value: number, words: readonly Word[]): Word | undefined {
   const word = words[value - 1];
   if (value === 0 || word !== undefined) return word;

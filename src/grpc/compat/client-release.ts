@@ -1,6 +1,6 @@
 import { type CallContext, CLIENT_VERSION_HEADER } from '../../rpc/index.js';
 
-/** The two releases numbered 0.1.0. They need different answers to some identical requests. */
+/** The two releases numbered 0.1.0. They need different responses to some identical requests. */
 export type LegacyRelease = 'a8c31cb' | 'ad8c9e0';
 
 export type ClientTraits = Pick<CallContext, 'metadata' | 'windowBytes'>;
@@ -8,7 +8,7 @@ export type ClientTraits = Pick<CallContext, 'metadata' | 'windowBytes'>;
 /** Both 0.1.0 packages pin this version of grpc-js. */
 const LEGACY_USER_AGENT = 'grpc-node-js/1.14.7';
 
-/** Each of them announces a fixed HTTP/2 window that users cannot configure. */
+/** Each release announces a fixed HTTP/2 window that users cannot configure. */
 const RELEASE_BY_WINDOW = new Map<number | undefined, LegacyRelease>([
   [8 * 1024 * 1024, 'a8c31cb'],
   [3 * 1024 * 1024, 'ad8c9e0'],

@@ -1,16 +1,16 @@
 import { LIMITS } from '../../base/index.js';
 import type { ResponseStream } from '../../rpc/index.js';
 
-/** How long an answer that is not urgent waits for others to share its message. */
+/** How long a non-urgent response waits for others to share its message. */
 const LINGER_MS = 5;
 
-/** Packs the answers of one event loop turn into as few messages as possible, in order and under flow control. */
+/** Packs the responses of one event loop iteration into as few messages as possible, in order, with flow control. */
 export class AnswerQueue<Answer> {
   private readonly stream: ResponseStream<{ answers: Answer[] }>;
   private readonly sizeOf: (answer: Answer) => number;
   private readonly answers: Answer[] = [];
   private bytes = 0;
-  /** Pending while the connection takes no more messages. */
+  /** Pending while the connection accepts no more messages. */
   blocked: Promise<void> | undefined;
   private immediate: NodeJS.Immediate | undefined;
   private linger: NodeJS.Timeout | undefined;
@@ -31,7 +31,7 @@ export class AnswerQueue<Answer> {
     return this.answers.length;
   }
 
-  /** Returns a promise if an answer added now would have to wait in memory. */
+  /** Returns a promise if a response added now would have to be buffered. */
   whenOpen(): Promise<void> | undefined {
     return this.blocked ?? this.stream.whenOpen();
   }
@@ -47,14 +47,14 @@ export class AnswerQueue<Answer> {
     return this.blocked;
   }
 
-  /** Sends the queued answers, and drops all later ones. */
+  /** Sends the queued responses, and drops all later ones. */
   async end(): Promise<void> {
     this.isClosed = true;
     this.flush();
     await this.blocked;
   }
 
-  /** Drops the queued answers and all later ones. */
+  /** Drops the queued responses and all later ones. */
   close(): void {
     this.isClosed = true;
     this.answers.length = 0;

@@ -21,7 +21,7 @@ interface SessionOptions {
 
 const PRODUCE = '/flotilla.v1.EventService/Produce';
 
-/** Estimated size of an answer. */
+/** The estimated size of a response. */
 const ANSWER_BYTES = 256;
 
 const CALL_ENDED = new FlotillaError('CANCELLED', 'the call has ended');
@@ -141,7 +141,10 @@ export class MultiplexProduceSession implements ProduceCarrier {
     }
   }
 
-  /** The stream's status may imply that unanswered batches were not proposed, so a call in doubt must end first. */
+  /**
+   * The stream's status may imply that unacknowledged batches were not proposed, so calls with an unknown outcome must
+   * end first.
+   */
   private async abort(error: unknown): Promise<void> {
     this.failure = error;
     for (const call of this.calls.values()) this.options.nested.paced(() => call.end(error));
@@ -155,7 +158,7 @@ export class MultiplexProduceSession implements ProduceCarrier {
   }
 }
 
-/** A view would keep the requests of other calls in memory for as long as its own stream takes. */
+/** Copies the request if necessary, because a view would keep other calls' requests in memory while this one waits. */
 function owned(view: Uint8Array, isAlone: boolean): Buffer {
   const { buffer, byteOffset, byteLength } = view;
   const fillsBuffer = isAlone && byteLength + LIMITS.messageSlackBytes >= buffer.byteLength;

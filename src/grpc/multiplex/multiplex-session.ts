@@ -17,18 +17,18 @@ export interface ReadHandlers {
 
 type Start = Extract<proto.CallCommand['action'], { $case: 'get' | 'read' }>;
 
-/** The audit log records a multiplexed call under the name of the plain one. */
+/** The audit log records a multiplexed call under the name of the equivalent plain method. */
 const METHODS = { get: '/flotilla.v1.EventService/Get', read: '/flotilla.v1.EventService/Read' } as const;
 
 /** Reads that start together finish together. Staggering them lets the client work while the node does. */
 const READS_PER_TURN = 16;
 
-/** Upper estimate of the encoded size of an answer without its response and error message. */
+/** An upper estimate of the encoded size of a `CallAnswer`, excluding its response and error message. */
 const ANSWER_OVERHEAD_BYTES = 32;
 
 const NO_RESPONSE = new Uint8Array(0);
 
-/** proto/flotilla/v1/multiplex_service.proto. */
+/** Implements proto/flotilla/v1/multiplex_service.proto. */
 export function multiplexHandlers(
   handlers: ReadHandlers,
   produce: ProduceHandler,
@@ -77,8 +77,8 @@ class MultiplexSession {
   }
 
   /**
-   * Never waits for the client to take answers: a revocation arrives in order with the requests, so a client that
-   * stopped reading could postpone it.
+   * Never waits for the client to read responses. A revocation is processed in order with the requests, so a client
+   * that stopped reading could otherwise postpone it.
    */
   execute(commands: readonly proto.CallCommand[]): Promise<void> | undefined {
     if (this.isClosed) return undefined;
@@ -138,7 +138,7 @@ class MultiplexSession {
     } catch (error) {
       this.finish(call, NO_RESPONSE, failureToProto(this.nested.failed(METHODS[action.$case], action.value, error)));
     }
-    // The call counts against the limits while its answer is queued.
+    // The call counts against the limits while its response is queued.
     if (answers.blocked !== undefined) await answers.blocked;
     end?.();
   }
@@ -153,7 +153,7 @@ class MultiplexSession {
     return open === undefined;
   }
 
-  /** Dropped gets are repeated one at a time, or most would be dropped again. The meter counts a call only once. */
+  /** Dropped gets are retried one at a time, or most would be dropped again. The rate limit counts each call once. */
   private repeatGet(call: CreditedCall, request: proto.GetRequest, context: ReadContext): Promise<void> {
     const repeated = this.lastRepeat.then(async () => {
       do {

@@ -56,7 +56,7 @@ export class ProduceCall implements DuplexStream<proto.ProduceRequest, proto.Pro
     } else this.end(tooManyBatches());
   }
 
-  /** Ends the requests. With an error, the queued ones are dropped. */
+  /** Stops accepting requests. With an error, the queued requests are dropped. */
   end(error?: unknown): void {
     this.ending = { error: this.ending?.error ?? error };
     if (error !== undefined) while (this.queue.length > 0) this.shift();
