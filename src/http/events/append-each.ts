@@ -6,7 +6,7 @@ import { problemOf } from '../server/problem.js';
 import { eventIn } from './event-texts.js';
 import { type JsonText, NDJSON_TYPE } from './json-texts.js';
 
-/** Each event is a batch of its own, and has a line of the answer, which comes while others are still being sent. */
+/** Appends each event as a separate batch, and streams one result line per event while the upload continues. */
 export function appendEach(events: EventUseCases, { names, body, caller }: Request, type: string): Answer {
   const { stream = '' } = names;
   const heldBytes = new Map<string, number>();
@@ -28,7 +28,7 @@ export function appendEach(events: EventUseCases, { names, body, caller }: Reque
     try {
       await events.produce(caller, { receive, answer });
     } catch (error) {
-      // Before the first result the whole request is refused. Later a last line says why there are no more of them.
+      // Before the first result, the whole request fails. After it, a final line reports the error.
       if (!isBegun || !(error instanceof FlotillaError)) throw error;
       await send(lineOf(problemOf(error)));
     }
@@ -40,7 +40,7 @@ function lineOf(result: Readonly<Record<string, unknown>>): string {
   return `${JSON.stringify(result)}\n`;
 }
 
-/** What is wrong with one event does not concern the others. */
+/** Builds a single-event batch. Errors are returned, not thrown, so that other events are unaffected. */
 function loneBatch(text: JsonText, type: string, stream: string): NewBatch | FlotillaError {
   try {
     const { event, isDurable } = eventIn(text, type);

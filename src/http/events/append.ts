@@ -32,7 +32,7 @@ export interface AppendQuery {
   readonly firstSentMsAgo?: number;
 }
 
-/** Appends what the body holds: as one batch, or each event by itself. */
+/** Appends the events in the body, either as one atomic batch or individually. */
 export async function append(events: EventUseCases, request: Request, query: AppendQuery): Promise<Answer> {
   const conditions = conditionsIn(request.headers);
   const key = request.headers['idempotency-key'];
@@ -58,7 +58,7 @@ export async function append(events: EventUseCases, request: Request, query: App
   }
 }
 
-/** The events of one call are stored, or none of them is. */
+/** The events of one request must be all durable or all non-durable. */
 export function contentOf(sent: readonly SentEvent[]): {
   readonly content: BatchContent;
   readonly isDurable: boolean;
@@ -69,7 +69,7 @@ export function contentOf(sent: readonly SentEvent[]): {
   return { content: { kind: 'events', events: sent.map(({ event }) => event) }, isDurable };
 }
 
-/** What the objects of an event take, and those of a pair of its metadata: often ten times as much as their JSON. */
+/** The memory overhead of a parsed event and of each metadata pair, often ten times the size of their JSON. */
 const EVENT_BYTES = 400;
 const PAIR_BYTES = 80;
 
@@ -96,7 +96,7 @@ export function receiptToJson({ firstId, lastId, deadLetters, ...receipt }: Rece
   return { ...ids, ...receipt, ...(deadLetters.length > 0 && { deadLetters }) };
 }
 
-/** The header comes once for each condition, of which Node.js makes one with commas between them. */
+/** Parses the `Append-Condition` header. It is sent once per condition, and Node.js joins the values with commas. */
 export function conditionsIn(headers: IncomingHttpHeaders): ConditionTerms[] {
   const text = headers['append-condition'];
   if (text === undefined) return [];
@@ -124,8 +124,8 @@ const KEY_LENGTH_MAX = 255;
 const PRODUCER_BITS = 53;
 
 /**
- * A key makes the batch the only one of a producer, whose id is made of the key and of who sends it: so the stream
- * knows it again, as it does that of any producer.
+ * Treats an idempotency key as a producer with a single batch. The producer id is a hash of the principal and the key,
+ * so the stream's normal deduplication applies.
  */
 function stampFor(
   key: string | string[] | undefined,
@@ -148,7 +148,7 @@ const KEY_FAILURES: { readonly [Code in ErrorCode]?: string } = {
   PRODUCER_EXPIRED: 'the key may have expired; this request appended nothing, but an earlier one may have succeeded',
 };
 
-/** The stream takes a key for a producer, and its refusals speak of one: the caller knows only the key. */
+/** Rewords producer errors in terms of the idempotency key, because the caller is unaware of the producer. */
 function inTermsOfKeys(error: unknown): unknown {
   const why = error instanceof FlotillaError ? KEY_FAILURES[error.code] : undefined;
   if (!(error instanceof FlotillaError) || why === undefined) return error;

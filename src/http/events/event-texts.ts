@@ -4,10 +4,10 @@ import { JSON_TYPE, type JsonText, NDJSON_TYPE } from './json-texts.js';
 export const CLOUD_EVENT_TYPE = 'application/cloudevents+json';
 export const CLOUD_EVENTS_TYPE = 'application/cloudevents-batch+json';
 
-/** Content types in which events come. */
+/** The content types accepted for events. */
 export const EVENT_TYPES: readonly string[] = [JSON_TYPE, NDJSON_TYPE, CLOUD_EVENT_TYPE, CLOUD_EVENTS_TYPE];
 
-/** One event of a body of this type. Throws INVALID_ARGUMENT, which says where it stands. */
+/** Parses one event of a body with this content type. Throws INVALID_ARGUMENT with the event's line or index. */
 export function eventIn({ text, number }: JsonText, type: string): SentEvent {
   const field = type === NDJSON_TYPE ? `line ${number}` : `events[${number - 1}]`;
   const isOurs = type === JSON_TYPE || type === NDJSON_TYPE;

@@ -2,17 +2,17 @@ import { isUtf8 } from 'node:buffer';
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 
 export const JSON_TYPE = 'application/json';
-/** A JSON text on each line. */
+/** One JSON text per line. */
 export const NDJSON_TYPE = 'application/x-ndjson';
 
-/** One of many JSON texts. */
+/** One JSON text from a body that contains several. */
 export interface JsonText {
   readonly text: string;
-  /** Which one it is, from 1 on: the line, or the element of the array. */
+  /** The one-based line number or array position. */
   readonly number: number;
-  /** What it takes of the body, with what stands between it and the one before. */
+  /** The number of body bytes that the text accounts for, including separators. */
   readonly bytes: number;
-  /** Nothing but blank lines, which mean nothing. */
+  /** Set for a run of blank lines, which are ignored. */
   readonly isBlank?: true;
 }
 
@@ -25,31 +25,31 @@ const [OPENING_BRACE, CLOSING_BRACE] = [0x7b, 0x7d];
 const SPACE = 0x20;
 const isSpace = (byte: number): boolean => byte === SPACE || byte === LINE_FEED || byte === 0x0d || byte === 0x09;
 
-/** Cuts what arrives piece by piece into texts, which JSON.parse takes one by one: a large body holds nobody up. */
+/** Splits a streamed body into JSON texts that are parsed separately, so a large body never blocks the event loop. */
 export interface JsonCutter {
-  /** The texts that end in this piece. Throws MESSAGE_TOO_LARGE where one is too long, and INVALID_ARGUMENT. */
+  /** Yields the texts that end in this chunk. Throws MESSAGE_TOO_LARGE if one is too long, or INVALID_ARGUMENT. */
   take(piece: Uint8Array): Generator<JsonText, void, void>;
-  /** The text that ends with the body. */
+  /** Yields the final text, if any, at the end of the body. */
   end(): Generator<JsonText, void, void>;
 }
 
-/** What has arrived of the next text. It is copied together: a body may come byte by byte. */
+/** Accumulates the next text in one buffer, because a body may arrive one byte at a time. */
 export class PendingText {
   private buffer = Buffer.allocUnsafe(PENDING_BYTES);
   private length = 0;
-  /** Of the last text. */
+  /** The number of the last completed text. */
   number = 0;
 
   get isEmpty(): boolean {
     return this.length === 0;
   }
 
-  /** Valid until more is added. */
+  /** Valid until the next {@link add}. */
   get bytes(): Buffer {
     return this.buffer.subarray(0, this.length);
   }
 
-  /** Throws MESSAGE_TOO_LARGE. */
+  /** Throws MESSAGE_TOO_LARGE if the text exceeds the event size limit. */
   add(piece: Uint8Array): void {
     const length = this.length + piece.byteLength;
     if (length > LIMITS.httpEventBytes)
@@ -66,7 +66,7 @@ export class PendingText {
     this.length = length;
   }
 
-  /** `separators`: how many bytes behind it were neither its own nor the next one's. */
+  /** Completes the text. `separators` is the number of delimiter bytes that follow it. */
   cut(separators = 0): JsonText {
     const { bytes } = this;
     if (!isUtf8(bytes)) throw invalidArgument(`body: is not UTF-8 in line or element ${this.number + 1}`);
@@ -79,7 +79,7 @@ export class PendingText {
 
 const PENDING_BYTES = 4096;
 
-/** Lines, each a text. However many blank ones are one: compressed they cost who sends them nothing. */
+/** Splits NDJSON into lines. Consecutive blank lines yield one item, because they compress to almost nothing. */
 export class LineCutter implements JsonCutter {
   private readonly pending = new PendingText();
 
@@ -99,7 +99,7 @@ export class LineCutter implements JsonCutter {
     if (!this.pending.isEmpty) yield this.pending.cut();
   }
 
-  /** Position of the next line that has something. */
+  /** Returns the position of the next non-whitespace byte, counting the lines that it skips. */
   private passBlank(piece: Uint8Array, from: number): number {
     let at = from;
     for (let byte = piece[at]; byte !== undefined && isSpace(byte); byte = piece[++at])
@@ -108,15 +108,15 @@ export class LineCutter implements JsonCutter {
   }
 }
 
-/** One text, or the elements of an array. Whatever else is wrong with them JSON.parse says. */
+/** Yields a single JSON value, or the elements of an array. Other syntax errors are left to `JSON.parse`. */
 export class ValueCutter implements JsonCutter {
   private readonly pending = new PendingText();
-  /** How many brackets and braces are open, that around all elements included. */
+  /** The number of open brackets and braces, including the outer array. */
   private depth = 0;
   private state: 'before' | 'value' | 'elements' | 'behind' = 'before';
   private inString = false;
   private escaped = false;
-  /** An element of the array has begun, or must follow because there was a comma. */
+  /** Whether an array element has started, or must follow because of a comma. */
   private isExpected = false;
 
   *take(piece: Uint8Array): Generator<JsonText, void, void> {
@@ -143,7 +143,7 @@ export class ValueCutter implements JsonCutter {
     if (this.state !== 'behind') yield this.pending.cut();
   }
 
-  /** Position behind its closing quote, or behind the piece. Most of a large body is strings. */
+  /** Returns the position after the closing quote, or the end of the chunk. This fast path covers most of a body. */
   private passString(piece: Uint8Array, from: number): number {
     let { escaped } = this;
     const { length } = piece;
@@ -161,7 +161,7 @@ export class ValueCutter implements JsonCutter {
     return length;
   }
 
-  /** Whether a text ends before this byte; undefined where it is a part of one. */
+  /** Returns true if a text ends before this byte, false for another delimiter, and undefined inside a text. */
   private onByte(byte: number): boolean | undefined {
     if (this.state === 'behind') throw invalidArgument('body: unexpected data after the array');
     if (this.state === 'before') {

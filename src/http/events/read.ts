@@ -62,7 +62,7 @@ export function isEventSource(headers: Request['headers']): boolean {
   return acceptsEventStream(headers) && ('last-event-id' in headers || headers['cache-control'] === 'no-cache');
 }
 
-/** Events in the form that the caller accepts. */
+/** Reads events in the format that the `Accept` header selects. */
 export function read(events: EventUseCases, request: Request, query: ReadQuery): Answer {
   const format = preferred(request.headers.accept, FORMATS);
   if (format === EVENT_STREAM_TYPE) return eventStream(events, request, query);
@@ -111,7 +111,7 @@ export function readOf({ stream = '' }: Request['names'], query: ReadQuery): Rea
   };
 }
 
-/** Throws INVALID_ARGUMENT. */
+/** Throws INVALID_ARGUMENT if the text is not a valid time. */
 export function timeOf(text: string | undefined, field: string): number | undefined {
   if (text === undefined) return undefined;
   try {
@@ -121,7 +121,7 @@ export function timeOf(text: string | undefined, field: string): number | undefi
   }
 }
 
-/** Sends one page, and the path of the next where there may be one. */
+/** Sends one page, with the path of the next page if the limit was reached. */
 async function sendPage(
   events: EventUseCases,
   { caller, signal, query, publicPath }: Request,
@@ -171,7 +171,7 @@ async function sendPage(
   });
 }
 
-/** Sends an array; the next page begins behind the `flotillaid` of the last one. */
+/** Sends a CloudEvents array. The next page starts after the `flotillaid` of the last event. */
 async function sendCloudEvents(
   events: EventUseCases,
   { caller, signal }: Request,
@@ -199,8 +199,8 @@ async function sendCloudEvents(
 }
 
 /**
- * All there is and will be, as browsers read it (`EventSource`). They dial anew with the id of the last event that they
- * had, and the query that they began with.
+ * Streams existing and future events as server-sent events. A browser's `EventSource` reconnects with its original
+ * query and the id of the last event that it received.
  */
 function eventStream(events: EventUseCases, request: Request, query: ReadQuery): Answer {
   const lastId = request.headers['last-event-id'];
@@ -242,7 +242,7 @@ function eventStream(events: EventUseCases, request: Request, query: ReadQuery):
   return { status: 200, contentType: EVENT_STREAM_TYPE, body, heartbeat: BEAT };
 }
 
-/** The position of a reader that began "from now" while the stream had no event. */
+/** The position of a reader that started with `fromNow` on an empty stream. */
 const NO_EVENT = '0';
 
 /** Marks a position inside the current state of a `latest` read. After any other position, every event follows. */
@@ -259,10 +259,10 @@ function messageOfState(event: Event): string {
   return `${eventsToText('sse', [event])}id: ${formatEventId(event.id)}${IN_STATE}\n\n`;
 }
 
-/** A comment. */
+/** An SSE comment, sent as a heartbeat. */
 const BEAT = ':\n\n';
 
-/** Tails that select the same are given the same array. */
+/** Caches encoded messages. Tails with the same filter receive the same array of events. */
 const MESSAGES = new WeakMap<readonly Event[], Uint8Array>();
 
 function messagesOf(events: readonly Event[]): Uint8Array {
@@ -271,7 +271,7 @@ function messagesOf(events: readonly Event[]): Uint8Array {
   return messages;
 }
 
-/** Messages with a name of their own: `onmessage` hears nothing of them. Without ids they move no position. */
+/** Uses named SSE events, which do not trigger `onmessage`. They have no ids, so the resume position is unchanged. */
 function textOfNonDurable({ events, dropped }: Heard): string {
   const before = dropped === 0 ? '' : `event: dropped\ndata: {"count":${dropped}}\n\n`;
   return (

@@ -1,4 +1,4 @@
-/** What the routes answer, for the OpenAPI document. test/cluster/api/http-properties.test.ts holds a node to it. */
+/** Response schemas for the OpenAPI document. test/cluster/api/http-properties.test.ts checks a node against them. */
 import { ACTIONS } from '../../base/index.js';
 import { GROUP_ORDERS, UNDELIVERABLE, WEBHOOK_FORMATS } from '../../machine/stream/index.js';
 import { EVENT } from './event-json-schema.js';
@@ -106,7 +106,7 @@ export const NAMESPACES = page('namespaces', object({ namespace: TEXT, count: CO
 export const CHANNEL = object({ name: TEXT, filter: FILTER, madeAt: count('log index at creation') });
 export const CHANNELS = page('channels', CHANNEL);
 
-// Groups and webhooks
+// Consumer groups and webhooks
 
 const DELIVERING = { filter: FILTER, order: ORDER, maxDeliveries: COUNT, backoffMs: COUNT, backoffMaxMs: COUNT };
 const PROGRESS = {

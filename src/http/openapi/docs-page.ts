@@ -3,7 +3,7 @@ import { createRequire } from 'node:module';
 import { packageFile } from '../../rpc/server.js';
 import type { Answer, Route } from '../routes/route.js';
 
-/** The script is all that the page needs, and what it may ask for is this server. */
+/** The API reference page. It needs only one script and sends requests only to this server. */
 const PAGE = `<!doctype html>
 <html lang="en">
 <head>
@@ -24,7 +24,7 @@ const SELECT_SERVER = `for (const name of ['server-url', 'default-api-server'])
   document.querySelector('rapi-doc').setAttribute(name, new URL('..', location.href).href.slice(0, -1));
 `;
 
-/** Scripts of this server only. The elements of the page bring their styles with them. */
+/** Allows only scripts from this server. RapiDoc's elements need inline styles. */
 const POLICY = [
   "default-src 'none'",
   "script-src 'self'",
@@ -36,7 +36,7 @@ const POLICY = [
   "frame-ancestors 'none'",
 ].join('; ');
 
-/** A page to read about the API and to try it, and one about gRPC. They need nothing from outside. */
+/** The interactive HTTP API reference and the gRPC reference. Neither loads external resources. */
 export function docsRoutes(): Route[] {
   const page = (body: string): Answer => ({
     status: 200,

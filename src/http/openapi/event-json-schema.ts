@@ -3,7 +3,7 @@ import type { Schema } from './schema.js';
 const TEXT = { type: 'string' } as const;
 const ID = { type: 'string', description: '25 digits, or COUNTER.ACTOR such as 12345.1' } as const;
 
-/** What an event is made of that a program sends; `newEventFromJson` checks it. */
+/** The fields of an event that a client sends. `newEventFromJson` validates them. */
 const NEW_EVENT_KEYS = {
   namespace: { type: 'string', description: 'such as /orders/7' },
   type: TEXT,
@@ -41,7 +41,7 @@ export const EVENT: Schema = {
   required: ['id', 'timestamp', 'namespace'],
 };
 
-/** What an event is in other people's words; `newEventFromCloudEvent` checks it. */
+/** An event in CloudEvents format. `newEventFromCloudEvent` validates it. */
 export const CLOUD_EVENT: Schema = {
   type: 'object',
   description: 'CloudEvents 1.0: the namespace is the subject, or the source if there is no subject',

@@ -9,10 +9,10 @@ const ABOUT =
   'cluster requires an API key or a token. See docs/guides/websockets.md for /v1/streams/{stream}/socket, ' +
   'and docs/guides/http.md for binary-mode CloudEvents. See also the [gRPC reference](protocol).';
 
-/** Of names in a path. */
+/** Example values for path parameters. */
 const EXAMPLES: Readonly<Record<string, string>> = { stream: 'default', id: '1.1' };
 
-/** The OpenAPI 3.1 document of these routes, made of the schemas by which they check what comes in. */
+/** Builds the OpenAPI 3.1 document from the same schemas that the routes use to validate requests. */
 export function openApiOf(routes: readonly Route[]): Record<string, unknown> {
   const paths: Record<string, Record<string, unknown>> = {};
   for (const { method, path, operation } of routes) {
@@ -27,7 +27,7 @@ export function openApiOf(routes: readonly Route[]): Record<string, unknown> {
       description: ABOUT,
       license: { name: 'Apache-2.0', identifier: 'Apache-2.0' },
     },
-    // Relative to /v1/openapi.json, so it also holds under the path prefix of a reverse proxy.
+    // Relative to /v1/openapi.json, so it also works under the path prefix of a reverse proxy.
     servers: [{ url: '..', description: 'The node that serves this document' }],
     paths,
     components: {
@@ -80,7 +80,7 @@ function bodiesOf(schemas: Readonly<Record<string, Schema>>): Record<string, unk
   return Object.fromEntries(bodies);
 }
 
-/** The least that passes, so that nobody who tries a call has to take anything out first. */
+/** Builds a minimal valid example, so that a request can be tried without editing it first. */
 function exampleOf({ examples: [example] = [], type, enum: words, minimum, ...parts }: Schema): unknown {
   if (example !== undefined) return example;
   const { items = {}, properties = {}, required = [], anyOf: [first] = [] } = parts;

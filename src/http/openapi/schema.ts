@@ -3,13 +3,13 @@ import { excerpt } from '../../event/index.js';
 
 type TypeName = 'string' | 'integer' | 'boolean' | 'array' | 'object' | 'null';
 
-/** As much of JSON Schema as requests need: the same object checks them and stands in the OpenAPI document. */
+/** The subset of JSON Schema that requests need. One object both validates requests and documents them in OpenAPI. */
 export interface Schema {
   readonly type?: TypeName | readonly TypeName[];
   readonly description?: string;
-  /** What the API's page begins with; without any it has the keys that are required. */
+  /** Prefills requests in the API reference. Without examples, only the required keys are filled in. */
   readonly examples?: readonly unknown[];
-  /** For the document only: {@link checkValue} does not look at it. */
+  /** For documentation only. {@link checkValue} ignores it. */
   readonly anyOf?: readonly Schema[];
   readonly enum?: readonly string[];
   readonly minimum?: number;
@@ -17,7 +17,7 @@ export interface Schema {
   readonly items?: Schema;
   readonly properties?: Readonly<Record<string, Schema>>;
   readonly required?: readonly string[];
-  /** What the values of other keys are; absent: there are none. */
+  /** The schema of all other keys. If absent, other keys are rejected. */
   readonly additionalProperties?: Schema;
 }
 
@@ -28,7 +28,7 @@ interface TypeOf {
   readonly null: null;
 }
 
-/** What a value is once {@link checkValue} has let it pass. */
+/** The TypeScript type of a value that has passed {@link checkValue}. */
 export type ValueOf<S> = S extends { readonly enum: readonly (infer Each)[] }
   ? Each
   : S extends { readonly type: 'array'; readonly items: infer Item }
@@ -48,14 +48,14 @@ type ValuesOf<Schemas> = { readonly [Key in keyof Schemas]: ValueOf<Schemas[Key]
 
 type RequiredOf<S> = S extends { readonly required: readonly (infer Name extends string)[] } ? Name : never;
 
-/** Throws INVALID_ARGUMENT, which names `field` and what is in it, unless the value is what the schema asks for. */
+/** Validates a value against a schema. Throws INVALID_ARGUMENT with the path of the invalid part under `field`. */
 export function checkValue<S extends Schema>(schema: S, value: unknown, field: string): ValueOf<S> {
   return check(schema, value, field) as ValueOf<S>;
 }
 
 /**
- * Returns the value with its fixed words in their defined case. Arrays and objects are updated in place. It recurses no
- * deeper than the schema does, however deeply the value is nested.
+ * Returns the value with enum strings normalized to their declared case. Arrays and objects are updated in place. The
+ * recursion depth is limited by the schema, however deeply the value is nested.
  */
 function check(schema: Schema, value: unknown, field: string): unknown {
   const types = schema.type === undefined ? [] : [schema.type].flat();
@@ -97,7 +97,7 @@ function placeOf(field: string, key: string): string {
   return field === BODY ? key : `${field}.${key}`;
 }
 
-/** What a request's body is called; its keys are named without it. */
+/** The field name of a request body in error messages. Its keys are reported without this prefix. */
 export const BODY = 'body';
 
 const NOUNS: Readonly<Record<TypeName, string>> = {
@@ -128,12 +128,12 @@ function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** The parameters of a query: each is a text, a whole number, true or false, or comes as often as it likes. */
+/** Query parameter schemas. Each parameter is a string, an integer, a boolean, or an array if it can be repeated. */
 export type Parameters = Readonly<Record<string, Schema>>;
 
 export type QueryOf<P> = Partial<ValuesOf<P>>;
 
-/** Throws INVALID_ARGUMENT, which names the parameter. */
+/** Throws INVALID_ARGUMENT, naming the parameter, if one is unknown or invalid. */
 export function parseQuery<P extends Parameters>(parameters: P, query: URLSearchParams): QueryOf<P> {
   const values: Record<string, unknown> = {};
   for (const name of new Set(query.keys())) {
@@ -150,7 +150,7 @@ export function parseQuery<P extends Parameters>(parameters: P, query: URLSearch
   return values as QueryOf<P>;
 }
 
-/** What can't be converted stays a text, which {@link check} refuses. */
+/** A value that cannot be converted stays a string, which {@link check} then rejects. */
 function converted({ type }: Schema, text: string): unknown {
   if (type === 'integer' && /^-?\d{1,16}$/.test(text)) return Number(text);
   if (type === 'boolean') return parseBoolean(text) ?? text;

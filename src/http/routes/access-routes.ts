@@ -232,12 +232,12 @@ export function tokenRoutes({ tokens }: Service): Route[] {
   ];
 }
 
-/** What is left out is no bound. */
+/** Fills in omitted lists as empty, which means unrestricted. */
 function whole({ actions, streams = [], namespaces = [], groups = [] }: ValueOf<typeof PERMISSIONS.items>) {
   return { actions, streams, namespaces, groups };
 }
 
-/** The hashes stay here. */
+/** Omits the secret and password hashes. */
 function accountToJson({ name, permissions, rateLimits = [], createdMs }: ApiKey | User): Record<string, unknown> {
   return { name, permissions, rateLimits: rateLimits.map(formatRateLimit), created: new Date(createdMs).toISOString() };
 }

@@ -35,7 +35,7 @@ const ROUTES = [
   diagnosticsRoutes,
 ];
 
-/** Everything below /v1, and the document and the page that tell of it. */
+/** All routes under /v1, including the OpenAPI document and the API reference. */
 export function apiRoutes(service: Service): Route[] {
   const routes = ROUTES.flatMap((of) => of(service));
   const run: Route['run'] = async () => json(200, openApiOf(routes));

@@ -88,7 +88,7 @@ const UNPARK_QUERY = {
 const CHANNELS = '/v1/streams/{stream}/channels';
 const GROUPS = '/v1/streams/{stream}/groups';
 
-/** The stream, and the name of its group or channel; names that are not in the path are empty. */
+/** Returns the stream name and the consumer group or channel name. Names that are not in the path are empty. */
 export function named({ stream = '', name = '' }: Request['names']): {
   readonly stream: string;
   readonly name: string;
@@ -251,7 +251,7 @@ function resetRoute(groups: Service['groups']): Route {
   );
 }
 
-/** For members that can't keep a stream open: what they are given is answered for in another call. */
+/** Routes for consumers that cannot keep a stream open. They pull in one request and acknowledge in another. */
 function memberRoutes(groups: Service['groups']): Route[] {
   return [
     apiRoute(

@@ -7,9 +7,9 @@ import type { JsonSocket } from '../websocket/json-socket.js';
 
 export type Method = 'GET' | 'POST' | 'PATCH' | 'DELETE';
 
-/** A request, as routes see it. */
+/** The request object that route handlers receive. */
 export interface Request {
-  /** What stands in the path where the route has a name in braces. */
+  /** The path parameters, by the names in braces in the route's path. */
   readonly names: Readonly<Record<string, string>>;
   readonly query: URLSearchParams;
   /** The path as the caller sees it, including the prefix of a reverse proxy. Build links from it. */
@@ -19,77 +19,77 @@ export interface Request {
   readonly caller: Caller;
   /** IP address of the caller. */
   readonly address: string;
-  /** Aborted when the caller is gone, or has its answer. */
+  /** Aborted when the caller disconnects or the response is complete. */
   readonly signal: AbortSignal;
-  /** Where it asks for a websocket. */
+  /** Set if the request is a WebSocket upgrade. */
   readonly upgrade: Upgrade | undefined;
-  /** Monotonic: the request was sent later than this. */
+  /** A lower bound on the monotonic time at which the request was sent. */
   readonly sentAfterMs: number;
 }
 
 export interface Send {
-  /** Sends a piece. A promise where the caller's pace has to be waited for: CANCELLED when the caller is gone. */
+  /** Sends a chunk. Returns a promise for backpressure, which rejects with CANCELLED if the caller disconnects. */
   (piece: string | Uint8Array): Promise<void> | undefined;
-  /** A promise where a piece would wait in memory, because callers have not taken what was sent to them. */
+  /** Returns a promise if a chunk would be buffered because callers have not read earlier responses. */
   readonly whenOpen: () => Promise<void> | undefined;
 }
 
 export interface Answer {
   readonly status: number;
   readonly contentType: string;
-  /** Further ones. */
+  /** Additional headers. */
   readonly headers?: Readonly<Record<string, string>>;
-  /** The whole text, or a function that sends it in pieces; until the first one the request can still be refused. */
+  /** The whole text, or a function that streams it. The request can still be rejected until the first chunk is sent. */
   readonly body: string | ((send: Send) => Promise<void>);
-  /** Sent every 15 s between pieces, so that nobody takes the connection for dead. */
+  /** Sent every 15 s between chunks, so that the connection is not mistaken for dead. */
   readonly heartbeat?: string;
 }
 
-/** What the OpenAPI document tells of a route that has one. */
+/** The OpenAPI description of a route. */
 export interface Operation {
-  /** The same call over gRPC, by which the log names it: `StreamService/CreateStream`. */
+  /** The equivalent gRPC method, which identifies the call in logs, such as `StreamService/CreateStream`. */
   readonly call: string;
-  /** Its name, where it is not that of the call. */
+  /** The operation id. Default: derived from `call`. */
   readonly id?: string;
   readonly summary: string;
-  /** It takes also callers that do not say who they are: NOBODY. */
+  /** Also accepts callers without a credential, as `NOBODY`. */
   readonly isOpen?: true;
-  /** It is a websocket, of which OpenAPI knows nothing. */
+  /** Marks a WebSocket route, which OpenAPI cannot describe. */
   readonly isSocket?: true;
   readonly query?: Parameters;
   readonly headers?: Readonly<Record<string, Schema>>;
   /** Schemas by content type. */
   readonly body?: Readonly<Record<string, Schema>>;
-  /** What it answers as JSON; absent: an empty object. */
+  /** The schema of the JSON response. Default: an empty object. */
   readonly answer?: Schema;
-  /** Schemas by content type; that of NDJSON describes one line. */
+  /** The schemas of other responses by content type. The NDJSON schema describes one line. */
   readonly otherAnswers?: Readonly<Record<string, Schema>>;
 }
 
-/** What a caller may do that has opened a websocket, and what is told of it. */
+/** The operations that a WebSocket route uses to accept, authenticate and audit its connection. */
 export interface Upgrade {
-  /** Rejects with CANCELLED where it was none after all. */
+  /** Completes the handshake. Rejects with CANCELLED if the handshake is invalid. */
   readonly accept: () => Promise<JsonSocket>;
   /** IP:PORT of the caller. */
   readonly address: string;
-  /** Lets it say who it is once it is connected. Throws UNAUTHENTICATED. */
+  /** Authenticates the caller after it has connected. Throws UNAUTHENTICATED if the credential is invalid. */
   readonly authenticate: (credential: string) => Caller;
-  /** Hears how each call ended that it makes, by the name that it has over gRPC. */
+  /** Reports the outcome of each call on the socket, by its gRPC method name. */
   readonly onAnswered: (call: string, code: ErrorCode | 'OK') => void;
 }
 
 export interface Route {
   readonly method: Method;
-  /** As OpenAPI writes it: `/v1/streams/{stream}`. */
+  /** An OpenAPI path template, such as `/v1/streams/{stream}`. */
   readonly path: string;
   readonly operation?: Operation;
-  /** Its response is constant, so it is served under any `Host`. */
+  /** Marks a route whose response is constant, so it is served under any `Host`. */
   readonly isLiveness?: true;
-  /** Resolves with nothing where a websocket has had its answers. */
+  /** Resolves to undefined if the request was served as a WebSocket. */
   readonly run: (request: Request) => Promise<Answer | undefined>;
 }
 
-/** A route of the API, whose query is parsed by what the OpenAPI document tells of it. */
+/** Creates an API route that parses its query with the schemas of its OpenAPI operation. */
 export function apiRoute<const P extends Parameters = Record<never, never>>(
   method: Method,
   path: string,
@@ -109,7 +109,7 @@ export function json(status: number, value: unknown, contentType = JSON_TYPE): A
   return { status, contentType, body: `${stringifyJson(value)}\n` };
 }
 
-/** Writes an object with one list that may be long, and behind it what is known only then. */
+/** Streams a JSON object with one potentially long array, followed by fields that are known only at the end. */
 export class JsonList {
   private readonly send: Send;
   private before: string;
@@ -153,7 +153,7 @@ export interface Found {
   readonly routes: ReadonlyMap<string, Route>;
 }
 
-/** Finds what is served at a path. The names that it returns are still percent-encoded. */
+/** Finds the routes for a path. The path parameters that it returns are still percent-encoded. */
 export class Router {
   private readonly places = new Map<string, Place>();
 

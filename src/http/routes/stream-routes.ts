@@ -135,7 +135,7 @@ function named({ stream = '' }: Request['names']): { readonly stream: string } {
   return { stream };
 }
 
-/** The path of the page that begins behind a name. */
+/** Returns a function that builds the path of the page after a given name. */
 export function nextPath(path: string, query: URLSearchParams): (after: string) => string {
   return (after) => {
     const next = new URLSearchParams(query);
@@ -154,7 +154,7 @@ export function linkedPage<Item extends { readonly name: string }>(
   return { items, next: next === '' ? undefined : path(next) };
 }
 
-/** Answers with a list that comes in parts, and the path of the next page where there may be one. */
+/** Streams a list that arrives in parts, with the path of the next page if the limit was reached. */
 export function listAnswer<Item>(
   name: string,
   parts: AsyncIterable<readonly Item[]>,
@@ -166,7 +166,7 @@ export function listAnswer<Item>(
   }: {
     readonly limit: number;
     readonly toJson: (item: Item) => unknown;
-    /** What the next page begins behind. */
+    /** Returns an item's pagination key. The next page starts after the last item's key. */
     readonly keyOf: (item: Item) => string;
     readonly path: (after: string) => string;
   },

@@ -4,8 +4,8 @@ import { Allowance } from '../../rpc/index.js';
 const REFUSAL = 'this node has reached its memory limit for HTTP request bodies; try again or use another node';
 
 /**
- * What some bodies may take. A body that is needed whole gives nothing back before it has arrived, so bodies that share
- * the bytes would wait for each other: a few of them may exceed the bound until they are answered.
+ * A memory budget for request bodies. A buffered body frees nothing until it is complete, so bodies that share a budget
+ * could deadlock. To prevent that, a few may overdraw it until their responses are sent.
  */
 interface Budget {
   readonly bytes: Allowance;
@@ -19,7 +19,7 @@ function budgetOf(bytes: number, overdrafts: number): Budget {
   };
 }
 
-/** Bounds what the bodies of all requests take. One principal has half of it at most, and one overdraft. */
+/** Limits the memory of all request bodies. One principal gets at most half of it, and one overdraft. */
 export class BodyMemory {
   private readonly bytes: number;
   private readonly all: Budget;
@@ -30,7 +30,7 @@ export class BodyMemory {
     this.all = budgetOf(bytes, LIMITS.httpOverdrafts);
   }
 
-  /** `signal` ends its waiting. */
+  /** Opens the share of one body. Aborting `signal` cancels its waits. */
   open(principal: string, signal: AbortSignal): BodyShare {
     const own = this.principals.get(principal) ?? { ...budgetOf(this.bytes / 2, 1), bodies: 0 };
     this.principals.set(principal, own);
@@ -41,7 +41,10 @@ export class BodyMemory {
   }
 }
 
-/** What one body holds. Its methods return a promise where it has to wait, which rejects as `Allowance.take` does. */
+/**
+ * The memory that one body holds. Methods return a promise if the body must wait. It rejects if the wait is aborted or
+ * the budget turns the request away.
+ */
 export class BodyShare {
   private readonly budgets: readonly Budget[];
   private readonly signal: AbortSignal;
@@ -56,7 +59,7 @@ export class BodyShare {
     this.onClosed = onClosed;
   }
 
-  /** Counts memory that is needed until the request is answered. */
+  /** Counts memory that is needed until the response is sent. */
   hold(bytes: number): Promise<void> | undefined {
     const isOpen = this.budgets.every((budget) => budget.bytes.isOpen);
     this.count(bytes);
@@ -77,7 +80,7 @@ export class BodyShare {
     for (const budget of this.budgets) budget.bytes.give(bytes);
   }
 
-  /** Gives back all that it still holds. Called once. */
+  /** Releases all remaining memory. Must be called only once. */
   close(): void {
     this.release(this.heldBytes);
     this.isClosed = true;

@@ -7,10 +7,10 @@ import { EncodingError, zstdFrames } from './zstd-frames.js';
 
 type Decoder = Transform & zlib.Zlib;
 
-/** Node.js has it from 22.15 on. */
+/** Available since Node.js 22.15. */
 const { createZstdDecompress } = zlib as typeof zlib & { createZstdDecompress?: (options: object) => Decoder };
 const ZSTD_WINDOW_LOG_MAX = 100;
-/** What `zstd` packs with, unless it is told to try harder. */
+/** The window size that `zstd` uses at its default compression level. */
 const ZSTD_WINDOW_LOG = 21;
 
 const PIECE_BYTES = 64 * 1024;
@@ -18,14 +18,14 @@ const PIECE_BYTES = 64 * 1024;
 const PADDING_BYTES = 1024 * 1024;
 
 interface Encoding {
-  /** What it remembers of a body. */
+  /** The size of the decoder's history window. */
   readonly windowBytes: number;
   readonly decoder: () => Decoder;
   /** Splits a body into parts that each need a new decoder. */
   readonly split?: typeof zstdFrames;
 }
 
-/** By the names that they have in `Content-Encoding`. */
+/** Keyed by the `Content-Encoding` name. */
 const ENCODINGS = new Map<string, Encoding>([
   ['gzip', { windowBytes: 2 ** 15, decoder: () => zlib.createGunzip({ chunkSize: PIECE_BYTES }) }],
 ]);
@@ -36,21 +36,21 @@ if (createZstdDecompress !== undefined)
     decoder: () => createZstdDecompress({ chunkSize: PIECE_BYTES, params: { [ZSTD_WINDOW_LOG_MAX]: ZSTD_WINDOW_LOG } }),
   });
 
-/** The pieces of a body as they were before its caller compressed it. */
+/** The decompressed chunks of a request body. */
 export interface Decoded {
   readonly pieces: AsyncIterator<Buffer>;
-  /** Memory that this takes beside the pieces. */
+  /** The memory that the decoder uses in addition to the chunks. */
   readonly windowBytes: number;
   readonly close: () => void;
 }
 
-/** Throws INVALID_ARGUMENT for an encoding that is not known. */
+/** Throws INVALID_ARGUMENT for an unsupported encoding. */
 export function decoded(request: IncomingMessage): Decoded {
   const name = request.headers['content-encoding']?.toLowerCase().replace(/^x-gzip$/, 'gzip') || 'identity';
   const encoding = ENCODINGS.get(name);
   if (encoding === undefined && name !== 'identity')
     throw invalidArgument(`content-encoding: must be ${[...ENCODINGS.keys()].join(' or ')}, or omitted`);
-  // Else the connection would go with the first failure, and the answer with it.
+  // Otherwise, the first error would destroy the connection before the error response is sent.
   const pieces: AsyncIterableIterator<Buffer> = request.iterator({ destroyOnReturn: false });
   if (encoding === undefined) return { pieces, windowBytes: 0, close: () => undefined };
   let decoder: Decoder | undefined;
@@ -92,7 +92,7 @@ async function* decodeWhole(input: AsyncIterable<Buffer>, decoder: Decoder): Asy
   }
 }
 
-/** Whether a body was not what its encoding says, by what went wrong when it was read. */
+/** Whether a read error means that the body did not match its content encoding. */
 export function isEncodingError(error: unknown): error is Error {
   return error instanceof Error && 'code' in error && /^Z(STD)?_/.test(String(error.code));
 }
@@ -101,10 +101,10 @@ export function acceptsGzip({ 'accept-encoding': accepted = '' }: IncomingHttpHe
   return preferred(String(accepted), ['gzip']) !== undefined;
 }
 
-/** What is written to it goes to the response. */
+/** Returns a stream that compresses its input into the response. */
 export function gzipTo(response: ServerResponse): Writable {
   const gzip = zlib.createGzip({ level: zlib.constants.Z_BEST_SPEED });
-  // `pipeline` would give the response more listeners than Node.js takes without a warning in the log.
+  // `pipeline` would add enough listeners to the response to trigger a MaxListenersExceededWarning.
   gzip.on('error', () => response.destroy()).pipe(response);
   finished(response, () => gzip.destroy());
   return gzip;

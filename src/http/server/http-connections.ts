@@ -31,7 +31,7 @@ export class HttpConnections {
     };
   }
 
-  /** Counts an API request until the result is called. Throws TOO_MANY_REQUESTS. */
+  /** Counts an API request until the returned function is called. Throws TOO_MANY_REQUESTS if its share is full. */
   admit(socket: Socket, kind: RequestKind): () => void {
     const release = this.shares[kind].claim(this.port.of(socket));
     if (release !== undefined) return release;
@@ -39,7 +39,7 @@ export class HttpConnections {
     throw budgetExhausted(kind, this.shares[kind]);
   }
 
-  /** Serves health, metrics or a static file. These are never refused, but above their share they can be evicted. */
+  /** Serves health, metrics or a static file. These are never rejected, but above their share they can be evicted. */
   async probe(socket: Socket, serve: () => Promise<unknown>): Promise<void> {
     const release = this.probes.claim(this.port.of(socket));
     await serve().finally(release);

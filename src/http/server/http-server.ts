@@ -20,39 +20,39 @@ import { type HttpConnectionOptions, HttpConnections } from './http-connections.
 import { type Api, RequestHandler } from './request-handler.js';
 import { RequestTurns } from './request-turns.js';
 
-/** Whether the node serves; if not, why: one sentence a reason. */
+/** Whether the node is ready to serve, with one sentence per reason if it is not. */
 export interface Readiness {
   readonly ready: boolean;
   readonly reasons: readonly string[];
-  /** What an operator should see to, though the node serves. */
+  /** Problems that need an operator's attention but do not affect readiness. */
   readonly warnings?: readonly string[];
 }
 
 export interface HttpServerOptions extends HttpConnectionOptions {
-  /** Asked at each /readyz. */
+  /** Called for each /readyz request. */
   readonly readiness: () => Readiness;
-  /** Asked at each /metrics. */
+  /** Called to serve /metrics. */
   readonly exposition: () => Promise<{ readonly contentType: string; readonly body: string }>;
-  /** What it shows of itself; absent: connections are plain. */
+  /** The TLS certificates. If absent, the server uses plain HTTP. */
   readonly certificates?: ServerCertificates | undefined;
-  /** Throws unless who sends this header may read the metrics. With a `peer` the refusal is logged. */
+  /** Throws unless this header authorizes reading the metrics. If `peer` is given, the rejection is logged. */
   readonly requireMonitor?: ((authorization: string | undefined, peer?: string) => void) | undefined;
-  /** What is served below /v1; absent: nothing. */
+  /** The API under /v1. If absent, it is not served. */
   readonly api?: Api | undefined;
   /** Serves the web console at /. */
   readonly hasConsole?: boolean;
-  /** Other servers whose pages may call: https://shop.example. */
+  /** The origins that may make cross-origin requests, such as https://shop.example. */
   readonly origins?: readonly string[];
   readonly logger: Logger;
 }
 
-/** How often Node looks for requests that take too long to arrive. */
+/** How often Node.js checks for requests that take too long to arrive. */
 const CHECK_INTERVAL_MS = 1_000;
 
-/** What is under way gets this long when the server closes. */
+/** The grace period for in-flight requests when the server closes. */
 const CLOSE_GRACE_MS = 500;
 
-/** Health and metrics, and the API below /v1. */
+/** Serves health checks, metrics and the API under /v1. */
 export class HttpServer {
   readonly shares: HttpConnections['shares'];
   private readonly server: Server;
@@ -76,7 +76,7 @@ export class HttpServer {
     const connection = certificates === undefined ? 'connection' : 'secureConnection';
     connections.port.watch(this.server);
     this.server.on('upgrade', (request: IncomingMessage, socket: Socket, head: Buffer) => {
-      // Node.js hears no errors of it any more, and one that nobody hears ends the process. Its end tells enough.
+      // Node.js removes its error listener on upgrade, and an unhandled error would crash the process.
       socket.on('error', () => undefined);
       turns.upgrade(request, () => {
         if (!isWebSocket(request)) return serveWithoutUpgrade(this.server, request, socket, head);
@@ -93,36 +93,35 @@ export class HttpServer {
   }
 
   /**
-   * Binds, and returns the port (the system chooses where `port` is 0). Rejects with a FlotillaError that says what to
-   * do.
+   * Binds and returns the port. If `port` is 0, the OS chooses one. Rejects with a FlotillaError that suggests a fix.
    */
   async listen(host: string, port: number): Promise<number> {
     try {
-      // `localhost` would be bound at ::1 alone where that comes first; a caller that dials localhost tries both.
+      // `localhost` may resolve to ::1 first and bind only there. Clients that connect to localhost try both addresses.
       this.server.listen({ host: host === 'localhost' ? '127.0.0.1' : host, port });
       await once(this.server, 'listening');
     } catch (cause) {
       throw new FlotillaError('INVALID_ARGUMENT', refusalOf(host, port, cause), { cause });
     }
-    // A failing accept (no descriptors left) is reported here; the node goes on.
+    // A failed accept, such as when file descriptors run out, is logged and the node keeps running.
     this.server.on('error', (error) => this.logger.error({ error }, 'the HTTP server reported an error'));
     const address = this.server.address();
     return address !== null && typeof address === 'object' ? address.port : port;
   }
 
-  /** Called when credentials were revoked: ends the calls under way of those who had no others. */
+  /** Ends the in-flight requests whose credentials are no longer valid. Call after a revocation. */
   reauthenticate(): void {
     this.handler.reauthenticate();
   }
 
-  /** Stops listening; what is under way gets half a second. */
+  /** Stops listening and gives in-flight requests half a second to finish. */
   async close(): Promise<void> {
     if (!this.server.listening) return;
     const closed = new Promise<void>((resolve) => this.server.close(() => resolve()));
     this.server.closeIdleConnections();
     const cut = setTimeout(() => {
       this.server.closeAllConnections();
-      // To the server a websocket is no connection of its own.
+      // `closeAllConnections` does not close upgraded WebSocket connections.
       this.handler.cut();
     }, CLOSE_GRACE_MS);
     await closed;
@@ -135,9 +134,9 @@ function isWebSocket({ headers }: IncomingMessage): boolean {
 }
 
 /**
- * Where a server takes websockets Node.js leaves it every request that wants another protocol, whichever that is. It is
- * handed back without that wish: `curl --http2` has it with each request. The connection ends with the answer, because
- * each time it is handed back more listens to it.
+ * Serves a non-WebSocket upgrade request as plain HTTP/1.1. Node.js sends every upgrade request to the `upgrade`
+ * listener, and `curl --http2` asks for one each time, so the request is re-injected without its upgrade headers. The
+ * connection closes after the response, because each re-injection adds listeners to the socket.
  */
 function serveWithoutUpgrade(server: Server, request: IncomingMessage, socket: Socket, head: Buffer): void {
   const { method, url, rawHeaders } = request;
@@ -153,7 +152,7 @@ function boundedServer(certificates: ServerCertificates | undefined, handler: Re
   const options = {
     maxHeaderSize: LIMITS.httpHeaderBytes,
     headersTimeout: LIMITS.httpHeadersTimeoutMs,
-    // Events may go on coming for days; a body that is held as a whole has a time of its own.
+    // A streamed upload may last for days. Buffered bodies have a separate timeout.
     requestTimeout: 0,
     keepAliveTimeout: LIMITS.httpIdleMs,
     connectionsCheckingInterval: CHECK_INTERVAL_MS,
@@ -162,9 +161,9 @@ function boundedServer(certificates: ServerCertificates | undefined, handler: Re
     certificates === undefined ? createServer(options, handler) : secureServer(certificates, options, handler);
   // Node.js silently drops headers beyond this count. Their total size is limited instead.
   server.maxHeadersCount = 0;
-  // Ends a reader that takes nothing of its answer, too.
+  // Also disconnects a client that stops reading its response.
   server.timeout = LIMITS.httpIdleMs;
-  // A client is not told to go on with a body that would not be read.
+  // Send 100 Continue only if the route reads the body.
   server.on('checkContinue', handler);
   return server;
 }
@@ -197,7 +196,7 @@ function healthRoutes({ readiness, exposition, requireMonitor }: HttpServerOptio
       path: '/readyz',
       run: async ({ headers }) => {
         const { warnings = [], ...probed } = readiness();
-        // They name streams.
+        // Warnings contain stream names, so they require authorization.
         return readinessAnswer({ ...probed, warnings: mayMonitor(headers.authorization) ? warnings : [] });
       },
     },
@@ -212,7 +211,7 @@ function healthRoutes({ readiness, exposition, requireMonitor }: HttpServerOptio
   ];
 }
 
-/** Each takes milliseconds: all that ask in one turn of the event loop get the same. */
+/** Shares one result among all calls in an event loop iteration, because computing it takes milliseconds. */
 function sharedByTurn<Result>(make: () => Promise<Result>): () => Promise<Result> {
   let made: Promise<Result> | undefined;
   return () => {

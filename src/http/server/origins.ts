@@ -3,10 +3,10 @@ import { isIP, type Socket } from 'node:net';
 import { FlotillaError } from '../../base/index.js';
 import { excerpt } from '../../event/index.js';
 
-/** How long a browser may remember what it was told of a call beforehand. */
+/** How long a browser may cache a preflight response, in seconds. */
 const REMEMBERED_S = 600;
 
-/** The servers whose pages may call: this one, and those that an operator names (CORS). */
+/** Enforces the CORS policy, which allows the node's own origin and those that an operator lists. */
 export class Origins {
   private readonly named: readonly string[];
 
@@ -14,10 +14,7 @@ export class Origins {
     this.named = named;
   }
 
-  /**
-   * Tells the browser of a page of a named server that this may read the answer. Returns true where it only asks
-   * whether the page may make a call, and has its answer.
-   */
+  /** Sets the CORS headers for an allowed origin. Returns true if the request was a preflight and has been handled. */
   greet({ method, headers }: IncomingMessage, response: ServerResponse): boolean {
     const { origin = '' } = headers;
     if (!this.named.includes(origin)) return false;

@@ -1,13 +1,13 @@
 import { ERRORS, type ErrorCode, FlotillaError } from '../../base/index.js';
 import { ExpiredDeliveries } from '../../stream/index.js';
 
-/** What a caller is told of a failure, as RFC 9457 names it. */
+/** An error response in the problem details format of RFC 9457. */
 export interface Problem extends Readonly<Record<string, unknown>> {
   readonly status: number;
-  /** One of docs/reference/errors.md. */
+  /** See docs/reference/errors.md. */
   readonly code: ErrorCode;
   readonly detail: string;
-  /** HOST:PORT of its gRPC port. */
+  /** HOST:PORT of the leader's gRPC endpoint. */
   readonly leader?: string | undefined;
   readonly retryAfterMs?: number | undefined;
 }
@@ -18,12 +18,12 @@ export function problemOf(error: FlotillaError): Problem {
   return { status: ERRORS[code].http, code, detail: inJsonTerms(message), leader, retryAfterMs, ...expired };
 }
 
-/** Whether a caller is to hear of it; anything else is a defect of the node's own. */
+/** Whether an error can be reported to the caller. Any other error is a bug in the node. */
 export function isRefusal(error: unknown): error is FlotillaError {
   return error instanceof FlotillaError && error.code !== 'INTERNAL';
 }
 
-/** Use cases name a field as the protocol does: `start_after` is startAfter here, and `since_ms` since. */
+/** Converts protobuf field names in a message to their JSON names: `start_after` to startAfter, `since_ms` to since. */
 function inJsonTerms(message: string): string {
   return message
     .replace(/^(since|until)_ms(?=:)/, '$1')

@@ -9,24 +9,24 @@ import type { Problem } from './problem.js';
 
 const PROBLEM_TYPE = 'application/problem+json';
 
-/** Texts that are shorter than this hardly get smaller. */
+/** Shorter texts are not worth compressing. */
 const COMPRESSED_LENGTH_MIN = 1024;
 
 type Headers = Readonly<Record<string, string | number>>;
 
-/** Tells nginx to forward each piece at once. */
+/** Makes nginx forward each chunk immediately. */
 const UNBUFFERED: Headers = { 'X-Accel-Buffering': 'no' };
 
-/** What goes back for one request. */
+/** Writes the response to one request. */
 export class Reply {
-  /** Aborted when the caller is gone, or has its answer. */
+  /** Aborted when the caller disconnects or the response is complete. */
   readonly signal: AbortSignal;
   private readonly request: IncomingMessage;
   private readonly response: ServerResponse;
   private readonly takesGzip: boolean;
   private readonly unsent: UnsentResponses;
 
-  /** `unsent`: what callers have not taken of all answers. */
+  /** `unsent` tracks the buffered bytes of all responses. */
   constructor(request: IncomingMessage, response: ServerResponse, unsent: UnsentResponses) {
     const ended = new AbortController();
     response.once('close', () => ended.abort());
@@ -41,7 +41,7 @@ export class Reply {
     if (typeof body === 'string') return this.sendText(status, contentType, body, headers);
     const { request, response, signal } = this;
     let output: Writable | undefined;
-    // What goes on and on is not compressed: each event has to leave at once.
+    // Open-ended responses are not compressed, because each event must be sent immediately.
     const begin = (): Writable => {
       output ??= this.begin(
         status,
@@ -64,7 +64,7 @@ export class Reply {
     const timer = heartbeat === undefined ? undefined : setInterval(beat, LIMITS.httpHeartbeatMs);
     const send = (piece: string | Uint8Array): ReturnType<Send> => {
       if (request.method !== 'HEAD') return pieces.send(piece);
-      // It wants no more, also of an answer that would go on for ever.
+      // A HEAD response ends after the headers, even if the body would be endless.
       begin();
       response.end();
       return undefined;
@@ -77,15 +77,15 @@ export class Reply {
     }
   }
 
-  /** Ends the connection, which tells that the answer is not whole. */
+  /** Destroys the connection, which signals that the response is incomplete. */
   cut(): void {
     this.response.destroy();
   }
 
-  /** What went wrong, as RFC 9457 has it. */
+  /** Sends an error in the format of RFC 9457. */
   sendProblem({ status, code, ...rest }: Problem, headers: Headers = {}): void {
     const { response } = this;
-    // What was sent can't be taken back: that it is not whole shows by the end of the connection.
+    // The status has already been sent, so close the connection to signal that the response is incomplete.
     if (response.headersSent) {
       response.socket?.destroySoon();
       return;
@@ -95,7 +95,7 @@ export class Reply {
     const problem = { type: 'about:blank', title: STATUS_CODES[status] ?? code, status, code, ...rest, ...deprecated };
     const text = `${JSON.stringify(problem)}\n`;
     const waitSeconds = headers['Retry-After'];
-    // An EventSource gives up for good at any status but 200, and comes again where a stream ends.
+    // An EventSource stops permanently on any status except 200, but reconnects when a stream ends.
     if (waitSeconds !== undefined && isEventSource(this.request.headers))
       this.sendText(200, EVENT_STREAM_TYPE, `retry: ${1000 * Number(waitSeconds)}\n: ${text}\n`);
     else this.sendText(status, PROBLEM_TYPE, text, headers);
@@ -109,11 +109,11 @@ export class Reply {
     output.end(this.request.method === 'HEAD' ? undefined : text);
   }
 
-  /** Sends the head; the body is to be written to what this returns. */
+  /** Sends the headers and returns the stream to write the body to. */
   private begin(status: number, headers: Headers, isCompressed: boolean): Writable {
     const { request, response } = this;
     const hasBody = 'content-length' in request.headers || 'transfer-encoding' in request.headers;
-    // A connection with a body that was not read to its end can't be used for another request.
+    // The connection cannot be reused if the request body was not fully read.
     if (hasBody && !request.complete) response.shouldKeepAlive = false;
     response.writeHead(status, {
       ...headers,

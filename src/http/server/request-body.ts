@@ -19,22 +19,22 @@ import { decoded, isEncodingError } from './compression.js';
 export interface RequestBodyOptions {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
-  /** Aborted when the caller is gone, or has its answer. */
+  /** Aborted when the caller disconnects or the response is complete. */
   readonly signal: AbortSignal;
   readonly memory: BodyMemory;
-  /** Shared by all bodies that are made into events, so that none holds the event loop. */
+  /** Time slicing shared by all bodies that are parsed into events, so that none blocks the event loop. */
   readonly turns: ReadTurns;
 }
 
 type OnText = (text: JsonText) => Promise<void> | void;
 
-/** A body that is read only if a route asks for it. What was read counts as held until it is given back. */
+/** A request body that is read on demand. The bytes read count against the memory budget until they are released. */
 export class RequestBody {
   private readonly options: RequestBodyOptions;
   private share: BodyShare | undefined;
   /** The sender, once it is authenticated. */
   principal = '';
-  /** What a body names that was read as JSON. */
+  /** The top-level fields of a JSON body, for the audit log. */
   subject: Readonly<Record<string, unknown>> = {};
 
   constructor(options: RequestBodyOptions) {
@@ -42,8 +42,8 @@ export class RequestBody {
   }
 
   /**
-   * The content type, one of these. Web pages may send others to any server without asking first, also to one on the
-   * machine of who looks at them.
+   * Returns the content type, which must be one of `types`. This prevents CSRF, because web pages can send some other
+   * types to any server, including localhost, without a preflight.
    */
   typeAmong(types: readonly string[]): string {
     const [type = ''] = (this.options.request.headers['content-type'] ?? '').toLowerCase().split(';', 1);
@@ -52,7 +52,7 @@ export class RequestBody {
     throw invalidArgument(`content-type: must be ${types.join(' or ')}, such as: curl -H 'content-type: ${types[0]}'`);
   }
 
-  /** The whole body, a JSON value that is what the schema asks for. */
+  /** Reads the whole body as JSON and validates it against a schema. */
   async json<S extends Schema>(schema: S): Promise<ValueOf<S>> {
     this.typeAmong([JSON_TYPE]);
     const text = await this.text();
@@ -82,20 +82,20 @@ export class RequestBody {
     return decodeText(pending.bytes, BODY);
   }
 
-  /** The whole body, which is the data of one event. */
+  /** Reads the whole body as the data of one event. */
   async bytes(): Promise<Uint8Array> {
     const pending = new PendingText();
     for await (const piece of this.pieces(LIMITS.httpEventBytes)) pending.add(piece);
     return pending.bytes;
   }
 
-  /** Hands over each text of a body of many, and waits where `onText` returns a promise; see {@link JsonCutter}. */
+  /** Calls `onText` for each JSON text in the body, and waits if it returns a promise. See {@link JsonCutter}. */
   async eachText(type: string, onText: OnText, bytesMax = Number.POSITIVE_INFINITY): Promise<void> {
     const cutter: JsonCutter = type === NDJSON_TYPE ? new LineCutter() : new ValueCutter();
     for await (const piece of this.pieces(bytesMax, new Utf8Converter(BODY)))
       await this.inTurns(cutter.take(piece), onText);
     await this.inTurns(cutter.end(), onText);
-    // What is made of all of them together takes its time, too.
+    // Processing the complete batch also takes time, so yield first.
     if (this.options.turns.isDue) await this.options.turns.next();
   }
 
@@ -108,18 +108,18 @@ export class RequestBody {
     }
   }
 
-  /** What it holds, with what is made of it. */
+  /** The memory held by the body and the objects parsed from it. */
   get memory(): BodyShare {
     this.share ??= this.options.memory.open(this.principal, this.options.signal);
     return this.share;
   }
 
-  /** Whatever is still held of it is given back. */
+  /** Releases any memory that the body still holds. */
   close(): void {
     this.share?.close();
   }
 
-  /** A body with a bound is held as a whole, and has a time in which it must be there. */
+  /** A body with a size limit is buffered in full and must arrive within a timeout. */
   private async *pieces(bytesMax: number, converter?: Utf8Converter): AsyncGenerator<Uint8Array, void, void> {
     const { request, response, signal } = this.options;
     const tooLarge = () => new FlotillaError('MESSAGE_TOO_LARGE', `${BODY}: is larger than ${bytesMax} bytes`);
@@ -144,7 +144,7 @@ export class RequestBody {
         bytes += piece.byteLength;
         if (bytes > bytesMax) throw tooLarge();
         await hold(piece.byteLength);
-        // A short piece is a view of a much larger buffer of its decoder.
+        // A short chunk is a view of a much larger decoder buffer, so copy it.
         waiting.push(isVerifying ? Buffer.from(piece) : piece);
         isVerifying &&= bytes <= LIMITS.httpBatchBytes && waiting.length <= LIMITS.httpBatchEvents;
         if (!isVerifying) yield* waiting.splice(0);
@@ -167,7 +167,7 @@ function gone(): never {
 }
 
 interface Lateness {
-  /** Rejects when the time is over. It remembers each race that it was in, so what may go on for ever has none. */
+  /** Rejects on timeout. Each `Promise.race` with it retains memory, so it is undefined for unbounded bodies. */
   readonly late: Promise<never> | undefined;
   readonly end: () => void;
 }

@@ -25,12 +25,12 @@ import { Reply } from './reply.js';
 import { RequestBody } from './request-body.js';
 import { decodeTarget, splitTarget } from './request-target.js';
 
-/** What is served below /v1, and to whom. */
+/** The service behind /v1, with its authentication and audit hooks. */
 export interface Api {
   readonly service: Service;
-  /** Throws UNAUTHENTICATED unless who sends this header is let in. */
+  /** Returns the caller for an `Authorization` header. Throws UNAUTHENTICATED if it is not valid. */
   readonly authenticate: (authorization: string | undefined) => Caller;
-  /** Hears how each call ended, by the name that it has over gRPC, with what it names. */
+  /** Called with the outcome of each call, its gRPC method name and the resources that it names. */
   readonly onAnswered: (
     call: string,
     by: { readonly caller: Caller; readonly peer: string },
@@ -38,7 +38,7 @@ export interface Api {
     names: Readonly<Record<string, unknown>>,
   ) => void;
   readonly onConnected?: OnConnected | undefined;
-  /** A failure that is a defect of the node's own. */
+  /** Called for errors that indicate a bug in the node. */
   readonly onDefect: (error: unknown) => void;
 }
 
@@ -51,7 +51,7 @@ export interface RequestHandlerOptions {
   readonly connections: HttpConnections;
 }
 
-/** One that is under way. */
+/** An in-flight API call. */
 interface Call {
   readonly reply: Reply;
   readonly route: Route;
@@ -62,7 +62,7 @@ interface Call {
   cancelExpiry: () => void;
 }
 
-/** Opens the websocket that a request asks for; `unsent`: what callers have not taken of all answers. */
+/** Accepts a WebSocket upgrade. `unsent` tracks the buffered bytes of all responses. */
 type Accept = (unsent: UnsentResponses) => ReturnType<Upgrade['accept']>;
 
 interface Calling {
@@ -73,7 +73,7 @@ interface Calling {
   readonly accept: Accept | undefined;
 }
 
-/** Finds the route of a request, and sends what that answers, or why it does not. */
+/** Routes a request and sends the response or the error. */
 export class RequestHandler {
   private readonly options: RequestHandlerOptions;
   private readonly router: Router;
@@ -81,10 +81,10 @@ export class RequestHandler {
   private readonly turns = new ReadTurns({ nowMs: () => performance.now(), soon: (run) => setImmediate(run) });
   private readonly memory = new BodyMemory();
   private readonly unsent = new UnsentResponses(LIMITS.httpUnsentBytes);
-  /** When a connection was there, or had its last answer. */
+  /** When each connection was opened or finished its last response. */
   private readonly freeSinceMs = new WeakMap<Socket, number>();
   private readonly calls = new Set<Call>();
-  /** Connections that `onConnected` has heard of. */
+  /** The connections for which `onConnected` has been called. */
   private readonly told = new WeakSet<Socket>();
 
   constructor(options: RequestHandlerOptions) {
@@ -93,17 +93,17 @@ export class RequestHandler {
     this.origins = new Origins(options.origins);
   }
 
-  /** What it sends counts as sent later than now: how long it has waited in the system can't be told. */
+  /** Treats later requests as sent after now. The time that they spent in OS buffers cannot be measured. */
   connected(socket: Socket): void {
     this.freeSinceMs.set(socket, performance.now());
   }
 
-  /** Of `performance.now()`: what arrives on this connection now was sent after that. */
+  /** Returns a lower bound, as `performance.now()`, on when the request now arriving on this connection was sent. */
   sentAfterMs(socket: Socket): number {
     return this.freeSinceMs.get(socket) ?? 0;
   }
 
-  /** `accept`: opens the websocket that it asks for. Never rejects. */
+  /** Handles one request. `accept` is set for a WebSocket upgrade. Never rejects. */
   async handle(
     request: IncomingMessage,
     response: ServerResponse,
@@ -153,9 +153,9 @@ export class RequestHandler {
     body.close();
   }
 
-  /** Runs a route for those who may call. */
+  /** Authenticates the caller and runs an API route. */
   private async call({ route, reply, parts, socket, accept }: Calling): Promise<void> {
-    // Where it is gone they are not known any more.
+    // Read the address now, because it is unavailable after the socket closes.
     const address = `${socket.remoteAddress}:${socket.remotePort}`;
     const call: Call = {
       route,
@@ -189,7 +189,7 @@ export class RequestHandler {
     onAnswered(route.operation?.call ?? route.path, code);
   }
 
-  /** Says who calls by this header. Throws UNAUTHENTICATED, and TOO_MANY_REQUESTS. */
+  /** Authenticates the caller and checks its limits. Throws UNAUTHENTICATED or TOO_MANY_REQUESTS. */
   private admit(call: Call, authorization: string | undefined): Caller {
     call.authorization = authorization;
     call.caller = this.identify(call);
@@ -199,7 +199,7 @@ export class RequestHandler {
     return call.caller;
   }
 
-  /** A websocket has one credential for life: its subscriptions would outlast the revocation of an earlier one. */
+  /** A WebSocket cannot change its credential, or its subscriptions could outlive the revocation of the first one. */
   private admitLater(call: Call, credential: string): Caller {
     const { authorization, caller } = call;
     if (authorization !== undefined)
@@ -241,12 +241,12 @@ export class RequestHandler {
     }
   }
 
-  /** Ends the calls under way of those who would not be let in any more. */
+  /** Ends the in-flight calls whose credentials are no longer valid. */
   reauthenticate(): void {
     for (const call of this.calls) this.reauthenticateCall(call);
   }
 
-  /** Ends all calls under way. */
+  /** Ends all in-flight calls. */
   cut(): void {
     for (const { reply } of this.calls) reply.cut();
   }
@@ -279,7 +279,7 @@ export class RequestHandler {
     const { logger, api } = this.options;
     const problem = isRefusal(error) ? problemOf(error) : undefined;
     if (problem === undefined) api?.onDefect(error);
-    // A caller that is gone ends what was going on for it, in one way or another.
+    // A disconnect can surface as any error, so report it as a cancellation.
     if (reply.signal.aborted) return 'CANCELLED';
     if (problem === undefined) logger.error({ error, path }, 'an HTTP request failed');
     const { code, retryAfterMs = 1000 } = problem ?? FAILURE;
@@ -301,7 +301,7 @@ const FAILURE: Problem = {
   detail: "the request failed; the node's log has the details",
 };
 
-/** A browser can't write this header for a websocket. */
+/** Falls back to the WebSocket subprotocol, because browsers cannot set `Authorization` on a WebSocket. */
 function authorizationIn({ authorization, ...headers }: Request['headers']): string | undefined {
   const credential = credentialIn(headers['sec-websocket-protocol']);
   return authorization ?? (credential && `Bearer ${credential}`);

@@ -4,19 +4,18 @@ import { LIMITS } from '../../base/index.js';
 import { CallPace } from '../../rpc/index.js';
 
 /**
- * Lets requests begin: those of one connection one after the other, and no more in one turn of the event loop than
- * there is time for. Node.js hands over at once all that a connection has sent, and never tells a request behind the
- * first that its caller is gone.
+ * Schedules requests: one at a time per connection, and only as many per event loop iteration as time allows. Node.js
+ * emits all pipelined requests at once, and never notifies the queued ones of a disconnect.
  */
 export class RequestTurns {
   private readonly pace = new CallPace();
-  /** What each connection waits for; the first is being answered. */
+  /** The queued requests of each connection. The first is being served. */
   private readonly pipelines = new WeakMap<Socket, (() => void)[]>();
 
-  /** Requests of all connections that wait behind another one. */
+  /** The number of pipelined requests that are waiting, across all connections. */
   private waiting = 0;
 
-  /** Calls `answer` when its turn has come, unless the caller is gone by then. */
+  /** Calls `answer` when the request is scheduled, unless the caller has disconnected by then. */
   request({ socket }: IncomingMessage, response: ServerResponse, answer: () => void): void {
     const pipeline = this.pipelines.get(socket) ?? this.newPipeline(socket);
     const isBehind = pipeline.length > 0;
@@ -44,7 +43,7 @@ export class RequestTurns {
     return pipeline;
   }
 
-  /** The same for one that takes the connection over. One that does so before it has all its answers is cut. */
+  /** Schedules an upgrade request. Destroys the connection if earlier responses are still pending. */
   upgrade({ socket }: IncomingMessage, answer: () => void): void {
     if ((this.pipelines.get(socket)?.length ?? 0) > 0) socket.destroy();
     else this.begin(socket, answer);

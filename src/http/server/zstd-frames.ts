@@ -8,7 +8,7 @@ export class EncodingError extends Error {
   readonly code = 'Z_DATA_ERROR';
 }
 
-/** Yields the frames, each as its pieces. Read a frame to its end before asking for the next. */
+/** Yields each frame as a sequence of chunks. Read a frame to its end before requesting the next. */
 export async function* zstdFrames(body: AsyncIterator<Buffer>): AsyncGenerator<AsyncIterable<Buffer>, void, void> {
   let rest: Buffer = Buffer.alloc(0);
 

@@ -5,7 +5,7 @@ import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { ResponseSender, type UnsentResponses } from '../../rpc/server.js';
 import { problemOf } from '../server/problem.js';
 
-/** What a browser asks for, beside its credential: it can send no other header. */
+/** The subprotocol that a browser sends along with its credential, because it cannot set other headers. */
 const SUBPROTOCOL = 'flotilla';
 
 /** RFC 6455, section 7.4.1. */
@@ -15,16 +15,16 @@ const handshakes = new WebSocketServer({
   noServer: true,
   clientTracking: false,
   perMessageDeflate: false,
-  // Who pings and reads nothing would have answers pile up.
+  // Pongs would pile up for a client that pings but never reads.
   autoPong: false,
-  // One message or ping a turn: thousands of them arrive in one piece, and would hold the event loop.
+  // Handle one message or ping per iteration. Thousands can arrive in one chunk and would block the event loop.
   allowSynchronousEvents: false,
   maxPayload: LIMITS.socketMessageBytes,
-  // Never the credential.
+  // Never echo the credential as the selected protocol.
   handleProtocols: () => SUBPROTOCOL,
 });
 
-/** Names that stand in Sec-WebSocket-Protocol beside ours: `new WebSocket(url, ['flotilla', API_KEY])`. */
+/** Extracts the credential from Sec-WebSocket-Protocol, as sent by `new WebSocket(url, ['flotilla', API_KEY])`. */
 export function credentialIn(protocols: string | undefined): string | undefined {
   if (protocols === undefined) return undefined;
   const names = protocols.split(',').map((name) => name.trim());
@@ -34,8 +34,8 @@ export function credentialIn(protocols: string | undefined): string | undefined 
 }
 
 /**
- * Accepts a websocket (RFC 6455); `unsent`: what callers have not taken of all answers. Rejects with CANCELLED where
- * the request was no valid handshake; the caller is told so.
+ * Accepts a WebSocket (RFC 6455). `unsent` tracks the buffered bytes of all responses. If the handshake is invalid,
+ * sends an error response and rejects with CANCELLED.
  */
 export function acceptSocket(
   request: IncomingMessage,
@@ -44,13 +44,13 @@ export function acceptSocket(
   unsent: UnsentResponses,
 ): Promise<JsonSocket> {
   return new Promise((resolve, reject) => {
-    // Where the handshake is wrong `ws` answers that, and closes.
+    // If the handshake is invalid, `ws` responds with an error and closes the socket.
     socket.once('close', () => reject(new FlotillaError('CANCELLED', 'the caller disconnected')));
     handshakes.handleUpgrade(request, socket, head, (accepted) => resolve(new JsonSocket(accepted, unsent)));
   });
 }
 
-/** Messages of JSON, at the pace of both sides. */
+/** Sends and receives JSON messages over a WebSocket, with backpressure in both directions. */
 export class JsonSocket {
   private readonly socket: WebSocket;
   private readonly stream: Duplex;
@@ -69,7 +69,7 @@ export class JsonSocket {
       signal: () => this.left.signal,
       reset: () => socket.terminate(),
     });
-    // Why it broke shows where it is read; an error that nobody hears would end the process.
+    // Errors surface when the stream is read. Without listeners, they would crash the process.
     this.stream.on('error', () => undefined);
     socket.on('error', () => undefined);
     const heard = (): void => {
@@ -88,18 +88,18 @@ export class JsonSocket {
     });
   }
 
-  /** Keeps the connection open even if the caller answers no pings for this long. */
+  /** Keeps the connection open even if the caller does not respond to pings for this long. */
   allowSilence(ms: number): void {
     this.silenceMs = Math.max(this.silenceMs, LIMITS.httpHeartbeatMs + ms);
   }
 
-  /** Ends one on which nothing moves. */
+  /** Pings the caller, or terminates the connection if it has been silent for too long. */
   private beat(): void {
     if (performance.now() - this.lastHeardMs > this.silenceMs) this.socket.terminate();
     else if (this.socket.bufferedAmount === 0) this.socket.ping();
   }
 
-  /** What arrives, undefined for bytes; nothing while one is being looked at. Ends with the connection. */
+  /** Yields text messages, or undefined for binary ones, until the connection ends. Reads only on demand. */
   async *texts(): AsyncGenerator<string | undefined, void, void> {
     try {
       for await (const message of this.stream as AsyncIterable<string | Buffer>) {
@@ -107,26 +107,26 @@ export class JsonSocket {
         yield typeof message === 'string' ? message : undefined;
       }
     } catch {
-      // It broke, or what came was no websocket: `ws` has told the other side, and there is nobody else to tell.
+      // The connection failed or violated the protocol. `ws` has already notified the caller.
     }
   }
 
-  /** A promise where the other side's pace has to be waited for. Rejects with CANCELLED when it is gone. */
+  /** Returns a promise for backpressure, which rejects with CANCELLED if the caller disconnects. */
   send(message: Readonly<Record<string, unknown>>): Promise<void> | undefined {
     return this.messages.send(JSON.stringify(message));
   }
 
-  /** Says that something was refused or has ended, and what. Like {@link send}. */
+  /** Sends an error message. `about` identifies the failed request or subscription. Returns like {@link send}. */
   fail(error: FlotillaError, about: Readonly<Record<string, unknown>>): Promise<void> | undefined {
     return this.send({ op: 'error', ...about, ...problemOf(error) });
   }
 
-  /** A promise where nothing can leave for now. */
+  /** Returns a promise if sending is currently blocked. */
   whenOpen(): Promise<void> | undefined {
     return this.messages.whenOpen();
   }
 
-  /** Ends it for what the other side has done or left out. */
+  /** Closes the connection for a policy violation. */
   refuse(reason: string): void {
     this.socket.close(POLICY_VIOLATION, reason);
   }

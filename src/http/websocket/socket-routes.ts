@@ -4,7 +4,7 @@ import { READ_QUERY } from '../events/read.js';
 import type { Route } from '../routes/route.js';
 import { SocketSession } from './socket-session.js';
 
-/** Publishing and following over a websocket. */
+/** The route for publishing and subscribing over a WebSocket. */
 export function socketRoutes(service: Service): Route[] {
   const run: Route['run'] = async ({ names, query, caller, upgrade }) => {
     if (upgrade === undefined) throw invalidArgument('upgrade: open this path as a websocket, with ws:// or wss://');

@@ -12,7 +12,7 @@ import { GroupSubscription, type Subscription, TailSubscription } from './subscr
 const TEXT = { type: 'string' } as const;
 const COUNT = { type: 'integer', minimum: 1, maximum: LIMITS.groupMemberEvents } as const;
 
-/** What a caller may say, by its `op`. */
+/** The schemas of client messages, by `op`. */
 const MESSAGES = {
   authenticate: { type: 'object', properties: { op: TEXT, credential: TEXT }, required: ['credential'] },
   subscribe: {
@@ -41,15 +41,15 @@ export interface SocketSessionOptions {
   readonly stream: string;
   /** IP:PORT of the caller. */
   readonly address: string;
-  /** NOBODY where it has still to say who it is. */
+  /** `NOBODY` if the caller has not authenticated yet. */
   readonly caller: Caller;
-  /** Throws UNAUTHENTICATED. */
+  /** Throws UNAUTHENTICATED if the credential is invalid. */
   readonly authenticate: (credential: string) => Caller;
-  /** Hears how each call ended, by the name that it has over gRPC. */
+  /** Reports the outcome of each call, by its gRPC method name. */
   readonly onAnswered: (call: string, code: ErrorCode | 'OK') => void;
 }
 
-/** Publishing to a stream, and following it, over one connection. Messages are dealt with one after another. */
+/** Publishes to and subscribes to a stream over one WebSocket. Messages are handled sequentially. */
 export class SocketSession {
   private readonly options: SocketSessionOptions;
   private readonly subscriptions = new Map<string, { readonly of: Subscription; readonly ending: AbortController }>();
@@ -62,11 +62,11 @@ export class SocketSession {
   constructor(options: SocketSessionOptions) {
     this.options = options;
     this.caller = options.caller;
-    // Once the connection has ended nobody waits for it.
+    // Avoids an unhandled rejection after the connection has ended.
     this.failed.catch(() => undefined);
   }
 
-  /** Resolves when the connection has ended. Rejects with CANCELLED where that broke, and for a defect. */
+  /** Resolves when the connection has ended. Rejects with CANCELLED if it broke, or with an internal error. */
   async run(): Promise<void> {
     const { socket } = this.options;
     const late = setTimeout(() => socket.refuse('authentication required'), LIMITS.socketLoginMs);
@@ -200,5 +200,5 @@ function textAt(message: Readonly<Record<string, unknown>>, name: string): (read
   return typeof value === 'string' ? [[name, value]] : [];
 }
 
-/** Events of a group that a caller has at a time where it does not say. */
+/** The default number of unacknowledged events that a consumer may hold. */
 const GROUP_CREDIT = 100;

@@ -8,19 +8,19 @@ import { caughtUpPosition } from '../events/latest-position.js';
 import { deliveryToJson } from '../routes/deliveries.js';
 import type { JsonSocket } from './json-socket.js';
 
-/** What a caller says of the events that it has. */
+/** The content of an `ack` message. */
 export interface Answers extends Omit<Settlement, 'batch'> {
-  /** Of events that need none by themselves: so many more are welcome. */
+  /** Additional credit for a tail, whose events are not acknowledged individually. */
   readonly count: number;
-  /** Comes back with the outcome. */
+  /** A correlation id that is echoed in the response. */
   readonly ref: string;
 }
 
-/** What a websocket follows. */
+/** A subscription on a WebSocket. */
 export interface Subscription {
-  /** Resolves when `signal` is aborted, and rejects when there is nothing to follow any more. */
+  /** Resolves when `signal` is aborted. Rejects if the subscription cannot continue. */
   run(signal: AbortSignal): Promise<void>;
-  /** Throws INVALID_ARGUMENT. */
+  /** Handles an `ack` message. Throws INVALID_ARGUMENT if it does not fit this kind of subscription. */
   answer(answers: Answers): unknown;
 }
 
@@ -29,12 +29,12 @@ export interface SubscriptionOptions {
   readonly service: Pick<Service, 'events' | 'groups'>;
   readonly caller: Caller;
   readonly socket: JsonSocket;
-  /** So many events may be with the caller unanswered. */
+  /** The maximum number of unacknowledged events. */
   readonly credit: number;
   readonly onGap: 'fail' | 'continue' | undefined;
 }
 
-/** All that a stream has, and what comes. */
+/** Follows a stream's existing and future events. */
 export class TailSubscription implements Subscription {
   private readonly options: SubscriptionOptions;
   private readonly request: ReadRequest;
@@ -109,7 +109,7 @@ export class TailSubscription implements Subscription {
   }
 }
 
-/** A member of a group. */
+/** Consumes as part of a consumer group. */
 export class GroupSubscription implements Subscription {
   private readonly options: SubscriptionOptions;
   private readonly member: { readonly stream: string; readonly group: string; readonly address: string };
