@@ -92,7 +92,6 @@ export class Service {
     this.channels = new ChannelUseCases(streams, calls);
     this.webhooks = new WebhookUseCases(calls, view);
     this.schedule = new ScheduleUseCases(calls.leader, reading, view);
-    this.projections = new ProjectionUseCases(calls.leader, view);
     this.aggregates = new AggregateUseCases(calls.leader, view);
     this.traces = new TraceUseCases(streams, reading, calls);
     this.cluster = new ClusterUseCases(view, askNode, calls.leader, catalogue);
@@ -102,7 +101,9 @@ export class Service {
     const passwords = new Passwords();
     const logIn = new LogIn(() => confirmedAccounts(view()), passwords);
     this.access = new AccessUseCases({ view, leader: calls.leader, passwords, logIn });
-    this.tokens = new TokenUseCases({ ...options.tokens, logIn }, view);
+    const tokens = { ...options.tokens, logIn };
+    this.tokens = new TokenUseCases(tokens, view);
+    this.projections = new ProjectionUseCases(calls.leader, { view, isSecured: tokens.keys !== undefined });
     this.catalogueBackup = new CatalogueBackup(view);
     this.restores = new RestoreUseCases({ streams, catalogue, storage, view });
     this.backups = new BackupUseCases({ streams, storage, reading, calls, clusterId: () => view().clusterId });

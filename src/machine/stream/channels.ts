@@ -10,6 +10,12 @@ export interface StoredFilter {
   readonly ignoreCase: boolean;
 }
 
+/** Who chose the filter of a consumer group or projection. */
+export interface FilterOrigin {
+  /** The namespaces to which that caller was limited. Absent if it was not. Requires cluster version 5. */
+  readonly limitedTo?: readonly string[];
+}
+
 /** A named filter on a stream. */
 export interface Channel {
   readonly name: string;

@@ -1,6 +1,6 @@
 import { type Counter, firstWhere, LIMITS } from '../../base/index.js';
 import { decodeContent, encodeContent, unknownContent } from '../content.js';
-import type { StoredFilter } from './channels.js';
+import type { FilterOrigin, StoredFilter } from './channels.js';
 import { type AttemptReport, afterAttempts, type Webhook, type WebhookAttempt, type WebhookState } from './webhooks.js';
 
 /** The delivery orders of a consumer group. See proto/flotilla/v1/group_service.proto. */
@@ -38,7 +38,7 @@ export type FailedEvent = readonly [counter: number, attempts: number, retryMs: 
 export type NamespaceCursor = readonly [namespace: string, next: number];
 
 /** The replicated state of a consumer group. */
-export interface ConsumerGroup extends WebhookState {
+export interface ConsumerGroup extends FilterOrigin, WebhookState {
   readonly name: string;
   readonly settings: GroupSettings;
   /** Increases when the consumer group is reset or recreated, which invalidates earlier deliveries. */
@@ -112,12 +112,15 @@ export type GroupChange =
       readonly settings: GroupSettings;
       readonly position: number;
       readonly webhook?: Webhook;
+      readonly limitedTo?: readonly string[];
     }
   /** Omitted fields are unchanged. */
   | {
       readonly action: 'set';
       readonly name: string;
       readonly settings?: GroupSettings;
+      /** Belongs to `settings`: if those are present, its absence removes the stored value. */
+      readonly limitedTo?: readonly string[];
       readonly webhook?: Partial<Webhook>;
       readonly isPaused?: boolean;
     }
@@ -206,7 +209,7 @@ export class ConsumerGroups {
     const group = this.groups.get(key);
     if (change.action === 'create') {
       if (group !== undefined || this.groups.size >= LIMITS.consumerGroups) return;
-      const { name, settings, position, webhook } = change;
+      const { name, settings, position, webhook, limitedTo } = change;
       if (webhook !== undefined) {
         if (this.webhookKeys.size >= LIMITS.webhooks) return;
         this.webhookKeys.add(key);
@@ -220,11 +223,12 @@ export class ConsumerGroups {
         ...NOTHING_YET,
         unparked,
         ...(webhook && { webhook, attempts: [] }),
+        ...(limitedTo && { limitedTo }),
       });
     } else if (group === undefined) {
       // Another client deleted it in the meantime.
     } else if (change.action === 'set') {
-      this.groups.set(key, { ...withPause(group, change.isPaused), ...changed(group, change) });
+      this.groups.set(key, { ...withPause(withOrigin(group, change), change.isPaused), ...changed(group, change) });
     } else if (change.action === 'reset') {
       this.groups.set(key, { ...withCursors(group, []), ...this.begunAt(change.position) });
     } else {
@@ -373,4 +377,10 @@ export function without(ranges: readonly CounterRange[], others: readonly Counte
 export function isIn(ranges: readonly CounterRange[], counter: number): boolean {
   const range = ranges[firstWhere(ranges, ([, last]) => last >= counter)];
   return range !== undefined && range[0] <= counter;
+}
+
+function withOrigin(group: ConsumerGroup, change: FilterOrigin & { readonly settings?: GroupSettings }): ConsumerGroup {
+  if (change.settings === undefined) return group;
+  const { limitedTo: _, ...unlimited } = group;
+  return change.limitedTo === undefined ? unlimited : { limitedTo: change.limitedTo, ...unlimited };
 }

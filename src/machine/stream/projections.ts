@@ -1,9 +1,9 @@
 import { LIMITS, type LogIndex } from '../../base/index.js';
 import { decodeContent, unknownContent } from '../content.js';
-import type { StoredFilter } from './channels.js';
+import type { FilterOrigin, StoredFilter } from './channels.js';
 
 /** The replicated state of a projection. Only the leader knows when its lease was last renewed. */
-export interface Projection {
+export interface Projection extends FilterOrigin {
   readonly name: string;
   readonly filter: StoredFilter;
   /** The stream's incarnation when the generation began. */
@@ -19,18 +19,22 @@ export interface Projection {
   /** The holder of the lease, or empty. */
   readonly instance: string;
   readonly leaseMs: number;
+  /** The account that holds the lease. Absent in an unsecured cluster. Requires cluster version 5. */
+  readonly owner?: string;
 }
 
 /** The content of a `projection` record. Each change is a compare-and-set on `epoch`, which is 0 for a new name. */
 export type ProjectionChange = Pick<Projection, 'name' | 'epoch'> &
   (
-    | ({ readonly action: 'begin' } & Pick<Projection, 'filter' | 'incarnation' | 'pending' | 'checkpoint'>)
-    | ({ readonly action: 'assign' } & Pick<Projection, 'instance' | 'leaseMs'>)
+    | ({ readonly action: 'begin' } & Pick<Projection, 'filter' | 'incarnation' | 'pending' | 'checkpoint' | 'limitedTo'>)
+    | ({ readonly action: 'assign' } & Pick<Projection, 'instance' | 'leaseMs' | 'owner'>)
+    /** Adds the owner to a lease that has none, within its epoch. Requires cluster version 5. */
+    | { readonly action: 'claim'; readonly owner: string }
     | { readonly action: 'commit'; readonly expected: string; readonly checkpoint: string }
     | { readonly action: 'delete' }
   );
 
-const ACTIONS: readonly ProjectionChange['action'][] = ['begin', 'assign', 'commit', 'delete'];
+const ACTIONS: readonly ProjectionChange['action'][] = ['begin', 'assign', 'claim', 'commit', 'delete'];
 
 export function decodeProjectionChange(payload: Uint8Array): ProjectionChange {
   const change = decodeContent<ProjectionChange>('a projection record', payload);
@@ -62,13 +66,21 @@ export function changedProjections(
 function changed(found: Projection | undefined, change: ProjectionChange, index: LogIndex): Projection | undefined {
   switch (change.action) {
     case 'begin': {
-      const { filter, incarnation, pending, checkpoint } = change;
+      const { filter, incarnation, pending, checkpoint, limitedTo } = change;
       // The instance keeps its lease, so that its running batch cannot overlap with a rebuild by another one.
-      const { name = change.name, instance = '', leaseMs = 0 } = found ?? {};
-      return { name, filter, incarnation, generation: index, pending, checkpoint, epoch: index, instance, leaseMs };
+      const { name = change.name, instance = '', leaseMs = 0, owner } = found ?? {};
+      const lease = { epoch: index, instance, leaseMs, ...(owner && { owner }) };
+      const origin = limitedTo && { limitedTo };
+      return { name, filter, incarnation, generation: index, pending, checkpoint, ...lease, ...origin };
     }
-    case 'assign':
-      return found && { ...found, epoch: index, instance: change.instance, leaseMs: change.leaseMs };
+    case 'assign': {
+      if (found === undefined) return undefined;
+      const { owner: _, ...unowned } = found;
+      const { instance, leaseMs, owner } = change;
+      return { ...unowned, epoch: index, instance, leaseMs, ...(owner && { owner }) };
+    }
+    case 'claim':
+      return found && found.instance !== '' ? { owner: change.owner, ...found } : found;
     case 'commit':
       return found?.checkpoint === change.expected ? { ...found, pending: '', checkpoint: change.checkpoint } : found;
     case 'delete':

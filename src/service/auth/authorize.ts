@@ -64,7 +64,7 @@ export function namespacesFor(caller: Caller, action: Action, stream?: string, g
 /** Each batch of a producer asks for its scope. */
 const SCOPES = new WeakMap<Permission, Scope>();
 
-function scopeOf(globs: readonly string[]): Scope {
+export function scopeOf(globs: readonly string[]): Scope {
   return { ...compileNamespaces({ globs }), globs };
 }
 

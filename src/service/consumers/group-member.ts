@@ -21,7 +21,7 @@ import { leaderElsewhere } from '../routing/leader-calls.js';
 import { type PassedOn, withoutDoubt } from '../routing/relayed-calls.js';
 import { findStream, pointingAtLeader, requireIncarnation, type Streams, withLeader } from '../streams/streams.js';
 import { infoOf, requireOpenGroup } from './group-info.js';
-import { requireVisible } from './group-scope.js';
+import { requireAccess } from './group-scope.js';
 import type { JoinRequest, MemberAnswer, MemberRequest, NumberedSettlement } from './member-messages.js';
 
 /** A member of a group, as it asks and hears. */
@@ -182,7 +182,7 @@ export class MemberSession {
       return;
     }
     try {
-      requireVisible(stream, group, scope);
+      requireAccess(stream, group, { caller: this.options.caller, action: 'consume', stream: name, scope });
       requireOpenGroup(stream, group);
     } catch (error) {
       seat.leave();

@@ -1,5 +1,5 @@
 /** Consumer groups for a caller that may see only some namespaces: it knows of those groups that select no others. */
-import { type Caller, FlotillaError } from '../../base/index.js';
+import { type Action, type Caller, FlotillaError } from '../../base/index.js';
 import { compileGlob } from '../../event/index.js';
 import type { ConsumerGroup } from '../../machine/stream/index.js';
 import { type Stream, unknownGroup } from '../../stream/index.js';
@@ -11,25 +11,43 @@ export function isVisible({ settings }: Pick<ConsumerGroup, 'settings'>, scope: 
   return scope === undefined || selectsWithin(settings.filter, scope);
 }
 
+/** A call about one consumer group, which is already authorized for that name. */
+export interface GroupAccess {
+  readonly caller: Caller;
+  readonly action: Action;
+  /** The stream as the request names it. */
+  readonly stream: string;
+  /** The caller's namespaces for this action and group. */
+  readonly scope: Scope | undefined;
+}
+
 /** A caller's namespaces can differ from one group to the next. */
-export function isListedFor(caller: Caller, stream: string, group: Pick<ConsumerGroup, 'name' | 'settings'>): boolean {
-  if (!isPermitted(caller, 'read', stream, group.name)) return false;
-  return isVisible(group, namespacesFor(uncounted(caller), 'read', stream, group.name));
+export function isListedFor(caller: Caller, stream: string, group: ConsumerGroup): boolean {
+  const target = group.webhook === undefined ? group.name : undefined;
+  if (!isPermitted(caller, 'read', stream, target)) return false;
+  return isVisible(group, namespacesFor(uncounted(caller), 'read', stream, target));
 }
 
-/** Throws NOT_FOUND, in the same words for a group that is not there and for one that the caller may not see. */
-export function requireVisible(stream: Stream, name: string, scope: Scope | undefined): void {
-  if (!isVisible(groupOf(stream, name), scope)) throw unknownGroup(name);
-}
-
-/** The same. Webhooks are for callers that may manage all of the stream, and so are their groups. */
-export function requireManageable(stream: Stream, name: string, scope: Scope | undefined): void {
-  requireVisible(stream, name, scope);
-  if (scope !== undefined && groupOf(stream, name).webhook !== undefined)
-    throw new FlotillaError(
-      'PERMISSION_DENIED',
-      `"${name}" is a webhook, which requires the manage permission on all namespaces`,
-    );
+/**
+ * Returns the caller's namespaces for the group. Throws the same NOT_FOUND for a missing group and for a hidden one.
+ *
+ * Permissions that name groups do not cover a webhook's group, and managing it requires all namespaces, as in the
+ * webhook API. Otherwise this throws PERMISSION_DENIED.
+ */
+export function requireAccess(stream: Stream, name: string, access: GroupAccess): Scope | undefined {
+  const group = groupOf(stream, name);
+  if (!isVisible(group, access.scope)) throw unknownGroup(name);
+  if (group.webhook === undefined) return access.scope;
+  const { caller, action } = access;
+  if (isPermitted(caller, action, access.stream)) {
+    const scope = namespacesFor(uncounted(caller), action, access.stream);
+    if (action === 'manage' ? scope === undefined : isVisible(group, scope)) return scope;
+  }
+  const needed = action === 'manage' ? 'on all namespaces and ' : '';
+  throw new FlotillaError(
+    'PERMISSION_DENIED',
+    `"${name}" is a webhook, which requires the ${action} permission ${needed}without a limit to consumer groups`,
+  );
 }
 
 /** The filter of a group that the caller makes: "everything" is all that it may see. Throws PERMISSION_DENIED. */

@@ -1,4 +1,5 @@
-import { type Caller, FlotillaError, LIMITS } from '../../base/index.js';
+import { isDeepStrictEqual } from 'node:util';
+import { type Action, type Caller, FlotillaError, LIMITS } from '../../base/index.js';
 import { checkGroupName } from '../../event/index.js';
 import { VERSION_4 } from '../../machine/index.js';
 import {
@@ -9,7 +10,8 @@ import {
   type Settlement,
   type Stream,
 } from '../../stream/index.js';
-import { ANY_GROUP, authorize, namespacesFor, type Scope } from '../auth/authorize.js';
+import { ANY_GROUP, authorize, namespacesFor } from '../auth/authorize.js';
+import { originOf, requireAdoptable } from '../auth/filter-origin.js';
 import type { Intake } from '../produce/intake.js';
 import { Reader, type Reading } from '../read/reading.js';
 import { type OnSubscribed, tellingOfMember } from '../read/subscriptions.js';
@@ -29,7 +31,7 @@ import {
   settingsOf,
 } from './group-info.js';
 import { JOIN, MemberSession, type MemberStream, relayedMember } from './group-member.js';
-import { filterWithin, isListedFor, isVisible, requireManageable, requireVisible } from './group-scope.js';
+import { filterWithin, isListedFor, isVisible, requireAccess, type GroupAccess } from './group-scope.js';
 import { listParked, type ParkedRequest, type UnparkRequest, unpark } from './parked-events.js';
 import { changePause } from './pause.js';
 
@@ -70,10 +72,12 @@ interface SettleRequest extends GroupName, Omit<Settlement, 'batch'> {
 /** Every worker calls `create` when it starts, so it counts only a short backlog. */
 const COUNTED_AT_CREATION = 2000;
 
-const OF_ONE_GROUP = { isNarrowed: true, groupOf: ({ name }: GroupName) => name } as const;
-const MANAGING = { action: 'manage', ...OF_ONE_GROUP } as const;
-const CONSUMING = { action: 'consume', ...OF_ONE_GROUP } as const;
-const LOOKING = { action: 'read', isRead: true, ...OF_ONE_GROUP } as const;
+type GroupRun<Request, Answer> = (
+  stream: Stream,
+  request: Request,
+  access: GroupAccess,
+  signal?: AbortSignal,
+) => Promise<Answer>;
 
 /** Consumer groups: what the leader of their stream does for their members, and for who looks after them. */
 export class GroupUseCases {
@@ -105,47 +109,66 @@ export class GroupUseCases {
   private readonly options: GroupUseCasesOptions;
 
   constructor(options: GroupUseCasesOptions) {
-    const { reading } = options;
+    const { reading, view } = options;
     const { leader, anywhere, relayed } = options.calls;
     this.options = options;
-    this.create = leader.define({ name: 'groups.create', ...CONSUMING, run: onConfirmedLeader(create) });
-    this.show = leader.define({ name: 'groups.show', ...LOOKING, run: onConfirmedLeader(show) });
-    this.list = leader.define({ name: 'groups.list', ...LOOKING, groupOf: () => ANY_GROUP, run: list });
-    this.change = leader.define({ name: 'groups.change', ...MANAGING, run: onConfirmedLeader(change) });
-    this.reset = leader.define({ name: 'groups.reset', ...MANAGING, run: onConfirmedLeader(reset) });
+    const define = <Request extends GroupName, Answer>(name: string, action: Action, run: GroupRun<Request, Answer>) =>
+      leader.define<Request, Answer>({
+        name,
+        action,
+        isNarrowed: true,
+        ...(action === 'read' && { isRead: true }),
+        groupOf: (request) => request.name,
+        run: async (stream, request, scope, signal, caller) => {
+          // A new leader may not have applied every record yet.
+          await stream.group.confirmReadIndex();
+          return await run(stream, request, { caller, action, stream: request.stream, scope }, signal);
+        },
+      });
+    this.create = define('groups.create', 'consume', (stream, request: NewGroup, access) =>
+      create(stream, request, access, view),
+    );
+    this.show = define('groups.show', 'read', show);
+    this.list = leader.define({
+      name: 'groups.list',
+      action: 'read',
+      isRead: true,
+      isNarrowed: true,
+      groupOf: () => ANY_GROUP,
+      run: list,
+    });
+    this.change = define('groups.change', 'manage', (stream, request: GroupChanges, access) =>
+      change(stream, request, access, view),
+    );
+    this.reset = define('groups.reset', 'manage', reset);
     const pausing = (name: string, isPaused: boolean): LeaderCall<GroupName, GroupInfo> => {
-      const run = onConfirmedLeader((stream, request: GroupName, scope) => setPaused(stream, request, isPaused, scope));
-      return sinceVersion(
-        VERSION_4,
-        options.view,
-        () => 'pausing a consumer group',
-        leader.define({ name, ...MANAGING, run }),
-      );
+      const call = define(name, 'manage', (stream, request, access) => setPaused(stream, request, isPaused, access));
+      return sinceVersion(VERSION_4, view, () => 'pausing a consumer group', call);
     };
     this.pause = pausing('groups.pause', true);
     this.resume = pausing('groups.resume', false);
-    this.delete = leader.define({ name: 'groups.delete', ...MANAGING, run: onConfirmedLeader(remove) });
-    this.pull = leader.define({ name: 'groups.pull', ...CONSUMING, run: onConfirmedLeader(pull) });
-    const settleOnLeader = leader.define<SettleRequest, readonly number[] | undefined>({
-      name: 'groups.settle',
-      ...CONSUMING,
-      run: onConfirmedLeader(settle),
-    });
+    this.delete = define('groups.delete', 'manage', remove);
+    this.pull = define('groups.pull', 'consume', pull);
+    const settleOnLeader = define('groups.settle', 'consume', settle);
     this.settle = async (caller, request, signal) => {
       const expired = await settleOnLeader(caller, { returnsExpired: true, ...request }, signal);
       if (expired !== undefined) throw new ExpiredDeliveries(expired);
     };
-    const unparking = (isReplay: boolean) => async (stream: Stream, request: UnparkRequest, scope?: Scope) =>
-      await reading.admit(() =>
-        unpark(stream, { ...request, isReplay }, new Reader(reading, new AbortController().signal), scope),
-      );
+    const unparking =
+      (isReplay: boolean): LeaderUseCase<UnparkRequest, number>['run'] =>
+      async (stream, request, scope, _, caller) => {
+        const access = { caller, action: 'manage', stream: request.stream, scope } as const;
+        return await reading.admit(() =>
+          unpark(stream, { ...request, isReplay }, new Reader(reading, new AbortController().signal), access),
+        );
+      };
     // An older leader would ignore `copyIds` and unpark every event.
     const defineUnpark = (name: string, isReplay: boolean): LeaderCall<UnparkRequest, number> =>
       sinceVersion(
         VERSION_4,
         options.view,
         ({ copyIds }) => copyIds && 'selecting parked events by id',
-        leader.define({ name, ...MANAGING, groupOf: ({ group }) => group, run: unparking(isReplay) }),
+        leader.define({ name, action: 'manage', isNarrowed: true, groupOf: ({ group }) => group, run: unparking(isReplay) }),
       );
     this.replay = defineUnpark('groups.replay', true);
     this.drop = defineUnpark('groups.drop', false);
@@ -163,7 +186,7 @@ export class GroupUseCases {
     const stream = await findStream(streams, request.stream);
     reading.enter();
     try {
-      yield* listParked(stream, request, new Reader(reading, signal), scope);
+      yield* listParked(stream, request, new Reader(reading, signal), { caller, action: 'read', stream: request.stream, scope });
     } finally {
       reading.leave();
     }
@@ -183,17 +206,8 @@ export class GroupUseCases {
   }
 }
 
-/** A new leader has applied all that came before it then. */
-export function onConfirmedLeader<Request, Answer>(
-  run: (stream: Stream, request: Request, scope?: Scope, signal?: AbortSignal) => Answer | Promise<Answer>,
-): LeaderUseCase<Request, Answer>['run'] {
-  return async (stream, request, scope, signal) => {
-    await stream.group.confirmReadIndex();
-    return await run(stream, request, scope, signal);
-  };
-}
-
-async function create(stream: Stream, { name, settings, start }: NewGroup, scope?: Scope): Promise<GroupInfo> {
+async function create(stream: Stream, { name, settings, start }: NewGroup, access: GroupAccess, view: VersionView): Promise<GroupInfo> {
+  const { scope } = access;
   const filter = filterWithin(settings.filter ?? {}, scope);
   const wanted = settingsOf({ ...settings, filter }, stream.state.groups.get(name)?.settings);
   checkGroupName(name, 'name');
@@ -210,8 +224,15 @@ async function create(stream: Stream, { name, settings, start }: NewGroup, scope
       name,
       settings: wanted,
       position: await positionOf(stream, start),
+      ...originOf(scope, view),
     });
   const created = infoOf(stream, name);
+  if (isVisible(created, scope)) {
+    requireAccess(stream, name, access);
+    const stored = { filter: created.settings.filter, ...groupOf(stream, name) };
+    if (settings.filter === undefined)
+      requireAdoptable(`consumer group "${created.name}"`, stored, scope, 'change the filter of the group');
+  }
   // What was left out is as the group has it.
   const asked = changedSettings(created.settings, { ...settings, filter: settings.filter && filter });
   if (isVisible(created, scope) && JSON.stringify(created.settings) === JSON.stringify(asked))
@@ -228,16 +249,21 @@ function settingsHint(stored: object, asked: object): string {
   return ` (${names.join(', ')}); omit them, or change them with group.set() or "flotilla group set"`;
 }
 
-async function change(stream: Stream, { name, settings }: GroupChanges, scope?: Scope): Promise<GroupInfo> {
-  requireManageable(stream, name, scope);
+async function change(stream: Stream, { name, settings }: GroupChanges, access: GroupAccess, view: VersionView): Promise<GroupInfo> {
+  const scope = requireAccess(stream, name, access);
   const filter = settings.filter && filterWithin(settings.filter, scope);
-  const wanted = changedSettings(requireOpenGroup(stream, name).settings, { ...settings, filter });
-  await stream.consumers.change({ action: 'set', name, settings: wanted });
+  const before = requireOpenGroup(stream, name);
+  const wanted = changedSettings(before.settings, { ...settings, filter });
+  // A restricted caller that repeats the stored filter does not narrow it.
+  const choosesFilter =
+    filter !== undefined && (scope === undefined || !isDeepStrictEqual(wanted.filter, before.settings.filter));
+  const origin = choosesFilter ? originOf(scope, view) : before.limitedTo && { limitedTo: before.limitedTo };
+  await stream.consumers.change({ action: 'set', name, settings: wanted, ...origin });
   return await countedInfoOf(stream, name);
 }
 
-async function show(stream: Stream, { name }: GroupName, scope?: Scope): Promise<GroupInfo> {
-  requireVisible(stream, name, scope);
+async function show(stream: Stream, { name }: GroupName, access: GroupAccess): Promise<GroupInfo> {
+  requireAccess(stream, name, access);
   return await countedInfoOf(stream, name);
 }
 
@@ -247,30 +273,33 @@ const list: LeaderUseCase<Pick<GroupName, 'stream'>, GroupInfo[]>['run'] = async
   return await Promise.all(visible.map(({ name }) => countedInfoOf(stream, name)));
 };
 
-async function reset(stream: Stream, { name, start }: GroupReset, scope?: Scope): Promise<GroupInfo> {
-  requireManageable(stream, name, scope);
-  await stream.consumers.change({ action: 'reset', name, position: await positionOf(stream, start) });
+async function reset(stream: Stream, { name, start }: GroupReset, access: GroupAccess): Promise<GroupInfo> {
+  requireAccess(stream, name, access);
+  const position = await positionOf(stream, start);
+  // A webhook may have taken the name in the meantime.
+  requireAccess(stream, name, access);
+  await stream.consumers.change({ action: 'reset', name, position });
   return await countedInfoOf(stream, name);
 }
 
-async function setPaused(stream: Stream, { name }: GroupName, isPaused: boolean, scope?: Scope): Promise<GroupInfo> {
-  requireManageable(stream, name, scope);
+async function setPaused(stream: Stream, { name }: GroupName, isPaused: boolean, access: GroupAccess): Promise<GroupInfo> {
+  requireAccess(stream, name, access);
   await changePause(stream, groupOf(stream, name), isPaused);
   return await countedInfoOf(stream, name);
 }
 
-async function remove(stream: Stream, { name }: GroupName, scope?: Scope): Promise<void> {
-  requireManageable(stream, name, scope);
+async function remove(stream: Stream, { name }: GroupName, access: GroupAccess): Promise<void> {
+  requireAccess(stream, name, access);
   await stream.consumers.change({ action: 'delete', name });
 }
 
 async function pull(
   stream: Stream,
   { name, limit, waitMs }: GroupName & PullTerms,
-  scope?: Scope,
+  access: GroupAccess,
   signal?: AbortSignal,
 ): Promise<readonly Delivery[]> {
-  requireVisible(stream, name, scope);
+  const scope = requireAccess(stream, name, access);
   requireOpenGroup(stream, name);
   const deliveries = await stream.consumers.pull(name, { limit, waitMs }, signal);
   // The group may have got another filter meanwhile.
@@ -280,9 +309,9 @@ async function pull(
 async function settle(
   stream: Stream,
   { name, acknowledged, refused, extended, returnsExpired = false }: SettleRequest,
-  scope?: Scope,
+  access: GroupAccess,
 ): Promise<readonly number[] | undefined> {
-  requireVisible(stream, name, scope);
+  requireAccess(stream, name, access);
   requireOpenGroup(stream, name);
   try {
     await stream.consumers.settle(name, { acknowledged, refused, extended });

@@ -7,7 +7,7 @@ import { committedEnd } from '../read/read-position.js';
 import { countOf } from '../read/read-request.js';
 import type { Reader } from '../read/reading.js';
 import { groupOf } from './group-info.js';
-import { requireManageable, requireVisible } from './group-scope.js';
+import { type GroupAccess, requireAccess } from './group-scope.js';
 
 /** Some of the events that a group has parked: from the first on, where no other one is named. */
 export interface ParkedSelection {
@@ -42,13 +42,14 @@ export async function* listParked(
   stream: Stream,
   request: ParkedRequest,
   reader: Reader,
-  scope: Scope | undefined,
+  access: GroupAccess,
 ): AsyncGenerator<readonly ParkedEvent[], void, undefined> {
-  const selects = selectionOf(request, scope);
+  const isAsked = selectionOf(request);
   const after = request.afterCopyId ? parseEventId(request.afterCopyId, 'after_copy_id') : undefined;
   let left = countOf(request.limit, 'limit');
   const group = await findGroup(stream, request.group);
-  requireVisible(stream, request.group, scope);
+  const scope = requireAccess(stream, request.group, access);
+  const selects = (namespace: string): boolean => isAsked(namespace) && (scope?.matches(namespace) ?? true);
   for await (const page of standing(stream, group, reader, after)) {
     const events = page.map(({ parked }) => parked).filter(({ event }) => selects(event.namespace));
     yield* inMessages(events.slice(0, left));
@@ -62,16 +63,16 @@ export async function unpark(
   stream: Stream,
   { isReplay, ...request }: UnparkRequest & { readonly isReplay: boolean },
   reader: Reader,
-  scope: Scope | undefined,
+  access: GroupAccess,
 ): Promise<number> {
-  if (scope !== undefined) requireManageable(stream, request.group, scope);
-  const inNamespaces = selectionOf(request, scope);
+  const inNamespaces = selectionOf(request, access.scope);
   const copyIds = request.copyIds && new Set(request.copyIds.map((id) => formatEventId(parseEventId(id, 'copyId'))));
   const selects = ({ event, copyId }: ParkedEvent): boolean =>
     inNamespaces(event.namespace) && (copyIds?.has(formatEventId(copyId)) ?? true);
   const limit = Math.min(countOf(request.limit, 'limit'), copyIds?.size ?? Number.POSITIVE_INFINITY);
   let count = 0;
   await stream.consumers.unpark(request.group, async (group) => {
+    requireAccess(stream, request.group, access);
     const chosen = await choose(stream, group, reader, { selects, limit });
     ({ count } = chosen);
     return request.dryRun === true ? undefined : { ...chosen, isReplay };
@@ -139,7 +140,7 @@ async function findGroup(stream: Stream, name: string): Promise<ConsumerGroup> {
   return groupOf(stream, name);
 }
 
-function selectionOf({ globs = [] }: ParkedSelection, scope: Scope | undefined): (namespace: string) => boolean {
+function selectionOf({ globs = [] }: ParkedSelection, scope?: Scope): (namespace: string) => boolean {
   const asked = globs.length === 0 ? undefined : compileNamespaces({ globs });
   return (namespace) => (asked?.matches(namespace) ?? true) && (scope?.matches(namespace) ?? true);
 }

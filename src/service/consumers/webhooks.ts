@@ -27,7 +27,7 @@ import {
   positionOf,
   settingsOf,
 } from './group-info.js';
-import { type GroupName, onConfirmedLeader } from './groups.js';
+import type { GroupName } from './groups.js';
 import { changePause } from './pause.js';
 
 /** What of a webhook's group there is to choose. */
@@ -99,7 +99,11 @@ export class WebhookUseCases {
       name: string,
       run: (stream: Stream, request: Request) => Answer | Promise<Answer>,
     ): LeaderCall<Request, Answer> =>
-      leader.define({ name: `webhooks.${name}`, action: 'manage', run: onConfirmedLeader(run) });
+      leader.define({ name: `webhooks.${name}`, action: 'manage', run: async (stream, request: Request) => {
+// A new leader may not have applied every record yet.
+await stream.group.confirmReadIndex();
+return await run(stream, request);
+} });
     this.create = sinceVersion<NewWebhook, WebhookWithSecret>(VERSION_4, view, newFeatureOf, define('create', create));
     this.show = define('show', (stream, { name }: GroupName) => webhookInfoOf(stream, name));
     this.list = define('list', (stream) =>

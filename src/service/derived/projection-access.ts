@@ -12,11 +12,11 @@ export function isVisible({ filter }: Pick<Projection, 'filter'>, scope: Scope |
   return scope === undefined || selectsWithin(filter, scope);
 }
 
-/** Throws the same NOT_FOUND for a missing projection and for a hidden one. */
-export function findProjection(stream: Stream, name: string, scope: Scope | undefined): Projection {
+/** Throws the same NOT_FOUND for a missing projection and for one that any of the scopes hides. */
+export function findProjection(stream: Stream, name: string, ...scopes: (Scope | undefined)[]): Projection {
   checkProjectionName(name, 'name');
   const projection = stream.projections.get(name);
-  if (projection !== undefined && isVisible(projection, scope)) return projection;
+  if (projection !== undefined && scopes.every((scope) => isVisible(projection, scope))) return projection;
   throw new FlotillaError('NOT_FOUND', `projection "${name}" not found`);
 }
 

@@ -5,14 +5,26 @@ import type { Projection, StoredFilter } from '../../machine/stream/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
 import { namespacesFor, type Scope, uncounted } from '../auth/authorize.js';
+import { narrower, originOf, requireAdoptable } from '../auth/filter-origin.js';
 import { startPosition } from '../read/read-position.js';
 import type { LeaderCall, LeaderCalls, LeaderUseCase } from '../routing/leader-calls.js';
 import { sinceVersion, type VersionView } from '../routing/version-gate.js';
 import { findProjection, isVisible, permittedFilter, requireWhole } from './projection-access.js';
+import { type LeaseOptions, Leases } from './projection-leases.js';
 
 /** A projection as the leader sees it: `instance` is empty if the lease has expired. */
-export interface ProjectionStatus extends Projection {
+export interface ProjectionStatus extends Omit<Projection, 'owner' | 'limitedTo'> {
   readonly endCounter: number;
+}
+
+/** One call on the stream's leader. */
+interface Call {
+  readonly stream: Stream;
+  readonly caller: Caller;
+  /** The caller's namespaces for the action of the call. */
+  readonly scope: Scope | undefined;
+  readonly leases: Leases;
+  readonly view: VersionView;
 }
 
 /** Leases and checkpoints of projections. See proto/flotilla/v1/projection_service.proto. */
@@ -24,15 +36,16 @@ export class ProjectionUseCases {
   readonly reset: LeaderCall<proto.ResetProjectionRequest, void>;
   readonly delete: LeaderCall<proto.DeleteProjectionRequest, void>;
 
-  constructor(leader: LeaderCalls, view: VersionView) {
+  constructor(leader: LeaderCalls, options: LeaseOptions) {
+    const { view } = options;
     const define = <Request extends { readonly stream: string }, Answer>(
       name: string,
       action: Action,
-      answer: (stream: Stream, request: Request, scope: Scope | undefined, caller: Caller) => Answer | Promise<Answer>,
+      answer: (call: Call, request: Request) => Promise<Answer>,
     ): LeaderCall<Request, Answer> => {
       const run: LeaderUseCase<Request, Answer>['run'] = async (stream, request, scope, _, caller) => {
         await stream.group.confirmReadIndex();
-        return await answer(stream, request, scope, caller);
+        return await answer({ stream, caller, scope, view, leases: new Leases(stream, caller, options) }, request);
       };
       const call = leader.define({ name, action, isNarrowed: true, run, ...(action === 'read' && { isRead: true }) });
       return sinceVersion(VERSION_4, view, () => 'a projection', call);
@@ -46,12 +59,8 @@ export class ProjectionUseCases {
   }
 }
 
-async function acquire(
-  stream: Stream,
-  request: proto.AcquireProjectionRequest,
-  scope: Scope | undefined,
-  caller: Caller,
-): Promise<ProjectionStatus> {
+async function acquire(call: Call, request: proto.AcquireProjectionRequest): Promise<ProjectionStatus> {
+  const { stream, caller, scope, leases, view } = call;
   const { name, instance, leaseMs } = request;
   const { projections } = stream;
   checkProjectionName(name, 'name');
@@ -60,21 +69,27 @@ async function acquire(
     throw invalidArgument(`lease_ms: must be from ${LIMITS.projectionLeaseMsMin} to ${LIMITS.projectionLeaseMsMax}`);
   const readable = namespacesFor(uncounted(caller), 'read', request.stream);
   const wanted = request.filter && permittedFilter(request.filter, scope);
-  if (request.create && projections.get(name) === undefined) {
+  const reach = narrower(scope, readable);
+  const existing = projections.get(name);
+  // A projection that the caller cannot read fails this check like a missing one.
+  if (request.create && (existing === undefined || !isVisible(existing, readable))) {
     const filter = wanted ?? permittedFilter({}, scope);
     requireWhole(filter, readable);
-    await begin(stream, { name, epoch: 0, filter, pending: 'create', checkpoint: '' });
+    if (existing === undefined)
+      await begin(stream, { name, epoch: 0, filter, pending: 'create', checkpoint: '', ...originOf(reach, view) });
   }
-  const found = findProjection(stream, name, scope);
-  requireWhole(found.filter, readable);
+  const find = (): Projection => findProjection(stream, name, scope, readable);
+  await leases.checkOwners([find()]);
+  const found = find();
+  if (wanted === undefined) requireAdoptable(`projection "${found.name}"`, found, reach, 'rebuild it with another');
   requireResumable(stream, found, wanted);
-  if (found.instance === instance) projections.renew(found);
-  if (found.instance === instance || !projections.isLeased(found))
-    await projections.change({ action: 'assign', name, epoch: found.epoch, instance, leaseMs });
-  const acquired = findProjection(stream, name, scope);
+  const isOwn = leases.isOwn(found, instance);
+  if (isOwn) leases.renew(found);
+  if (isOwn || !leases.isLeased(found)) await leases.assign(found, instance, leaseMs);
+  const acquired = find();
   // A concurrent reset may have replaced the filter.
   if (acquired.generation !== found.generation) throw changedConcurrently(name);
-  return statusFor(stream, acquired, instance);
+  return statusFor(call, acquired, instance);
 }
 
 function requireResumable(stream: Stream, { name, filter, incarnation }: Projection, wanted?: StoredFilter): void {
@@ -95,18 +110,20 @@ function canonical({ globs, exclude, types, where, ignoreCase }: StoredFilter): 
   return JSON.stringify([ignoreCase, [globs, exclude, types, where].map((terms) => terms.toSorted())]);
 }
 
-async function update(
-  stream: Stream,
-  request: proto.UpdateProjectionRequest,
-  scope?: Scope,
-): Promise<ProjectionStatus> {
+async function update(call: Call, request: proto.UpdateProjectionRequest): Promise<ProjectionStatus> {
+  const { stream, caller, scope, leases } = call;
   const { name, instance, epoch, commit } = request;
   const { projections } = stream;
-  const found = findProjection(stream, name, scope);
+  checkProjectionName(name, 'name');
   checkProjectionName(instance, 'instance');
-  if (found.instance !== instance) return statusFor(stream, found);
+  const readable = namespacesFor(uncounted(caller), 'read', request.stream);
+  const find = (): Projection => findProjection(stream, name, scope, readable);
+  await leases.checkOwners([find()]);
+  const found = find();
+  if (!leases.isOwn(found, instance)) return statusFor(call, found, instance);
   requireResumable(stream, found);
-  projections.renew(found);
+  leases.renew(found);
+  await leases.claim(found);
   if (found.epoch === epoch && commit?.expected === found.checkpoint) {
     const id = commit.checkpoint === '' ? undefined : parseEventId(commit.checkpoint, 'commit.checkpoint');
     const checkpoint = id === undefined ? '' : formatEventId(id);
@@ -116,14 +133,16 @@ async function update(
   }
   if (request.release)
     await projections.change({ action: 'assign', name, epoch: found.epoch, instance: '', leaseMs: 0 });
-  return statusFor(stream, findProjection(stream, name, scope), instance);
+  return statusFor(call, find(), instance);
 }
 
-async function show(stream: Stream, request: proto.GetProjectionRequest, scope?: Scope): Promise<ProjectionStatus> {
-  const { name } = findProjection(stream, request.name, scope);
+async function show(call: Call, request: proto.GetProjectionRequest): Promise<ProjectionStatus> {
+  const { stream, scope, leases } = call;
+  const found = findProjection(stream, request.name, scope);
+  await leases.checkOwners([found]);
   if (request.waitFor !== '')
-    await checkpointAt(stream, name, formatEventId(parseEventId(request.waitFor, 'wait_for')));
-  return statusFor(stream, findProjection(stream, name, scope));
+    await checkpointAt(stream, found.name, formatEventId(parseEventId(request.waitFor, 'wait_for')));
+  return statusFor(call, findProjection(stream, found.name, scope));
 }
 
 /** Resolves when the checkpoint has reached an id, or after a short time. */
@@ -144,16 +163,23 @@ function checkpointAt({ projections }: Stream, name: string, id: string): Promis
   });
 }
 
-function list(stream: Stream, _: proto.ListProjectionsRequest, scope?: Scope): ProjectionStatus[] {
-  return stream.state.projections.filter((each) => isVisible(each, scope)).map((each) => statusFor(stream, each));
+async function list(call: Call): Promise<ProjectionStatus[]> {
+  const visible = (): Projection[] => call.stream.state.projections.filter((each) => isVisible(each, call.scope));
+  await call.leases.checkOwners(visible());
+  return visible().map((each) => statusFor(call, each));
 }
 
-async function reset(stream: Stream, request: proto.ResetProjectionRequest, scope?: Scope): Promise<void> {
+async function reset({ stream, scope, view }: Call, request: proto.ResetProjectionRequest): Promise<void> {
   const { name, startAfter } = request;
   checkProjectionName(name, 'name');
   const wanted = request.filter && permittedFilter(request.filter, scope);
   const isNew = wanted !== undefined && stream.projections.get(name) === undefined;
-  const { epoch, filter } = isNew ? { epoch: 0, filter: wanted } : findProjection(stream, name, scope);
+  const { epoch, filter, limitedTo }: Pick<Projection, 'epoch' | 'filter' | 'limitedTo'> = isNew
+    ? { epoch: 0, filter: wanted }
+    : findProjection(stream, name, scope);
+  // A restricted caller that repeats the stored filter does not narrow it.
+  const choosesFilter =
+    isNew || (wanted !== undefined && (scope === undefined || canonical(wanted) !== canonical(filter)));
   const id = startAfter === '' ? undefined : parseEventId(startAfter, 'start_after');
   if (id !== undefined) await startPosition(stream, { id, included: false, field: 'start_after' });
   else if (stream.first.firstCounter > 1 && !request.allowPartial)
@@ -168,11 +194,12 @@ async function reset(stream: Stream, request: proto.ResetProjectionRequest, scop
     filter: wanted ?? filter,
     pending: id === undefined ? 'rebuild' : 'seek',
     checkpoint: id === undefined ? '' : formatEventId(id),
+    ...(choosesFilter ? originOf(scope, view) : limitedTo && { limitedTo }),
   });
   if (findProjection(stream, name, scope).generation < generation) throw changedConcurrently(name);
 }
 
-async function remove(stream: Stream, { name }: proto.DeleteProjectionRequest, scope?: Scope): Promise<void> {
+async function remove({ stream, scope }: Call, { name }: proto.DeleteProjectionRequest): Promise<void> {
   const { epoch } = findProjection(stream, name, scope);
   const index = await stream.projections.change({ action: 'delete', name, epoch });
   if ((stream.projections.get(name)?.generation ?? index) < index) throw changedConcurrently(name);
@@ -181,7 +208,7 @@ async function remove(stream: Stream, { name }: proto.DeleteProjectionRequest, s
 /** Proposes a new generation, and returns the number that it has if it took effect. */
 async function begin(
   stream: Stream,
-  start: Pick<Projection, 'name' | 'epoch' | 'filter' | 'pending' | 'checkpoint'>,
+  start: Pick<Projection, 'name' | 'epoch' | 'filter' | 'pending' | 'checkpoint' | 'limitedTo'>,
 ): Promise<number> {
   requireRoom(stream, start.name);
   const index = await stream.projections.change({ action: 'begin', incarnation: stream.group.incarnation, ...start });
@@ -196,10 +223,15 @@ function requireRoom({ projections, state }: Stream, name: string): void {
 }
 
 /** If the response goes to the lease holder, the lease starts again, so that a slow commit does not use it up. */
-function statusFor({ projections, state }: Stream, projection: Projection, recipient?: string): ProjectionStatus {
-  if (projection.instance === recipient) projections.renew(projection);
-  const instance = projections.isLeased(projection) ? projection.instance : '';
-  return { endCounter: state.nextCounter - 1, ...projection, instance };
+function statusFor({ stream, leases }: Call, projection: Projection, recipient?: string): ProjectionStatus {
+  const { owner: _, limitedTo: __, ...shown } = projection;
+  const status = { endCounter: stream.state.nextCounter - 1, ...shown };
+  if (projection.instance === recipient) {
+    // Another account uses the same instance name. The recipient must not conclude that it is active.
+    if (!leases.isOwn(projection, recipient)) return { ...status, instance: '', epoch: 0 };
+    leases.renew(projection);
+  }
+  return leases.isLeased(projection) ? status : { ...status, instance: '' };
 }
 
 function changedConcurrently(name: string): FlotillaError {

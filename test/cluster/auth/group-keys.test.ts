@@ -100,6 +100,37 @@ describe('a permission that names consumer groups', () => {
     }
   });
 
+  it('does not cover a webhook, which only a manager of the whole stream can change', async () => {
+    await admin.webhook('shipping').create({ url: 'http://127.0.0.1:9/', glob: '/parcels/*', start: 'end' });
+    const actions = ['consumer', 'manage'] as const;
+    const named: Grant = { actions, groups: ['shipping'] };
+    const namespaced: Grant = { actions, namespaces: ['/parcels/**'] };
+    for (const grants of [[named], [namespaced], [{ ...named, ...namespaced }], [named, namespaced], [named, { actions: ['consumer'] }]] as Grant[][]) {
+      const { client, secret } = await keyWith(...grants);
+      const group = client.group('Shipping');
+      const joining = Object.assign(client.group('shipping'), { create: async () => undefined });
+      const changes = [
+        ...(['pause', 'resume', 'delete', 'replayParked', 'dropParked'] as const).map((call) => () => group[call]()),
+        () => group.reset('beginning'),
+        () => group.set({ maxDeliveries: 1 }),
+        () => client.webhook('shipping').pause(),
+      ];
+      for (const call of changes) await assert.rejects(call(), DENIED, `${JSON.stringify(grants)} ${call}`);
+      if (grants.some(({ groups }) => groups === undefined)) {
+        assert.equal((await group.info()).name, 'shipping');
+        continue;
+      }
+      for (const call of [() => group.info(), () => group.create(), () => toArray(group.parked()), () => joining.deliveries().next()])
+        await assert.rejects(call(), DENIED, String(call));
+      assert.deepEqual(await client.groups(), []);
+      for (const actor of [1, 2])
+        for (const path of ['pause', 'pull', 'parked/replay'])
+          assert.equal((await http(actor, secret, `streams/jobs/groups/shipping/${path}`, {})).status, 403, path);
+    }
+    assert.equal((await admin.webhook('shipping').info()).paused, false);
+    await (await keyWith({ actions: ['manage'], streams: ['jobs'] })).client.group('shipping').delete();
+  });
+
   it('does not allow joining another consumer group', async () => {
     const { client } = await keyWith({ actions: ['consume'], groups: ['billing'] });
     // Skips creating the group, which would be denied before the join.

@@ -1,0 +1,87 @@
+import { type Caller, FlotillaError, LIMITS } from '../../base/index.js';
+import { VERSION_5 } from '../../machine/index.js';
+import type { Projection } from '../../machine/stream/index.js';
+import type { Stream } from '../../stream/index.js';
+import { type AccountRef, accountRefOf, CLUSTER_ACCOUNT, isValidAccount } from '../auth/account-ref.js';
+import { requireCluster } from '../cluster/members.js';
+import type { VersionView } from '../routing/version-gate.js';
+
+export interface LeaseOptions {
+  readonly view: VersionView;
+  /** Whether the cluster authenticates its callers. Otherwise leases need no owner. */
+  readonly isSecured: boolean;
+}
+
+/**
+ * The leases of a stream's projections during one call on its leader. A lease belongs to the account that acquired it,
+ * and counts as expired once that account is invalid. Every call evaluates this, so a revocation writes nothing.
+ *
+ * Before cluster version 5, only the leader's memory has the owner. A lease with an unknown owner goes to the first
+ * account that renews it, and expires early if none does.
+ */
+export class Leases {
+  private readonly stream: Stream;
+  private readonly options: LeaseOptions;
+  private readonly account: AccountRef;
+  private revoked: readonly AccountRef[] = [];
+
+  constructor(stream: Stream, caller: Caller, options: LeaseOptions) {
+    this.stream = stream;
+    this.options = options;
+    this.account = accountRefOf(caller, requireCluster(options.view()).state);
+  }
+
+  /** Finds out which owners of these projections are no longer valid. The other methods rely on the result. */
+  async checkOwners(projections: readonly Projection[]): Promise<void> {
+    const cluster = requireCluster(this.options.view());
+    const isInvalid = (account: AccountRef): boolean => !isValidAccount(account, cluster.state);
+    const suspects = [this.account, ...projections.flatMap((each) => this.ownerOf(each) ?? [])].filter(isInvalid);
+    if (suspects.length === 0) return;
+    // This node may not have applied the creation of the account yet.
+    await cluster.group.confirmReadIndex();
+    this.revoked = suspects.filter(isInvalid);
+    if (this.revoked.includes(this.account))
+      throw new FlotillaError('UNAUTHENTICATED', 'authorization: the API key or password is no longer valid');
+  }
+
+  /** Whether an instance holds the lease, so that no other may take it. */
+  isLeased(projection: Projection): boolean {
+    const owner = this.ownerOf(projection);
+    if (owner !== undefined && this.revoked.includes(owner)) return false;
+    const limitMs = owner === undefined ? LIMITS.projectionUnownedLeaseMs : projection.leaseMs;
+    return this.stream.projections.isLeased(projection, Math.min(projection.leaseMs, limitMs));
+  }
+
+  /** Whether the lease, expired or not, is assigned to this instance of the caller. */
+  isOwn(projection: Projection, instance: string): boolean {
+    return projection.instance === instance && (this.ownerOf(projection) ?? this.account) === this.account;
+  }
+
+  /** Restarts the caller's own lease. */
+  renew(projection: Projection): void {
+    this.stream.projections.renew(projection, this.account);
+  }
+
+  /** Stores the caller as the owner of a lease that it acquired before cluster version 5. */
+  async claim({ name, epoch, owner }: Projection): Promise<void> {
+    if (owner === undefined && this.storesOwner)
+      await this.stream.projections.change({ action: 'claim', name, epoch, owner: this.account });
+  }
+
+  /** Starts an epoch for an instance of the caller, unless the projection has changed in the meantime. */
+  async assign({ name, epoch }: Projection, instance: string, leaseMs: number): Promise<void> {
+    const { projections } = this.stream;
+    const owner = this.storesOwner && { owner: this.account };
+    const index = await projections.change({ action: 'assign', name, epoch, instance, leaseMs, ...owner });
+    const assigned = projections.get(name);
+    if (assigned?.epoch === index) this.renew(assigned);
+  }
+
+  private get storesOwner(): boolean {
+    return this.options.isSecured && requireCluster(this.options.view()).isActive(VERSION_5);
+  }
+
+  private ownerOf(projection: Projection): AccountRef | undefined {
+    return this.options.isSecured ? this.stream.projections.ownerOf(projection) : CLUSTER_ACCOUNT;
+  }
+}
