@@ -94,6 +94,7 @@ export const LONG = [
   'test/package/install.test.ts',
   'test/package/python.test.ts',
   'test/package/postgres-projection.test.ts',
+  'test/cluster/derived/lease-owners.test.ts',
   'test/cluster/derived/replicas.test.ts',
   'test/package/test-runners.test.ts',
   'test/sim/coverage.test.ts',

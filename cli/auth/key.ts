@@ -12,6 +12,7 @@ import {
   settingsFor,
   showCommand,
 } from './permission-options.js';
+import { addRevocation, REVOCATION_HELP } from './revocation.js';
 
 /** `flotilla key …`: who may call a cluster that has a key. */
 export function keyCommand(): Command {
@@ -80,14 +81,7 @@ function rotateCommand(): Command {
 }
 
 function revokeCommand(): Command {
-  const help = 'Example:\n  $ flotilla key revoke shop --cluster-key cluster.key';
-  const command = clientCommand('revoke', 'revoke an API key and its tokens', help);
-  return command
-    .argument('<name>', 'key name')
-    .option('--json', 'print the result as JSON')
-    .action(async (name: string) => {
-      const settings = settingsFor(command, name);
-      await withClient(settings, (client) => client.access.revokeKey(name));
-      await printResult(settings.flag('json') ? { name, deleted: true } : `Revoked API key ${name}\n`);
-    });
+  const help = `${REVOCATION_HELP}\n\nExample:\n  $ flotilla key revoke shop --cluster-key cluster.key`;
+  const command = clientCommand('revoke', 'revoke an API key and its tokens', help).argument('<name>', 'key name');
+  return addRevocation(command, 'Revoked API key', (access, name, options) => access.revokeKey(name, options));
 }

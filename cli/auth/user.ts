@@ -14,6 +14,7 @@ import {
   settingsFor,
   showCommand,
 } from './permission-options.js';
+import { addRevocation, REVOCATION_HELP } from './revocation.js';
 
 /** `flotilla user …`: people that log in to a cluster that has a key. */
 export function userCommand(): Command {
@@ -99,14 +100,10 @@ async function changeOwn(settings: Settings): Promise<void> {
 }
 
 function deleteCommand(): Command {
-  const help = 'Example:\n  $ flotilla user delete ann --cluster-key cluster.key';
+  const help = `${REVOCATION_HELP}\n\nExample:\n  $ flotilla user delete ann --cluster-key cluster.key`;
   const command = clientCommand('delete', 'delete a user and invalidate their tokens', help).argument(
     '<name>',
     'user name',
   );
-  return command.option('--json', 'print the result as JSON').action(async (name: string) => {
-    const settings = settingsFor(command, name);
-    await withClient(settings, (client) => client.access.deleteUser(name));
-    await printResult(settings.flag('json') ? { name, deleted: true } : `Deleted user ${name}\n`);
-  });
+  return addRevocation(command, 'Deleted user', (access, name, options) => access.deleteUser(name, options));
 }

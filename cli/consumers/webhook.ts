@@ -278,6 +278,7 @@ function rowsOf(webhook: WebhookInfo): string[][] {
     ['webhook', webhook.name],
     ['url', webhook.url],
     ['state', webhook.pausedFor === '' ? 'running' : `paused: ${webhook.pausedFor}`],
+    ...(webhook.createdBy === undefined ? [] : [['created by', webhook.createdBy]]),
     ['filter', termsOf(webhook).join(' ')],
     ['order', webhook.order],
     ['format', webhook.format],

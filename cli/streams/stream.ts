@@ -1,4 +1,3 @@
-import { createInterface } from 'node:readline';
 import { Command } from 'commander';
 import {
   COUNT_UNITS,
@@ -6,7 +5,6 @@ import {
   FlotillaError,
   isUnlimited,
   LIMITS,
-  oneLine,
   parseQuantity,
   quantityHint,
   SIZE_UNITS,
@@ -25,6 +23,7 @@ import type {
 import { checkProducerName, checkStreamName, compileGlob, DEFAULT_STREAM } from '../../src/event/index.js';
 import { jsonSyntaxProblem, repeatedKey } from '../../src/wire/index.js';
 import { collect } from '../command-word.js';
+import { confirm } from '../io/confirm.js';
 import { clientCommand, listingCommand, Settings, withClient, withReader } from '../io/options.js';
 import { note, printResult, tableOf, warn, withProgress } from '../io/output.js';
 import { readTextFile } from '../io/text-file.js';
@@ -141,17 +140,7 @@ function deleteCommand(): Command {
 async function requireConsent(settings: Settings, question: string): Promise<void> {
   if (settings.flag('yes')) return;
   if (!process.stdin.isTTY) settings.missing('yes', ': deletion is permanent');
-  const terminal = createInterface({ input: process.stdin, output: process.stderr });
-  try {
-    const answer = await new Promise<string>((resolve) => {
-      // Ctrl-C and Ctrl-D close it without an answer.
-      terminal.once('close', () => resolve(''));
-      terminal.question(`${oneLine(question)} [y/N] `, resolve);
-    });
-    if (!/^y(es)?$/i.test(answer.trim())) throw new FlotillaError('CANCELLED', 'nothing was deleted');
-  } finally {
-    terminal.close();
-  }
+  if (!(await confirm(question))) throw new FlotillaError('CANCELLED', 'nothing was deleted');
 }
 
 function checkName(settings: Settings, name: string, isDestructive = false): void {

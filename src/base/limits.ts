@@ -39,6 +39,9 @@ export const LIMITS = {
   streamNameLength: 50,
   /** Streams per cluster. */
   streams: 10_000,
+  /** After a revocation, a node asks this many streams at a time for the account's webhooks, for at most this long. */
+  revocationSearchStreams: 64,
+  revocationSearchMs: 5000,
   /** Maximum and default number of replicas per stream. */
   streamReplicas: 7,
   streamReplicasDefault: 3,

@@ -2,7 +2,7 @@ import type { Action, Permission, Role } from '../base/index.js';
 import { checkRange, FlotillaError, invalidArgument, knownPermission, LIMITS, namesGroups } from '../base/index.js';
 import { type ChannelSecurity, channelSecurity, type Identity, NO_SECURITY, ROUTED_CHANNEL } from '../rpc/index.js';
 import { proto } from '../wire/index.js';
-import { checkOptions, checkText, checkTexts } from './arguments.js';
+import { checkOptions, checkText, checkTexts, wordOf } from './arguments.js';
 import { askInTurn, repeatable } from './connection/ask-in-turn.js';
 import type { ClientContext } from './connection/attempts.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
@@ -38,6 +38,28 @@ export interface NewApiKey extends AccountInfo {
   /** The value for the client's `apiKey` option. It is returned only once. */
   readonly secret: string;
 }
+
+export interface RevocationOptions extends CallOptions {
+  /** `list` returns the account's webhooks, which keep delivering. `pause` also pauses them. */
+  readonly webhooks: 'list' | 'pause';
+}
+
+/** What outlives a revoked API key or a deleted user. */
+export interface Revocation {
+  readonly webhooks: readonly AccountWebhook[];
+  /** Streams that did not answer in time. They may have further webhooks, which may still be running. */
+  readonly uncheckedStreams: readonly string[];
+}
+
+/** A webhook that an account created, or whose URL it changed last. */
+export interface AccountWebhook {
+  readonly stream: string;
+  readonly name: string;
+  readonly url: string;
+  readonly paused: boolean;
+}
+
+const checkRevocation = optionsCheck<RevocationOptions>({ webhooks: 'any', signal: 'signal' });
 
 export interface RotationOptions extends CallOptions {
   /** How long the old secret and its tokens stay valid, up to 30 days. Default: one day. */
@@ -163,10 +185,16 @@ export class Access {
     return (await askInTurn(this.context, ACCESS, 'rotateApiKey', { name, overlapMs }, call)).secret;
   }
 
-  /** Revokes an API key and ends its open calls. Rejects with NOT_FOUND for an unknown key. */
-  async revokeKey(name: string, options: CallOptions = {}): Promise<void> {
-    checkText(name, 'name');
-    await askInTurn(this.context, ACCESS, 'revokeApiKey', { name }, { signal: signalOf(options) });
+  /**
+   * Revokes an API key, ends its open calls and releases its leases. Rejects with NOT_FOUND for an unknown key.
+   *
+   * @example
+   * const { webhooks } = await client.access.revokeKey('shop', { webhooks: 'pause' });
+   */
+  revokeKey(name: string, options: RevocationOptions): Promise<Revocation>;
+  revokeKey(name: string, options?: CallOptions): Promise<void>;
+  async revokeKey(name: string, options: Partial<RevocationOptions> = {}): Promise<unknown> {
+    return await removeAccount(this.context, 'revokeApiKey', name, options);
   }
 
   /**
@@ -225,10 +253,11 @@ export class Access {
     await askInTurn(this.context, ACCESS, 'changePassword', request, { signal: options.signal });
   }
 
-  /** Deletes a user and invalidates their tokens. Rejects with NOT_FOUND for an unknown user. */
-  async deleteUser(name: string, options: CallOptions = {}): Promise<void> {
-    checkText(name, 'name');
-    await askInTurn(this.context, ACCESS, 'deleteUser', { name }, { signal: signalOf(options) });
+  /** Deletes a user, with the same effects as {@link revokeKey}. Rejects with NOT_FOUND for an unknown user. */
+  deleteUser(name: string, options: RevocationOptions): Promise<Revocation>;
+  deleteUser(name: string, options?: CallOptions): Promise<void>;
+  async deleteUser(name: string, options: Partial<RevocationOptions> = {}): Promise<unknown> {
+    return await removeAccount(this.context, 'deleteUser', name, options);
   }
 
   /**
@@ -312,4 +341,22 @@ function infoOf(account: proto.ApiKey | proto.User | undefined): AccountInfo {
   if (account === undefined) throw new FlotillaError('INTERNAL', "the node's response is missing the account");
   const { name, permissions, rateLimits, createdMs } = account;
   return { name, permissions: permissions.map(knownPermission), rateLimits, createdMs };
+}
+
+async function removeAccount(
+  context: ClientContext,
+  method: 'revokeApiKey' | 'deleteUser',
+  name: string,
+  options: Partial<RevocationOptions>,
+): Promise<Revocation | undefined> {
+  checkText(name, 'name');
+  const signal = signalOf(options, checkRevocation);
+  const mode = wordOf(options.webhooks, ['list', 'pause'], 'webhooks');
+  const pauseWebhooks = mode === 'pause';
+  const asking = {
+    signal,
+    ...(pauseWebhooks && { feature: 'pausing the webhooks of an account', since: '0.3.0' as const }),
+  };
+  const { webhooks, uncheckedStreams } = await askInTurn(context, ACCESS, method, { name, pauseWebhooks }, asking);
+  return mode === undefined ? undefined : { webhooks, uncheckedStreams };
 }

@@ -4,9 +4,12 @@ export {
   Access,
   type AccessOptions,
   type AccountInfo,
+  type AccountWebhook,
   type Grant,
   type NewApiKey,
   type NewToken,
+  type Revocation,
+  type RevocationOptions,
   type RotationOptions,
   type TokenOptions,
 } from './access.js';

@@ -67,6 +67,11 @@ export interface WebhookInfo extends Omit<GroupInfo, 'ackTimeoutMs' | 'members' 
   readonly uniqueIds: boolean;
   /** The reason for the pause, or empty if the webhook is running. */
   readonly pausedFor: string;
+  /**
+   * Who created it, such as `API key shop` or `user ann (deleted)`. Absent if that is unknown, or if the caller is
+   * neither that account nor an administrator.
+   */
+  readonly createdBy?: string;
 }
 
 /** A delivery attempt and its result. */
@@ -102,7 +107,7 @@ const SETTINGS = {
   uniqueIds: 'boolean',
   maxPerMinute: 'any',
 } as const;
-const OF_INFO = { echoed: [...PROGRESS_KEYS, 'pausedFor', 'headerNames'] };
+const OF_INFO = { echoed: [...PROGRESS_KEYS, 'pausedFor', 'headerNames', 'createdBy'] };
 
 const checkChanges = optionsCheck<WebhookChanges>(SETTINGS, OF_INFO);
 
@@ -258,6 +263,7 @@ function infoOf({ webhook }: proto.GetWebhookResponse): WebhookInfo {
     uniqueIds: settings.ids === IDS.UNIQUE,
     paused: pausedFor !== '',
     pausedFor,
+    ...(webhook.createdBy !== '' && { createdBy: webhook.createdBy }),
   };
 }
 

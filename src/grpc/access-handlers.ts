@@ -1,7 +1,7 @@
 import { formatRateLimit, pageOf } from '../base/index.js';
 import type { ApiKey, User } from '../machine/cluster/index.js';
 import type { Handlers } from '../rpc/index.js';
-import type { AccessUseCases, TokenUseCases } from '../service/index.js';
+import type { AccessUseCases, Revocation, TokenUseCases } from '../service/index.js';
 import { permissionToProto, type proto } from '../wire/index.js';
 
 /** Implements proto/flotilla/v1/access_service.proto. */
@@ -20,10 +20,8 @@ export function accessHandlers(
     },
     getApiKey: async ({ name }, { caller }) => ({ apiKey: accountToProto(await access.apiKey(caller, name)) }),
     rotateApiKey: async (request, { caller }) => ({ secret: await access.rotateApiKey(caller, request) }),
-    revokeApiKey: async ({ name }, { caller }) => {
-      await access.revokeApiKey(caller, name);
-      return {};
-    },
+    revokeApiKey: async (request, { caller }) =>
+      revocationToProto(await access.removeAccount(caller, { kind: 'key', ...request })),
     createUser: async (request, { caller }) => ({ user: accountToProto(await access.createUser(caller, request)) }),
     listUsers: async (request, { caller }) => {
       const { items, next } = pageOf(await access.users(caller), request);
@@ -38,15 +36,17 @@ export function accessHandlers(
       await access.changePassword(caller, request, addressOf(peer));
       return {};
     },
-    deleteUser: async ({ name }, { caller }) => {
-      await access.deleteUser(caller, name);
-      return {};
-    },
+    deleteUser: async (request, { caller }) =>
+      revocationToProto(await access.removeAccount(caller, { kind: 'user', ...request })),
     createToken: async (request, { caller, peer }) => ({
       ...(await tokens.createToken(caller, request, addressOf(peer))),
       permissions: request.permissions,
     }),
   };
+}
+
+function revocationToProto({ webhooks, uncheckedStreams }: Revocation): proto.RevokeApiKeyResponse {
+  return { webhooks: [...webhooks], uncheckedStreams: [...uncheckedStreams] };
 }
 
 /** Strips the port from IP:PORT. */

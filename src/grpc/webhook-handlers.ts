@@ -89,6 +89,7 @@ function webhookToProto(info: WebhookInfo): proto.Webhook {
     },
     headerNames: [...(info.headerNames ?? [])],
     pausedFor,
+    createdBy: info.createdBy ?? '',
     group: groupToProto(info),
   };
 }

@@ -3,6 +3,7 @@ export type { AccessUseCases } from './auth/access.js';
 export { authenticate } from './auth/authenticate.js';
 export { authorize, requireAnyPermission } from './auth/authorize.js';
 export { RateLimits } from './auth/rate-limits.js';
+export type { Revocation } from './auth/revocation.js';
 export type { TokenUseCases } from './auth/tokens.js';
 export type { BackupUseCases, LogPart, LogRequest } from './backup/backup.js';
 export type { CatalogueBackup } from './backup/catalogue-backup.js';

@@ -9,8 +9,10 @@ import type { Values } from '../ui/form.js';
 import { Card } from '../ui/layout.js';
 import { AccountTable } from './account-table.js';
 import { accountOf, PermissionFields } from './permissions.js';
+import { type OnRevoked, PauseWebhooksField, revocationQueryOf, useRevocationDialog } from './revocation.js';
 
 export function KeysCard(): VNode {
+  const [dialog, onRevoked] = useRevocationDialog();
   const keys = useQuery(
     [],
     (signal) => listAll(async (query) => (await dataOf(api.GET('/v1/keys', { params: { query }, signal }))).keys),
@@ -22,11 +24,12 @@ export function KeysCard(): VNode {
         {(accounts) => (
           <AccountTable
             accounts={accounts}
-            actions={({ name }) => <KeyActions name={name} />}
+            actions={({ name }) => <KeyActions name={name} onRevoked={onRevoked} />}
             empty={<Empty title="No API keys">Applications authenticate with an API key.</Empty>}
           />
         )}
       </Loaded>
+      {dialog}
     </Card>
   );
 }
@@ -44,14 +47,15 @@ function CreateKey(): VNode {
   );
 }
 
-function KeyActions({ name }: { name: string }): VNode {
+function KeyActions({ name, onRevoked }: { name: string; onRevoked: OnRevoked }): VNode {
   const params = { path: { name } };
   const rotate = async (): Promise<VNode> => {
     const { secret } = await dataOf(api.POST('/v1/keys/{name}/secret', { params, body: {} }));
     return <Secret secret={secret} />;
   };
-  const revoke = async (): Promise<string> => {
-    await api.DELETE('/v1/keys/{name}', { params });
+  const revoke = async (values: Values): Promise<string> => {
+    const query = revocationQueryOf(values);
+    onRevoked(`API key ${name}`, await dataOf(api.DELETE('/v1/keys/{name}', { params: { ...params, query } })));
     return `Revoked API key ${name}`;
   };
   return (
@@ -61,6 +65,7 @@ function KeyActions({ name }: { name: string }): VNode {
       </FormButton>
       <FormButton label="Revoke" title={`Revoke API key ${name}`} variant="danger" run={revoke}>
         <p>The key, its tokens and its open connections stop working immediately.</p>
+        <PauseWebhooksField />
       </FormButton>
     </>
   );

@@ -8,8 +8,10 @@ import type { Values } from '../ui/form.js';
 import { Card } from '../ui/layout.js';
 import { AccountTable } from './account-table.js';
 import { accountOf, PermissionFields } from './permissions.js';
+import { type OnRevoked, PauseWebhooksField, revocationQueryOf, useRevocationDialog } from './revocation.js';
 
 export function UsersCard(): VNode {
+  const [dialog, onRevoked] = useRevocationDialog();
   const users = useQuery(
     [],
     (signal) => listAll(async (query) => (await dataOf(api.GET('/v1/users', { params: { query }, signal }))).users),
@@ -21,11 +23,12 @@ export function UsersCard(): VNode {
         {(accounts) => (
           <AccountTable
             accounts={accounts}
-            actions={({ name }) => <UserActions name={name} />}
+            actions={({ name }) => <UserActions name={name} onRevoked={onRevoked} />}
             empty={<Empty title="No users">People log in with a user name and a password.</Empty>}
           />
         )}
       </Loaded>
+      {dialog}
     </Card>
   );
 }
@@ -47,14 +50,15 @@ function CreateUser(): VNode {
   );
 }
 
-function UserActions({ name }: { name: string }): VNode {
+function UserActions({ name, onRevoked }: { name: string; onRevoked: OnRevoked }): VNode {
   const params = { path: { name } };
   const setPassword = async (values: Values): Promise<string> => {
     await api.PATCH('/v1/users/{name}', { params, body: { password: values.text('password') } });
     return `Changed the password of ${name}`;
   };
-  const remove = async (): Promise<string> => {
-    await api.DELETE('/v1/users/{name}', { params });
+  const remove = async (values: Values): Promise<string> => {
+    const query = revocationQueryOf(values);
+    onRevoked(`user ${name}`, await dataOf(api.DELETE('/v1/users/{name}', { params: { ...params, query } })));
     return `Deleted user ${name}`;
   };
   return (
@@ -69,6 +73,7 @@ function UserActions({ name }: { name: string }): VNode {
       </FormButton>
       <FormButton label="Delete" title={`Delete user ${name}`} variant="danger" run={remove}>
         <p>The user's sessions and tokens stop working immediately.</p>
+        <PauseWebhooksField />
       </FormButton>
     </>
   );

@@ -2315,6 +2315,7 @@ export interface operations {
                             redelivered: number;
                             parked: number;
                             skipped: number;
+                            createdBy?: string;
                         }[];
                         next?: string;
                     };
@@ -2411,6 +2412,7 @@ export interface operations {
                         parked: number;
                         skipped: number;
                         secret: string;
+                        createdBy?: string;
                     };
                 };
             };
@@ -2470,6 +2472,7 @@ export interface operations {
                         redelivered: number;
                         parked: number;
                         skipped: number;
+                        createdBy?: string;
                     };
                 };
             };
@@ -2586,6 +2589,7 @@ export interface operations {
                         redelivered: number;
                         parked: number;
                         skipped: number;
+                        createdBy?: string;
                     };
                 };
             };
@@ -2686,6 +2690,7 @@ export interface operations {
                         redelivered: number;
                         parked: number;
                         skipped: number;
+                        createdBy?: string;
                     };
                 };
             };
@@ -2746,6 +2751,7 @@ export interface operations {
                         redelivered: number;
                         parked: number;
                         skipped: number;
+                        createdBy?: string;
                     };
                 };
             };
@@ -2852,6 +2858,7 @@ export interface operations {
                         parked: number;
                         skipped: number;
                         secret: string;
+                        createdBy?: string;
                     };
                 };
             };
@@ -3092,7 +3099,9 @@ export interface operations {
     };
     revokeApiKey: {
         parameters: {
-            query?: never;
+            query?: {
+                pauseWebhooks?: boolean;
+            };
             header?: never;
             path: {
                 name: string;
@@ -3112,7 +3121,15 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": Record<string, never>;
+                    "application/json": {
+                        webhooks?: {
+                            stream: string;
+                            name: string;
+                            url: string;
+                            paused: boolean;
+                        }[];
+                        uncheckedStreams?: string[];
+                    };
                 };
             };
             default: components["responses"]["Failure"];
@@ -3284,7 +3301,9 @@ export interface operations {
     };
     deleteUser: {
         parameters: {
-            query?: never;
+            query?: {
+                pauseWebhooks?: boolean;
+            };
             header?: never;
             path: {
                 name: string;
@@ -3304,7 +3323,15 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": Record<string, never>;
+                    "application/json": {
+                        webhooks?: {
+                            stream: string;
+                            name: string;
+                            url: string;
+                            paused: boolean;
+                        }[];
+                        uncheckedStreams?: string[];
+                    };
                 };
             };
             default: components["responses"]["Failure"];

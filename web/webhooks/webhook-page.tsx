@@ -116,6 +116,7 @@ function WebhookSettings({ path, webhook }: Props): VNode {
           URL: <code>{webhook.url}</code>,
           Filter: <FilterSummary filter={webhook.filter} />,
           Format: webhook.format,
+          ...(webhook.createdBy && { 'Created by': webhook.createdBy }),
           'Request headers': webhook.headerNames.join(', ') || 'None',
           'Message ids': webhook.uniqueIds ? 'Unique across streams' : 'Unique within this stream',
           Timeout: formatDuration(webhook.timeoutMs),

@@ -9,9 +9,14 @@ export interface AskOptions extends AttemptOptions {
   readonly attemptMs?: number;
   /** Whether it goes on after a failure that the table of errors calls final. */
   readonly goesOn?: (failure: FlotillaError, waitedMs: number) => boolean;
-  /** A feature of release 0.2.0 that the request uses. The request is never sent to an older node. */
+  /** A feature that the request uses. The request is never sent to a node that is older than `since`. */
   readonly feature?: string | undefined;
+  /** The release that added the feature. Default: 0.2.0. */
+  readonly since?: keyof typeof CLUSTER_VERSIONS;
 }
+
+/** The highest cluster version that each release supports. Earlier releases do not report one. */
+const CLUSTER_VERSIONS = { '0.2.0': 4, '0.3.0': 5 } as const;
 
 /** To ask twice is to ask once: a change whose outcome is unknown is asked for again. */
 export function repeatable(options: CallOptions): AskOptions {
@@ -52,15 +57,15 @@ export async function askInTurn<Service extends RpcService, Name extends MethodN
 export async function requireAnswer(
   context: ClientContext,
   attempts: Attempts,
-  { signal, feature }: AskOptions,
+  { signal, feature, since = '0.2.0' }: AskOptions,
 ): Promise<void> {
   const { address } = attempts;
   const timeoutMs = attempts.overdueMs();
   try {
     const call = { timeoutMs, signal };
     const { highestVersion } = await askOnce(context, address, proto.ClusterServiceDefinition, 'listMembers', {}, call);
-    if (feature !== undefined && highestVersion === 0)
-      throw new FlotillaError('UPGRADE_NEEDED', `${address} does not support ${feature}; upgrade to 0.2.0 or later`);
+    if (feature !== undefined && highestVersion < CLUSTER_VERSIONS[since])
+      throw new FlotillaError('UPGRADE_NEEDED', `${address} does not support ${feature}; upgrade to ${since} or later`);
   } catch (error) {
     const cause = toFlotillaError(error);
     if (cause.uncertain)

@@ -150,9 +150,19 @@ const WEBHOOK_KEYS: Keys = {
   ...PROGRESS,
 };
 
-export const WEBHOOK = object(WEBHOOK_KEYS);
-export const WEBHOOK_WITH_SECRET = object({ ...WEBHOOK_KEYS, secret: SECRET });
+const CREATOR: Keys = { createdBy: text('such as "API key shop"; shown only to that account and to administrators') };
+
+export const WEBHOOK = object(WEBHOOK_KEYS, CREATOR);
+export const WEBHOOK_WITH_SECRET = object({ ...WEBHOOK_KEYS, secret: SECRET }, CREATOR);
 export const WEBHOOKS = page('webhooks', WEBHOOK);
+
+export const REVOCATION = object(
+  {},
+  {
+    webhooks: listOf(object({ stream: TEXT, name: TEXT, url: TEXT, paused: FLAG })),
+    uncheckedStreams: listOf(text('a stream that did not answer in time, and may have further webhooks')),
+  },
+);
 
 export const ATTEMPT = object({
   id: text('event id'),

@@ -1,6 +1,6 @@
 import { ACTIONS_AND_ROLES, formatRateLimit, LIMITS } from '../../base/index.js';
 import type { ApiKey, User } from '../../machine/cluster/index.js';
-import type { Service } from '../../service/index.js';
+import type { Revocation, Service } from '../../service/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
 import * as answers from '../openapi/answer-schemas.js';
 import type { Schema, ValueOf } from '../openapi/schema.js';
@@ -22,6 +22,10 @@ const PERMISSIONS = {
     required: ['actions'],
   },
 } as const satisfies Schema;
+
+const REVOCATION_QUERY = {
+  pauseWebhooks: { type: 'boolean', description: 'also pause the webhooks that the account created or redirected' },
+} as const;
 
 const RATE_LIMITS = {
   ...NAMES,
@@ -125,15 +129,7 @@ export function keyRoutes({ access }: Service): Route[] {
         return json(200, { secret: await access.rotateApiKey(caller, { name: names['name'] ?? '', overlapMs }) });
       },
     ),
-    apiRoute(
-      'DELETE',
-      '/v1/keys/{name}',
-      { call: 'AccessService/RevokeApiKey', summary: 'Revoke an API key' },
-      async ({ caller, names }) => {
-        await access.revokeApiKey(caller, names['name'] ?? '');
-        return json(200, {});
-      },
-    ),
+    removalRoute(access, 'key'),
   ];
 }
 
@@ -198,15 +194,7 @@ export function userRoutes({ access }: Service): Route[] {
         return json(200, {});
       },
     ),
-    apiRoute(
-      'DELETE',
-      '/v1/users/{name}',
-      { call: 'AccessService/DeleteUser', summary: 'Delete a user' },
-      async ({ caller, names }) => {
-        await access.deleteUser(caller, names['name'] ?? '');
-        return json(200, {});
-      },
-    ),
+    removalRoute(access, 'user'),
   ];
 }
 
@@ -240,4 +228,22 @@ function whole({ actions, streams = [], namespaces = [], groups = [] }: ValueOf<
 /** Omits the secret and password hashes. */
 function accountToJson({ name, permissions, rateLimits = [], createdMs }: ApiKey | User): Record<string, unknown> {
   return { name, permissions, rateLimits: rateLimits.map(formatRateLimit), created: new Date(createdMs).toISOString() };
+}
+
+function removalRoute(access: Service['access'], kind: 'key' | 'user'): Route {
+  const described =
+    kind === 'key'
+      ? ({ call: 'AccessService/RevokeApiKey', summary: 'Revoke an API key' } as const)
+      : ({ call: 'AccessService/DeleteUser', summary: 'Delete a user' } as const);
+  return apiRoute(
+    'DELETE',
+    `/v1/${kind}s/{name}`,
+    { ...described, answer: answers.REVOCATION, query: REVOCATION_QUERY },
+    async ({ caller, names }, query) =>
+      json(200, revocationToJson(await access.removeAccount(caller, { kind, name: names['name'] ?? '', ...query }))),
+  );
+}
+
+function revocationToJson({ webhooks, uncheckedStreams }: Revocation): Partial<Revocation> {
+  return { ...(webhooks.length > 0 && { webhooks }), ...(uncheckedStreams.length > 0 && { uncheckedStreams }) };
 }

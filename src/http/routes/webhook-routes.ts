@@ -204,6 +204,7 @@ function webhookToJson({ settings, ...info }: WebhookInfo): Record<string, unkno
     ...backlogOf(info),
     headerNames: info.headerNames ?? [],
     uniqueIds: info.uniqueIds ?? false,
+    ...(info.createdBy && { createdBy: info.createdBy }),
   };
 }
 

@@ -26,7 +26,10 @@ export interface Projection extends FilterOrigin {
 /** The content of a `projection` record. Each change is a compare-and-set on `epoch`, which is 0 for a new name. */
 export type ProjectionChange = Pick<Projection, 'name' | 'epoch'> &
   (
-    | ({ readonly action: 'begin' } & Pick<Projection, 'filter' | 'incarnation' | 'pending' | 'checkpoint' | 'limitedTo'>)
+    | ({ readonly action: 'begin' } & Pick<
+        Projection,
+        'filter' | 'incarnation' | 'pending' | 'checkpoint' | 'limitedTo'
+      >)
     | ({ readonly action: 'assign' } & Pick<Projection, 'instance' | 'leaseMs' | 'owner'>)
     /** Adds the owner to a lease that has none, within its epoch. Requires cluster version 5. */
     | { readonly action: 'claim'; readonly owner: string }

@@ -3,6 +3,7 @@ import { FIRST_VERSION, traitsOf, VERSION_4, VERSION_5 } from '../record-kinds.j
 import type { CommittedRecord } from '../state-machine.js';
 import { decodeGroupChange, decodeProgress } from './consumer-groups.js';
 import { marksLegacyRange } from './legacy/index.js';
+import { decodeProjectionChange } from './projections.js';
 import type { StreamMachine } from './stream-machine.js';
 import type { Webhook } from './webhooks.js';
 
@@ -16,6 +17,7 @@ export function versionRequiredByRecord(record: Pick<CommittedRecord, 'kind' | '
   const { kind, payload } = record;
   if (kind === 'events') return versionRequiredByBatch(payload);
   if (kind === 'group') return versionRequiredByGroupChange(payload);
+  if (kind === 'projection' && hasAccountFields(decodeProjectionChange(payload))) return VERSION_5;
   return marksLegacyRange(record) ? VERSION_4 : traitsOf(kind).since;
 }
 
@@ -23,6 +25,7 @@ export function versionRequiredByRecord(record: Pick<CommittedRecord, 'kind' | '
 export function versionRequiredByState(machine: StreamMachine): number {
   const { isLegacy, groups, schedule, projections } = machine;
   if (machine.snapshotLedger !== undefined) return VERSION_5;
+  if (projections.some(hasAccountFields) || groups.all().some(hasAccountFields)) return VERSION_5;
   let version = isLegacy || schedule !== undefined || projections.length > 0 ? VERSION_4 : FIRST_VERSION;
   for (const { deferred, isPaused, webhook } of groups.all()) {
     const ofGroup = deferred !== undefined || isPaused === true ? VERSION_4 : FIRST_VERSION;
@@ -38,10 +41,17 @@ function versionRequiredByBatch(payload: Uint8Array): number {
 
 function versionRequiredByGroupChange(payload: Uint8Array): number {
   const change = decodeGroupChange(payload);
+  if (hasAccountFields(change)) return VERSION_5;
   const ofWebhook = 'webhook' in change ? versionRequiredByWebhook(change.webhook) : FIRST_VERSION;
   return Math.max(ofWebhook, 'isPaused' in change ? VERSION_4 : FIRST_VERSION);
 }
 
-function versionRequiredByWebhook({ headers, uniqueIds }: Partial<Webhook> = {}): number {
+function versionRequiredByWebhook({ headers, uniqueIds, createdBy, urlChangedBy }: Partial<Webhook> = {}): number {
+  if (createdBy !== undefined || urlChangedBy !== undefined) return VERSION_5;
   return headers !== undefined || uniqueIds !== undefined ? VERSION_4 : FIRST_VERSION;
+}
+
+/** Whether a projection, a consumer group or a change of one names the owner of a lease or the origin of a filter. */
+function hasAccountFields(content: object): boolean {
+  return 'owner' in content || 'limitedTo' in content;
 }

@@ -36,6 +36,7 @@ import type { VersionView } from '../routing/version-gate.js';
 import { hashOf } from './authenticate.js';
 import { authorize, requireCaller } from './authorize.js';
 import type { LogIn } from './log-in.js';
+import type { Revocation, RevocationRequest, Revocations } from './revocation.js';
 
 /** Tells what it is to whoever finds it, also to programs that look for secrets in the wrong places. */
 const SECRET_PREFIX = 'flotilla-api-key-';
@@ -87,6 +88,7 @@ export interface AccessOptions {
   readonly leader: LeaderCalls;
   readonly passwords: Passwords;
   readonly logIn: LogIn;
+  readonly revocations: Revocations;
 }
 
 /** Who may call, and what they may do. */
@@ -94,6 +96,7 @@ export class AccessUseCases {
   private readonly view: () => ClusterView;
   private readonly passwords: Passwords;
   private readonly logIn: LogIn;
+  private readonly revocations: Revocations;
   private readonly createKeyAtLeader: LeaderCall<OfNoStream & Omit<ApiKey, 'createdMs'>, ApiKey>;
   private readonly rotateKeyAtLeader: LeaderCall<OfNoStream & NewSecret, void>;
   private readonly revokeKeyAtLeader: LeaderCall<Named, void>;
@@ -102,7 +105,8 @@ export class AccessUseCases {
   private readonly deleteUserAtLeader: LeaderCall<Named, void>;
   private lastCreatedMs = 0;
 
-  constructor({ view, leader, passwords, logIn }: AccessOptions) {
+  constructor({ view, leader, passwords, logIn, revocations }: AccessOptions) {
+    this.revocations = revocations;
     this.view = view;
     this.passwords = passwords;
     this.logIn = logIn;
@@ -183,6 +187,15 @@ export class AccessUseCases {
     authorize(caller, 'admin');
     checkAccountName(name, 'name');
     await this.revokeKeyAtLeader(caller, { name });
+  }
+
+  /** Revokes an API key or deletes a user, and then lists the account's webhooks. */
+  async removeAccount(caller: Caller, request: RevocationRequest): Promise<Revocation> {
+    authorize(caller, 'admin');
+    const { kind, name } = request;
+    checkAccountName(name, 'name');
+    const remove = () => (kind === 'key' ? this.revokeApiKey(caller, name) : this.deleteUser(caller, name));
+    return await this.revocations.run(caller, request, remove);
   }
 
   /** Makes a user; rejects with ALREADY_EXISTS and LIMIT_REACHED. */

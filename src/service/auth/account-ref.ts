@@ -70,3 +70,8 @@ export function currentRef({ kind, name }: Pick<Account, 'kind' | 'name'>, accou
   const apiKey = accountNamed(accounts.apiKeys, name);
   return apiKey && refOfKey(apiKey);
 }
+
+/** Whether two references name the same key or user, also across password changes. */
+export function isSameAccount(one: AccountRef, other: AccountRef): boolean {
+  return one.split(':', 3).join(':') === other.split(':', 3).join(':');
+}

@@ -31,7 +31,7 @@ import {
   settingsOf,
 } from './group-info.js';
 import { JOIN, MemberSession, type MemberStream, relayedMember } from './group-member.js';
-import { filterWithin, isListedFor, isVisible, requireAccess, type GroupAccess } from './group-scope.js';
+import { filterWithin, type GroupAccess, isListedFor, isVisible, requireAccess } from './group-scope.js';
 import { listParked, type ParkedRequest, type UnparkRequest, unpark } from './parked-events.js';
 import { changePause } from './pause.js';
 
@@ -112,19 +112,7 @@ export class GroupUseCases {
     const { reading, view } = options;
     const { leader, anywhere, relayed } = options.calls;
     this.options = options;
-    const define = <Request extends GroupName, Answer>(name: string, action: Action, run: GroupRun<Request, Answer>) =>
-      leader.define<Request, Answer>({
-        name,
-        action,
-        isNarrowed: true,
-        ...(action === 'read' && { isRead: true }),
-        groupOf: (request) => request.name,
-        run: async (stream, request, scope, signal, caller) => {
-          // A new leader may not have applied every record yet.
-          await stream.group.confirmReadIndex();
-          return await run(stream, request, { caller, action, stream: request.stream, scope }, signal);
-        },
-      });
+    const define = groupCallsOn(leader);
     this.create = define('groups.create', 'consume', (stream, request: NewGroup, access) =>
       create(stream, request, access, view),
     );
@@ -168,7 +156,13 @@ export class GroupUseCases {
         VERSION_4,
         options.view,
         ({ copyIds }) => copyIds && 'selecting parked events by id',
-        leader.define({ name, action: 'manage', isNarrowed: true, groupOf: ({ group }) => group, run: unparking(isReplay) }),
+        leader.define({
+          name,
+          action: 'manage',
+          isNarrowed: true,
+          groupOf: ({ group }) => group,
+          run: unparking(isReplay),
+        }),
       );
     this.replay = defineUnpark('groups.replay', true);
     this.drop = defineUnpark('groups.drop', false);
@@ -186,7 +180,12 @@ export class GroupUseCases {
     const stream = await findStream(streams, request.stream);
     reading.enter();
     try {
-      yield* listParked(stream, request, new Reader(reading, signal), { caller, action: 'read', stream: request.stream, scope });
+      yield* listParked(stream, request, new Reader(reading, signal), {
+        caller,
+        action: 'read',
+        stream: request.stream,
+        scope,
+      });
     } finally {
       reading.leave();
     }
@@ -206,7 +205,33 @@ export class GroupUseCases {
   }
 }
 
-async function create(stream: Stream, { name, settings, start }: NewGroup, access: GroupAccess, view: VersionView): Promise<GroupInfo> {
+/** Returns a function that defines a leader call about the one consumer group that its request names. */
+function groupCallsOn(leader: Calls['leader']) {
+  return <Request extends GroupName, Answer>(
+    name: string,
+    action: Action,
+    run: GroupRun<Request, Answer>,
+  ): LeaderCall<Request, Answer> =>
+    leader.define<Request, Answer>({
+      name,
+      action,
+      isNarrowed: true,
+      ...(action === 'read' && { isRead: true }),
+      groupOf: (request) => request.name,
+      run: async (stream, request, scope, signal, caller) => {
+        // A new leader may not have applied every record yet.
+        await stream.group.confirmReadIndex();
+        return await run(stream, request, { caller, action, stream: request.stream, scope }, signal);
+      },
+    });
+}
+
+async function create(
+  stream: Stream,
+  { name, settings, start }: NewGroup,
+  access: GroupAccess,
+  view: VersionView,
+): Promise<GroupInfo> {
   const { scope } = access;
   const filter = filterWithin(settings.filter ?? {}, scope);
   const wanted = settingsOf({ ...settings, filter }, stream.state.groups.get(name)?.settings);
@@ -249,7 +274,12 @@ function settingsHint(stored: object, asked: object): string {
   return ` (${names.join(', ')}); omit them, or change them with group.set() or "flotilla group set"`;
 }
 
-async function change(stream: Stream, { name, settings }: GroupChanges, access: GroupAccess, view: VersionView): Promise<GroupInfo> {
+async function change(
+  stream: Stream,
+  { name, settings }: GroupChanges,
+  access: GroupAccess,
+  view: VersionView,
+): Promise<GroupInfo> {
   const scope = requireAccess(stream, name, access);
   const filter = settings.filter && filterWithin(settings.filter, scope);
   const before = requireOpenGroup(stream, name);
@@ -282,7 +312,12 @@ async function reset(stream: Stream, { name, start }: GroupReset, access: GroupA
   return await countedInfoOf(stream, name);
 }
 
-async function setPaused(stream: Stream, { name }: GroupName, isPaused: boolean, access: GroupAccess): Promise<GroupInfo> {
+async function setPaused(
+  stream: Stream,
+  { name }: GroupName,
+  isPaused: boolean,
+  access: GroupAccess,
+): Promise<GroupInfo> {
   requireAccess(stream, name, access);
   await changePause(stream, groupOf(stream, name), isPaused);
   return await countedInfoOf(stream, name);

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
-import { checkRange, FlotillaError, hasControls, invalidArgument, LIMITS } from '../../base/index.js';
+import { type Caller, checkRange, FlotillaError, hasControls, invalidArgument, LIMITS } from '../../base/index.js';
 import { checkGroupName } from '../../event/index.js';
-import { VERSION_4 } from '../../machine/index.js';
+import { VERSION_4, VERSION_5 } from '../../machine/index.js';
 import {
   isWebhook,
   pauseOf,
@@ -14,6 +14,9 @@ import {
 } from '../../machine/stream/index.js';
 import type { Stream } from '../../stream/index.js';
 import { checkHeaders, checkSecret, newSecret } from '../../webhook/index.js';
+import { type AccountRef, accountOf, accountRefOf, currentRef, isSameAccount } from '../auth/account-ref.js';
+import { isPermitted } from '../auth/authorize.js';
+import { requireCluster } from '../cluster/members.js';
 import { countOf } from '../read/read-request.js';
 import type { Calls } from '../routing/calls.js';
 import type { LeaderCall } from '../routing/leader-calls.js';
@@ -28,7 +31,7 @@ import {
   settingsOf,
 } from './group-info.js';
 import type { GroupName } from './groups.js';
-import { changePause } from './pause.js';
+import { changePause, isPausedIn } from './pause.js';
 
 /** What of a webhook's group there is to choose. */
 type Choices = Pick<NewGroupSettings, 'filter' | 'order' | 'maxDeliveries' | 'backoffMs' | 'backoffMaxMs'>;
@@ -66,8 +69,30 @@ export interface AttemptsRequest extends GroupName {
 }
 
 /** A webhook without its secrets, and how far its group is. */
-export interface WebhookInfo extends Omit<Webhook, 'secrets' | 'incarnation' | 'headers'>, GroupInfo {
+export interface WebhookInfo
+  extends Omit<Webhook, 'secrets' | 'incarnation' | 'headers' | 'createdBy' | 'urlChangedBy'>,
+    GroupInfo {
   readonly headerNames?: readonly string[];
+  /** Such as `API key shop`. Absent if it is unknown, or if the caller is neither that account nor an administrator. */
+  readonly createdBy?: string;
+}
+
+export interface AccountWebhook extends GroupName {
+  readonly url: string;
+  readonly paused: boolean;
+}
+
+interface AccountWebhooksRequest extends Pick<GroupName, 'stream'> {
+  readonly account: AccountRef;
+  readonly pause: boolean;
+}
+
+/** One call on the stream's leader. */
+interface Call {
+  readonly stream: Stream;
+  readonly caller: Caller;
+  readonly view: VersionView;
+  readonly isSecured: boolean;
 }
 
 export interface WebhookWithSecret {
@@ -93,34 +118,41 @@ export class WebhookUseCases {
   /** The last ones, the newest first. */
   readonly attempts: LeaderCall<AttemptsRequest, readonly WebhookAttempt[]>;
   readonly delete: LeaderCall<GroupName, void>;
+  /** Lists, and optionally pauses, the webhooks that an account created or whose URL it changed last. */
+  readonly ofAccount: LeaderCall<AccountWebhooksRequest, AccountWebhook[]>;
 
-  constructor({ leader }: Pick<Calls, 'leader'>, view: VersionView) {
+  constructor({ leader }: Pick<Calls, 'leader'>, view: VersionView, isSecured: boolean) {
     const define = <Request extends { readonly stream: string }, Answer>(
       name: string,
-      run: (stream: Stream, request: Request) => Answer | Promise<Answer>,
+      run: (call: Call, request: Request) => Answer | Promise<Answer>,
     ): LeaderCall<Request, Answer> =>
-      leader.define({ name: `webhooks.${name}`, action: 'manage', run: async (stream, request: Request) => {
-// A new leader may not have applied every record yet.
-await stream.group.confirmReadIndex();
-return await run(stream, request);
-} });
+      leader.define({
+        name: `webhooks.${name}`,
+        action: 'manage',
+        run: async (stream, request: Request, _, __, caller) => {
+          // A new leader may not have applied every record yet.
+          await stream.group.confirmReadIndex();
+          return await run({ stream, caller, view, isSecured }, request);
+        },
+      });
     this.create = sinceVersion<NewWebhook, WebhookWithSecret>(VERSION_4, view, newFeatureOf, define('create', create));
-    this.show = define('show', (stream, { name }: GroupName) => webhookInfoOf(stream, name));
-    this.list = define('list', (stream) =>
+    this.show = define('show', (call, { name }: GroupName) => webhookInfoOf(call, name));
+    this.list = define('list', (call) =>
       Promise.all(
-        stream.state.groups
+        call.stream.state.groups
           .all()
           .filter(isWebhook)
-          .map(({ name }) => webhookInfoOf(stream, name)),
+          .map(({ name }) => webhookInfoOf(call, name)),
       ),
     );
     this.change = sinceVersion(VERSION_4, view, newFeatureOf, define('change', change));
-    this.pause = define('pause', (stream, { name }: GroupName) => setPaused(stream, name, true));
-    this.resume = define('resume', (stream, { name }: GroupName) => setPaused(stream, name, false));
+    this.pause = define('pause', (call, { name }: GroupName) => setPaused(call, name, true));
+    this.resume = define('resume', (call, { name }: GroupName) => setPaused(call, name, false));
     this.rotateSecret = define('rotateSecret', rotateSecret);
     this.test = define('test', test);
     this.attempts = define('attempts', attempts);
-    this.delete = define('delete', async (stream, { name }: GroupName) => {
+    this.ofAccount = define('ofAccount', ofAccount);
+    this.delete = define('delete', async ({ stream }, { name }: GroupName) => {
       webhookOf(stream, name);
       await stream.consumers.change({ action: 'delete', name });
     });
@@ -148,14 +180,17 @@ const DEFAULTS: Target = {
  */
 const OWN = { ackTimeoutMs: 24 * 60 * 60 * 1000, maxInFlight: LIMITS.webhookEvents };
 
-async function create(stream: Stream, { name, settings, start, secret }: NewWebhook): Promise<WebhookWithSecret> {
+async function create(call: Call, { name, settings, start, secret }: NewWebhook): Promise<WebhookWithSecret> {
+  const { stream } = call;
   checkGroupName(name, 'name');
   const own = newest(secret);
+  const account = recordedAccount(call);
   const webhook: Webhook = {
     ...targetOf(DEFAULTS, settings),
     secrets: [own],
     pausedFor: '',
     incarnation: stream.group.incarnation,
+    ...(account && { createdBy: account }),
   };
   const { order = 'all' } = settings;
   const groupSettings = settingsOf({ ...choicesOf(settings), order, ...OWN });
@@ -177,26 +212,31 @@ async function create(stream: Stream, { name, settings, start, secret }: NewWebh
     );
   const position = await positionOf(stream, start);
   await stream.consumers.change({ action: 'create', name, settings: groupSettings, position, webhook });
-  return withSecret(stream, name, own);
+  return withSecret(call, name, own);
 }
 
-async function change(stream: Stream, { name, settings }: WebhookChanges): Promise<WebhookInfo> {
+async function change(call: Call, { name, settings }: WebhookChanges): Promise<WebhookInfo> {
+  const { stream } = call;
   const before = webhookOf(stream, name);
+  const target = targetOf(before.webhook, settings);
+  const account = target.url === before.webhook.url ? undefined : recordedAccount(call);
   await stream.consumers.change({
     action: 'set',
     name,
     settings: changedSettings(before.settings, choicesOf(settings)),
-    webhook: targetOf(before.webhook, settings),
+    webhook: { ...target, ...(account && { urlChangedBy: account }) },
   });
-  return webhookInfoOf(stream, name);
+  return webhookInfoOf(call, name);
 }
 
-async function setPaused(stream: Stream, name: string, isPaused: boolean): Promise<WebhookInfo> {
+async function setPaused(call: Call, name: string, isPaused: boolean): Promise<WebhookInfo> {
+  const { stream } = call;
   await changePause(stream, webhookOf(stream, name), isPaused);
-  return webhookInfoOf(stream, name);
+  return webhookInfoOf(call, name);
 }
 
-async function rotateSecret(stream: Stream, { name, secret, overlapMs }: SecretRotation): Promise<WebhookWithSecret> {
+async function rotateSecret(call: Call, { name, secret, overlapMs }: SecretRotation): Promise<WebhookWithSecret> {
+  const { stream } = call;
   checkRange('overlap_ms', overlapMs, 0, LIMITS.secretOverlapMsMax);
   const { webhook } = webhookOf(stream, name);
   const nowMs = Date.now();
@@ -206,15 +246,15 @@ async function rotateSecret(stream: Stream, { name, secret, overlapMs }: SecretR
   const own = newest(secret);
   const secrets = [own, ...before].slice(0, LIMITS.webhookSecrets);
   await stream.consumers.change({ action: 'set', name, webhook: { secrets } });
-  return withSecret(stream, name, own);
+  return withSecret(call, name, own);
 }
 
-function attempts(stream: Stream, { name, limit }: AttemptsRequest): readonly WebhookAttempt[] {
+function attempts({ stream }: Call, { name, limit }: AttemptsRequest): readonly WebhookAttempt[] {
   const count = countOf(limit, 'limit');
   return (webhookOf(stream, name).attempts ?? []).toReversed().slice(0, count);
 }
 
-async function test(stream: Stream, { name }: GroupName): Promise<WebhookAttempt> {
+async function test({ stream }: Call, { name }: GroupName): Promise<WebhookAttempt> {
   const { webhook } = webhookOf(stream, name);
   return await stream.webhooks.try(webhook, {
     id: `test-${randomUUID()}`,
@@ -237,16 +277,57 @@ function webhookOf(stream: Stream, name: string): WebhookGroup {
   throw new FlotillaError('NOT_FOUND', `webhook "${name}" not found`);
 }
 
-async function webhookInfoOf(stream: Stream, name: string): Promise<WebhookInfo> {
-  const { secrets, incarnation, headers = {}, ...webhook } = webhookOf(stream, name).webhook;
+async function webhookInfoOf(call: Call, name: string): Promise<WebhookInfo> {
+  const { stream } = call;
+  const {
+    secrets,
+    incarnation,
+    headers = {},
+    createdBy,
+    urlChangedBy: _,
+    ...webhook
+  } = webhookOf(stream, name).webhook;
   const pausedFor = pauseOf({ ...webhook, incarnation }, stream.group.incarnation);
-  return { ...webhook, pausedFor, headerNames: Object.keys(headers), ...(await countedInfoOf(stream, name)) };
+  const creator = createdBy === undefined ? undefined : shownAccount(call, createdBy);
+  const info = await countedInfoOf(stream, name);
+  return { ...webhook, pausedFor, headerNames: Object.keys(headers), ...(creator && { createdBy: creator }), ...info };
+}
+
+/** The caller's account. Undefined before cluster version 5, and in an unsecured cluster. */
+function recordedAccount({ caller, view, isSecured }: Call): AccountRef | undefined {
+  const cluster = requireCluster(view());
+  return isSecured && cluster.isActive(VERSION_5) ? accountRefOf(caller, cluster.state) : undefined;
+}
+
+/** Only administrators may learn the names of other accounts. */
+function shownAccount({ caller, view }: Call, ref: AccountRef): string | undefined {
+  const { state } = requireCluster(view());
+  if (!isPermitted(caller, 'admin') && !isSameAccount(ref, accountRefOf(caller, state))) return undefined;
+  const account = accountOf(ref);
+  if (account === undefined) return 'the holder of the cluster key';
+  const [label, removal] = account.kind === 'key' ? ['API key', 'revoked'] : ['user', 'deleted'];
+  const exists = isSameAccount(ref, currentRef(account, state) ?? '');
+  return `${label} ${account.name}${exists ? '' : ` (${removal})`}`;
+}
+
+async function ofAccount({ stream }: Call, request: AccountWebhooksRequest): Promise<AccountWebhook[]> {
+  const isOfAccount = (ref?: AccountRef): boolean => ref !== undefined && isSameAccount(ref, request.account);
+  const find = (): WebhookGroup[] =>
+    stream.state.groups.webhooks().filter(({ webhook }) => [webhook.createdBy, webhook.urlChangedBy].some(isOfAccount));
+  if (request.pause) await Promise.all(find().map((group) => changePause(stream, group, true)));
+  return find().map((group) => ({
+    stream: request.stream,
+    name: group.name,
+    url: group.webhook.url,
+    paused: isPausedIn(stream, group),
+  }));
 }
 
 /** Throws ALREADY_EXISTS where the secret is not in force, because another one came at the same time. */
-async function withSecret(stream: Stream, name: string, { secret }: WebhookSecret): Promise<WebhookWithSecret> {
+async function withSecret(call: Call, name: string, { secret }: WebhookSecret): Promise<WebhookWithSecret> {
+  const { stream } = call;
   if (webhookOf(stream, name).webhook.secrets.some((each) => each.secret === secret))
-    return { webhook: await webhookInfoOf(stream, name), secret };
+    return { webhook: await webhookInfoOf(call, name), secret };
   throw new FlotillaError('ALREADY_EXISTS', `the secret of webhook "${name}" was changed by a concurrent request`);
 }
 

@@ -105,7 +105,13 @@ describe('a permission that names consumer groups', () => {
     const actions = ['consumer', 'manage'] as const;
     const named: Grant = { actions, groups: ['shipping'] };
     const namespaced: Grant = { actions, namespaces: ['/parcels/**'] };
-    for (const grants of [[named], [namespaced], [{ ...named, ...namespaced }], [named, namespaced], [named, { actions: ['consumer'] }]] as Grant[][]) {
+    for (const grants of [
+      [named],
+      [namespaced],
+      [{ ...named, ...namespaced }],
+      [named, namespaced],
+      [named, { actions: ['consumer'] }],
+    ] as Grant[][]) {
       const { client, secret } = await keyWith(...grants);
       const group = client.group('Shipping');
       const joining = Object.assign(client.group('shipping'), { create: async () => undefined });
@@ -120,7 +126,12 @@ describe('a permission that names consumer groups', () => {
         assert.equal((await group.info()).name, 'shipping');
         continue;
       }
-      for (const call of [() => group.info(), () => group.create(), () => toArray(group.parked()), () => joining.deliveries().next()])
+      for (const call of [
+        () => group.info(),
+        () => group.create(),
+        () => toArray(group.parked()),
+        () => joining.deliveries().next(),
+      ])
         await assert.rejects(call(), DENIED, String(call));
       assert.deepEqual(await client.groups(), []);
       for (const actor of [1, 2])

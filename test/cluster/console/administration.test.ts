@@ -216,4 +216,17 @@ describe('the console on a secured cluster', () => {
     await tab.submit(tab.button('Revoke', tab.row('viewer')));
     await viewer.sees('Your session has expired or was revoked');
   });
+
+  it('names the webhooks of a revoked key and pauses them', async () => {
+    const { secret } = await clientOf().access.createKey('partner', [{ actions: ['manage'] }]);
+    const partner = cluster().client({ ca: cluster().key.ca, apiKey: secret });
+    await partner.webhook('left-behind').create({ url: 'http://127.0.0.1:9/hook', glob: '/none', start: 'end' });
+    await using tab = await openAsAdmin('#/access');
+    await tab.button('Revoke', tab.row('partner')).click();
+    await tab.button('Revoke', tab.dialog).click();
+    await tab.button('Pause', tab.row('left-behind')).click();
+    await tab.sees('Paused', tab.row('left-behind'));
+    await tab.checkAccessibility();
+    assert.equal((await clientOf().webhook('left-behind').info()).paused, true);
+  });
 });

@@ -23,13 +23,22 @@ export async function leaseCalls(
   const client = new RpcClient(proto.ProjectionServiceDefinition, cluster.node(actor).address, { security });
   context.after(() => client.close());
   const isKnown = (error: unknown): boolean => error instanceof FlotillaError && error.code === 'PERMISSION_DENIED';
-  await until('the node accepts the credentials', () => client.unary('listProjections', { stream }).then(Boolean, isKnown));
+  await until('the node accepts the credentials', () =>
+    client.unary('listProjections', { stream }).then(Boolean, isKnown),
+  );
   const projectionOf = ({ projection }: proto.GetProjectionResponse): proto.Projection => projection ?? assert.fail();
   const named = { stream, name: 'p' };
   return {
     acquire: (instance, more) =>
       client
-        .unary('acquireProjection', { ...named, filter: undefined, create: true, instance, leaseMs: 3_600_000, ...more })
+        .unary('acquireProjection', {
+          ...named,
+          filter: undefined,
+          create: true,
+          instance,
+          leaseMs: 3_600_000,
+          ...more,
+        })
         .then(projectionOf),
     update: (instance, epoch, more) =>
       client

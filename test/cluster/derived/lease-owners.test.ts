@@ -28,7 +28,9 @@ async function setUp(context: TestContext, replicas = 1) {
   await admin.projections();
   /** The calls through each node, one of which relays them. */
   const callsWith = async (secret: string) => {
-    const [first, second] = await Promise.all([1, 2].map((actor) => leaseCalls(context, cluster, actor, stream, secret)));
+    const [first, second] = await Promise.all(
+      [1, 2].map((actor) => leaseCalls(context, cluster, actor, stream, secret)),
+    );
     assert.ok(first !== undefined && second !== undefined);
     return [first, second] as const;
   };
@@ -45,7 +47,10 @@ test('only the account that acquired a lease can commit under it or release it',
   const { epoch } = await (await key()).calls[0].acquire('holder');
   for (const calls of (await key()).calls) {
     const commit = { expected: '', checkpoint: lastId };
-    for (const answer of [await calls.update('holder', epoch, { commit, release: true }), await calls.acquire('holder')])
+    for (const answer of [
+      await calls.update('holder', epoch, { commit, release: true }),
+      await calls.acquire('holder'),
+    ])
       assert.deepEqual([answer.instance, answer.epoch, answer.checkpoint], ['', 0, '']);
     const seen = await calls.acquire('standby');
     assert.deepEqual([seen.instance, seen.epoch], ['holder', epoch]);
@@ -150,7 +155,8 @@ test('the next leader knows who owns a lease', async (context) => {
   const [holder, other] = [await key(), await key()];
   const { epoch } = await holder.calls[0].acquire('holder');
   await cluster.node(1).kill();
-  await cluster.node(1).start();
+  cluster.node(1).start();
+  await cluster.ready();
   await until('the stream has a leader', () => admin.projections().then(Boolean, () => false));
   const calls = await leaseCalls(context, cluster, 1, stream, other.secret);
   assert.equal((await calls.update('holder', epoch)).instance, '');

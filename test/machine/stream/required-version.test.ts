@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BATCH_HEADER_BYTES, PROGRESS_FLAG } from '../../../src/event/index.js';
 import { encodeContent } from '../../../src/machine/content.js';
-import { FIRST_VERSION, VERSION_4 } from '../../../src/machine/index.js';
+import { FIRST_VERSION, VERSION_4, VERSION_5 } from '../../../src/machine/index.js';
 import { versionRequiredByRecord } from '../../../src/machine/stream/index.js';
 
 function progress(content: object): Uint8Array {
@@ -29,4 +29,18 @@ test('only records with fields unknown to ad8c9e0 need version 4', () => {
   );
   assert.equal(versionRequiredByRecord({ kind: 'events', payload: progress({ position: 1 }) }), FIRST_VERSION);
   assert.equal(versionRequiredByRecord({ kind: 'events', payload: progress({ deferred: [['/a', 1]] }) }), VERSION_4);
+});
+
+test('records that name an account or the origin of a filter need version 5', () => {
+  const records = [
+    ['projection', { action: 'assign' }, VERSION_4],
+    ['projection', { action: 'assign', owner: 'cluster' }, VERSION_5],
+    ['projection', { action: 'claim', owner: 'cluster' }, VERSION_5],
+    ['projection', { action: 'begin', limitedTo: ['/a'] }, VERSION_5],
+    ['group', { action: 'create', limitedTo: ['/a'] }, VERSION_5],
+    ['group', { action: 'create', webhook: { createdBy: 'cluster' } }, VERSION_5],
+    ['group', { action: 'set', webhook: { urlChangedBy: 'cluster' } }, VERSION_5],
+  ] as const;
+  for (const [kind, content, version] of records)
+    assert.equal(versionRequiredByRecord({ kind, payload: encodeContent(content) }), version, JSON.stringify(content));
 });

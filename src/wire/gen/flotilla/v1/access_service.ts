@@ -61,9 +61,19 @@ export interface RotateApiKeyResponse {
 
 export interface RevokeApiKeyRequest {
   name: string;
+  pauseWebhooks: boolean;
 }
 
 export interface RevokeApiKeyResponse {
+  webhooks: AccountWebhook[];
+  uncheckedStreams: string[];
+}
+
+export interface AccountWebhook {
+  stream: string;
+  name: string;
+  url: string;
+  paused: boolean;
 }
 
 export interface User {
@@ -121,9 +131,12 @@ export interface ChangePasswordResponse {
 
 export interface DeleteUserRequest {
   name: string;
+  pauseWebhooks: boolean;
 }
 
 export interface DeleteUserResponse {
+  webhooks: AccountWebhook[];
+  uncheckedStreams: string[];
 }
 
 export interface CreateTokenRequest {
@@ -732,13 +745,16 @@ export const RotateApiKeyResponse: MessageFns<RotateApiKeyResponse> = {
 };
 
 function createBaseRevokeApiKeyRequest(): RevokeApiKeyRequest {
-  return { name: "" };
+  return { name: "", pauseWebhooks: false };
 }
 
 export const RevokeApiKeyRequest: MessageFns<RevokeApiKeyRequest> = {
   encode(message: RevokeApiKeyRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
       writer.uint32(10).string(message.name);
+    }
+    if (message.pauseWebhooks !== false) {
+      writer.uint32(16).bool(message.pauseWebhooks);
     }
     return writer;
   },
@@ -764,6 +780,14 @@ export const RevokeApiKeyRequest: MessageFns<RevokeApiKeyRequest> = {
             message.name = reader.string();
             continue;
           }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.pauseWebhooks = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -778,11 +802,17 @@ export const RevokeApiKeyRequest: MessageFns<RevokeApiKeyRequest> = {
 };
 
 function createBaseRevokeApiKeyResponse(): RevokeApiKeyResponse {
-  return {};
+  return { webhooks: [], uncheckedStreams: [] };
 }
 
 export const RevokeApiKeyResponse: MessageFns<RevokeApiKeyResponse> = {
-  encode(_: RevokeApiKeyResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+  encode(message: RevokeApiKeyResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.webhooks) {
+      AccountWebhook.encode(v!, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.uncheckedStreams) {
+      writer.uint32(18).string(v!);
+    }
     return writer;
   },
 
@@ -799,6 +829,101 @@ export const RevokeApiKeyResponse: MessageFns<RevokeApiKeyResponse> = {
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.webhooks.push(AccountWebhook.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.uncheckedStreams.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseAccountWebhook(): AccountWebhook {
+  return { stream: "", name: "", url: "", paused: false };
+}
+
+export const AccountWebhook: MessageFns<AccountWebhook> = {
+  encode(message: AccountWebhook, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stream !== "") {
+      writer.uint32(10).string(message.stream);
+    }
+    if (message.name !== "") {
+      writer.uint32(18).string(message.name);
+    }
+    if (message.url !== "") {
+      writer.uint32(26).string(message.url);
+    }
+    if (message.paused !== false) {
+      writer.uint32(32).bool(message.paused);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AccountWebhook {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAccountWebhook();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stream = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.url = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.paused = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1418,13 +1543,16 @@ export const ChangePasswordResponse: MessageFns<ChangePasswordResponse> = {
 };
 
 function createBaseDeleteUserRequest(): DeleteUserRequest {
-  return { name: "" };
+  return { name: "", pauseWebhooks: false };
 }
 
 export const DeleteUserRequest: MessageFns<DeleteUserRequest> = {
   encode(message: DeleteUserRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
       writer.uint32(10).string(message.name);
+    }
+    if (message.pauseWebhooks !== false) {
+      writer.uint32(16).bool(message.pauseWebhooks);
     }
     return writer;
   },
@@ -1450,6 +1578,14 @@ export const DeleteUserRequest: MessageFns<DeleteUserRequest> = {
             message.name = reader.string();
             continue;
           }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.pauseWebhooks = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1464,11 +1600,17 @@ export const DeleteUserRequest: MessageFns<DeleteUserRequest> = {
 };
 
 function createBaseDeleteUserResponse(): DeleteUserResponse {
-  return {};
+  return { webhooks: [], uncheckedStreams: [] };
 }
 
 export const DeleteUserResponse: MessageFns<DeleteUserResponse> = {
-  encode(_: DeleteUserResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+  encode(message: DeleteUserResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.webhooks) {
+      AccountWebhook.encode(v!, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.uncheckedStreams) {
+      writer.uint32(18).string(v!);
+    }
     return writer;
   },
 
@@ -1485,6 +1627,22 @@ export const DeleteUserResponse: MessageFns<DeleteUserResponse> = {
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.webhooks.push(AccountWebhook.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.uncheckedStreams.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;

@@ -58,6 +58,7 @@ export interface Webhook {
   pausedFor: string;
   group: Group | undefined;
   headerNames: string[];
+  createdBy: string;
 }
 
 export interface CreateWebhookRequest {
@@ -469,7 +470,7 @@ export const WebhookHeaders_ValuesEntry: MessageFns<WebhookHeaders_ValuesEntry> 
 };
 
 function createBaseWebhook(): Webhook {
-  return { name: "", settings: undefined, pausedFor: "", group: undefined, headerNames: [] };
+  return { name: "", settings: undefined, pausedFor: "", group: undefined, headerNames: [], createdBy: "" };
 }
 
 export const Webhook: MessageFns<Webhook> = {
@@ -488,6 +489,9 @@ export const Webhook: MessageFns<Webhook> = {
     }
     for (const v of message.headerNames) {
       writer.uint32(42).string(v!);
+    }
+    if (message.createdBy !== "") {
+      writer.uint32(50).string(message.createdBy);
     }
     return writer;
   },
@@ -543,6 +547,14 @@ export const Webhook: MessageFns<Webhook> = {
             }
 
             message.headerNames.push(reader.string());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.createdBy = reader.string();
             continue;
           }
         }

@@ -1,0 +1,76 @@
+import { type Account, type Caller, FlotillaError, LIMITS } from '../../base/index.js';
+import { VERSION_5 } from '../../machine/index.js';
+import { requireCluster } from '../cluster/members.js';
+import type { AccountWebhook, WebhookUseCases } from '../consumers/webhooks.js';
+import type { VersionView } from '../routing/version-gate.js';
+import { type AccountRef, currentRef } from './account-ref.js';
+import { uncounted } from './authorize.js';
+
+export interface RevocationRequest extends Pick<Account, 'kind' | 'name'> {
+  /** Also pause the account's webhooks. Requires cluster version 5. */
+  readonly pauseWebhooks?: boolean | undefined;
+}
+
+/** What outlives a revoked API key or a deleted user. */
+export interface Revocation {
+  /** The webhooks that the account created, or whose URL it changed last. */
+  readonly webhooks: readonly AccountWebhook[];
+  /** Streams that did not answer in time. They may have further webhooks, which may still be running. */
+  readonly uncheckedStreams: readonly string[];
+}
+
+/** Removes an account, and then finds its webhooks in all streams. */
+export class Revocations {
+  private readonly view: VersionView;
+  private readonly webhooks: Pick<WebhookUseCases, 'ofAccount'>;
+
+  constructor(view: VersionView, webhooks: Pick<WebhookUseCases, 'ofAccount'>) {
+    this.view = view;
+    this.webhooks = webhooks;
+  }
+
+  /** `remove` runs before any stream is asked, so that an unavailable stream cannot delay or prevent it. */
+  async run(
+    caller: Caller,
+    { pauseWebhooks = false, ...named }: RevocationRequest,
+    remove: () => Promise<void>,
+  ): Promise<Revocation> {
+    const cluster = requireCluster(this.view());
+    if (pauseWebhooks) await cluster.requireVersion(VERSION_5, 'pausing the webhooks of an account');
+    await cluster.group.confirmReadIndex();
+    const account = currentRef(named, cluster.state);
+    await remove();
+    if (account === undefined || !cluster.isActive(VERSION_5)) return { webhooks: [], uncheckedStreams: [] };
+    const streams = cluster.state.streams.map(({ name }) => name).sort();
+    return await this.search(uncounted(caller), streams, account, pauseWebhooks);
+  }
+
+  private async search(caller: Caller, streams: string[], account: AccountRef, pause: boolean): Promise<Revocation> {
+    const found = new Map<string, readonly AccountWebhook[]>();
+    const late = new AbortController();
+    const pending = streams.values();
+    const work = async (): Promise<void> => {
+      for (const stream of pending) {
+        if (late.signal.aborted) return;
+        try {
+          found.set(stream, await this.webhooks.ofAccount(caller, { stream, account, pause }, late.signal));
+        } catch (error) {
+          // The account is already removed, so the call must not fail.
+          if (error instanceof FlotillaError && error.code === 'NOT_FOUND') found.set(stream, []);
+        }
+      }
+    };
+    await new Promise<void>((resolve) => {
+      const timer = setTimeout(resolve, LIMITS.revocationSearchMs);
+      void Promise.all(Array.from({ length: LIMITS.revocationSearchStreams }, work)).then(() => {
+        clearTimeout(timer);
+        resolve();
+      });
+    });
+    late.abort();
+    return {
+      webhooks: streams.flatMap((stream) => found.get(stream) ?? []),
+      uncheckedStreams: streams.filter((stream) => !found.has(stream)),
+    };
+  }
+}

@@ -1,0 +1,64 @@
+import type { MethodResponse } from 'openapi-fetch';
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { api } from '../api/client.js';
+import { Button } from '../ui/button.js';
+import { ActionButton, Dialog } from '../ui/dialog.js';
+import { Banner } from '../ui/feedback.js';
+import { Checkbox } from '../ui/fields.js';
+import type { Values } from '../ui/form.js';
+import { type Column, Table } from '../ui/table.js';
+
+type Revocation = MethodResponse<typeof api, 'delete', '/v1/keys/{name}'>;
+type AccountWebhook = NonNullable<Revocation['webhooks']>[number];
+
+export type OnRevoked = (account: string, revocation: Revocation) => void;
+
+export function PauseWebhooksField(): VNode {
+  return <Checkbox label="Also pause the webhooks that it created" name="pauseWebhooks" />;
+}
+
+export function revocationQueryOf(values: Values): { pauseWebhooks?: boolean } {
+  return values.text('pauseWebhooks') === '' ? {} : { pauseWebhooks: true };
+}
+
+/** A dialog that lists the webhooks of a removed account. It belongs to the card, because the account's row is gone. */
+export function useRevocationDialog(): [dialog: VNode | undefined, onRevoked: OnRevoked] {
+  const [shown, setShown] = useState<Revocation & { account: string }>();
+  const onRevoked: OnRevoked = (account, revocation) => {
+    if (revocation.webhooks || revocation.uncheckedStreams) setShown({ account, ...revocation });
+  };
+  if (shown === undefined) return [undefined, onRevoked];
+  const { account, webhooks, uncheckedStreams } = shown;
+  const close = (): void => setShown(undefined);
+  const pause = async ({ stream, name }: AccountWebhook): Promise<string> => {
+    await api.POST('/v1/streams/{stream}/webhooks/{name}/pause', { params: { path: { stream, name } } });
+    const marked = (each: AccountWebhook): AccountWebhook =>
+      each.stream === stream && each.name === name ? { ...each, paused: true } : each;
+    setShown((last) => last && { ...last, webhooks: (last.webhooks ?? []).map(marked) });
+    return `Paused ${name}`;
+  };
+  const columns: Column<AccountWebhook>[] = [
+    { title: 'Webhook', cell: ({ stream, name }) => `${stream} / ${name}` },
+    { title: 'URL', cell: ({ url }) => <code>{url}</code> },
+    {
+      title: 'State',
+      cell: (each) => (each.paused ? 'Paused' : <ActionButton label="Pause" icon="pause" run={() => pause(each)} />),
+    },
+  ];
+  const dialog = (
+    <Dialog title={`Webhooks of ${account}`} onClose={close}>
+      <p>Webhooks keep delivering until you pause them.</p>
+      {uncheckedStreams && (
+        <Banner tone="warning">
+          These streams did not answer, so check their webhooks: {uncheckedStreams.join(', ')}
+        </Banner>
+      )}
+      {webhooks && <Table columns={columns} rows={webhooks} rowKey={({ stream, name }) => `${stream}/${name}`} />}
+      <footer class="actions">
+        <Button label="Done" variant="primary" onClick={close} />
+      </footer>
+    </Dialog>
+  );
+  return [dialog, onRevoked];
+}
