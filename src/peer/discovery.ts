@@ -7,30 +7,30 @@ import { askOnce, CallerHandshake } from './handshake.js';
 import { type Hello, isAddress } from './hello.js';
 import type { MigratedKeys } from './migrated-keys.js';
 
-/** How long one introduction may take. */
+/** The timeout of one `Introduce` call. */
 const INTRODUCE_TIMEOUT_MS = 1000;
 
-/** A leader answers when the change of its members is committed. */
+/** The leader responds only after the membership change is committed. */
 const JOIN_TIMEOUT_MS = LIMITS.memberChangeMs + 1000;
 
 const NOTHING = new Uint8Array(0);
 
-/** What a node says when it asks to be taken in. */
+/** The identity and keys with which a node requests to join. */
 export interface Application {
-  /** The hello, but for the member that is asked. */
+  /** The hello, without the intended receiver. */
   readonly hello: Omit<Hello, 'wanted'>;
   readonly key: NodeKey;
   readonly migratedKeys?: MigratedKeys | undefined;
-  /** The key of the member whose seat it asks for. */
+  /** The key of the member that this node wants to replace. */
   readonly predecessor?: NodeKey | undefined;
   /** That member's instance id. Default: the fingerprint of its key. */
   readonly predecessorInstance?: string | undefined;
 }
 
-/** Tests give another one. */
+/** The interface that tests replace. */
 export type DiscoveryClient = Pick<RpcDiscoveryClient, 'introduce' | 'join' | 'keep'>;
 
-/** Asks addresses which node listens there, with a connection for each while it is asked again and again. */
+/** Calls `Introduce` and `Join`, keeping one connection per address between rounds. */
 export class RpcDiscoveryClient {
   private readonly clients = new Map<string, RpcClient<typeof proto.PeerServiceDefinition>>();
   private readonly security: ChannelSecurity | undefined;
@@ -39,14 +39,14 @@ export class RpcDiscoveryClient {
     this.security = security;
   }
 
-  /** Rejects where no node answers. */
+  /** Rejects if no node responds. */
   async introduce(address: string, request: proto.IntroduceRequest): Promise<proto.IntroduceResponse> {
     return await this.clientOf(address).unary('introduce', request, { timeoutMs: INTRODUCE_TIMEOUT_MS });
   }
 
   /**
-   * Asks `member`, which is at `address`, to take this node in. Rejects with NOT_LEADER and the leader's address where
-   * another is to be asked, with UNREACHABLE where another node answers.
+   * Asks `member` at `address` to add this node. Rejects with NOT_LEADER and the leader's address if it is not the
+   * leader, and with UNREACHABLE if the responder does not prove that it is `member`.
    */
   async join(address: string, member: Member, application: Application): Promise<proto.JoinResponse> {
     const { hello, key, predecessor, predecessorInstance, migratedKeys } = application;
@@ -60,7 +60,7 @@ export class RpcDiscoveryClient {
         predecessorSignature: predecessor === undefined ? NOTHING : handshake.signature(predecessor),
       }));
     } catch (cause) {
-      // An unknown peer at that address must not be able to end this node.
+      // An unauthenticated peer must not be able to cause a fatal error on this node.
       if (handshake.isProved) throw cause;
       const why = `it failed to prove that it is actor ${member.actor}: ${messageOf(cause)}`;
       throw new FlotillaError('UNREACHABLE', why, { cause });
@@ -74,7 +74,7 @@ export class RpcDiscoveryClient {
     return client;
   }
 
-  /** Lets go of every address but these. */
+  /** Closes the connections to all other addresses. */
   keep(addresses: ReadonlySet<string>): void {
     for (const [address, client] of this.clients) {
       if (addresses.has(address)) continue;
@@ -84,7 +84,7 @@ export class RpcDiscoveryClient {
   }
 }
 
-/** Throws NOT_READY unless this node reaches `joiner` where it says that it is. */
+/** Throws NOT_READY unless this node can reach `joiner` at its advertised address. */
 export async function requireReachable(
   joiner: Member,
   self: Member,
@@ -105,10 +105,7 @@ export async function requireReachable(
   }
 }
 
-/**
- * Which node listens at `address`, and what it says. Throws INVALID_ARGUMENT where that is no introduction that can be
- * used.
- */
+/** Calls `Introduce` on `address` and validates the response. Throws INVALID_ARGUMENT if it is malformed. */
 export async function meet(
   client: DiscoveryClient,
   address: string,
@@ -130,7 +127,7 @@ export async function meet(
     ...(migratedKeys.length > 0 && {
       migratedKeys: Object.fromEntries(migratedKeys.map(({ instanceId, fingerprint }) => [instanceId, fingerprint])),
     }),
-    // A node that speaks one version says only that.
+    // A node that supports only one version omits the highest.
     versions: { lowest, highest: Math.max(lowest, highestVersion) },
   };
 }
@@ -139,7 +136,7 @@ export function memberToProto({ actor, instance, address }: Member): proto.Membe
   return { actorId: actor, instanceId: instance, address };
 }
 
-/** Throws INVALID_ARGUMENT where it names no node. */
+/** Throws INVALID_ARGUMENT if the member is missing or invalid. */
 export function memberFromProto(member: proto.Member | undefined): Member {
   if (member === undefined) throw invalidArgument('self: the sender is missing');
   const { actorId: actor, instanceId: instance, address } = member;
@@ -156,26 +153,25 @@ function membersFromProto(members: readonly proto.Member[]): Member[] {
 export interface PeerDiscoveryOptions {
   readonly self: Member;
   readonly clusterId: string;
-  /** The members that can't be reached now. */
+  /** Returns the members that are currently unreachable. */
   readonly missing: () => readonly Member[];
-  /** HOST:PORT of those that can. */
+  /** Returns the HOST:PORT of each connected member. */
   readonly linked: () => readonly string[];
-  /** HOST:PORT that this node was started with. */
+  /** The addresses from --peer-addr, as HOST:PORT. */
   readonly peerAddresses: readonly string[];
-  /** Hears of a node, and where it is said to be. */
+  /** Called with each discovered node and its reported address. */
   readonly onFound: (node: Member) => void;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** How nodes of this cluster call each other; absent: unencrypted. */
+  /** The TLS settings for peer connections. If absent, they are unencrypted. */
   readonly security?: ChannelSecurity | undefined;
-  /** For tests. Default: over gRPC. */
+  /** Overridden in tests. Default: gRPC. */
   readonly discovery?: DiscoveryClient;
 }
 
 /**
- * Looks for members that can't be reached where the cluster's state says that they are: they may have been started at
- * other addresses while this node was away. A linked member, or a node at an address which this one was started with,
- * tells its own identity, and where the others are.
+ * Searches for members that are unreachable at their recorded address, since they may have moved while this node was
+ * offline. It asks connected members and the --peer-addr nodes for their own identity and the others' addresses.
  */
 export class PeerDiscovery {
   private readonly options: PeerDiscoveryOptions;
@@ -223,7 +219,7 @@ export class PeerDiscovery {
       for (const node of [...answer.clusterMembers, answer.self]) onFound(node);
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
-      // No node listens there, or none that can tell: the next round asks again.
+      // No node responded usefully at this address. The next round retries.
       logger.debug({ address, reason: error.message }, 'could not discover the addresses of the missing members');
     }
   }

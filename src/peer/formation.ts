@@ -27,17 +27,17 @@ import {
 } from './founding.js';
 import { MigratedKeys } from './migrated-keys.js';
 
-/** Pause between two rounds of introductions, and its share that is random. */
+/** The pause between rounds of introductions, and the random fraction added to it. */
 const ROUND_MS = 120;
 const JITTER = 0.5;
 
-/** Rounds for which a node that has called is counted among the founders without calling again. */
+/** The number of rounds for which a caller stays a founding candidate without calling again. */
 const CALLER_ROUNDS = 12;
 
-/** Answers after which asking again would change nothing. */
+/** Errors that a retry cannot fix. */
 const FINAL: ReadonlySet<ErrorCode> = new Set(['FOREIGN_NODE', 'UPGRADE_NEEDED', 'INVALID_ARGUMENT']);
 
-/** What of the forming must survive a restart. */
+/** The formation state that must survive a restart. */
 export interface FormationStore {
   readonly identity: {
     readonly bootCounter: number;
@@ -46,52 +46,52 @@ export interface FormationStore {
     readonly secret: string;
     readonly clusterId?: string;
     readonly promised?: readonly Member[];
-    /** Set where this node waits to be taken in in the place of the one that it was. */
+    /** Set while this node is waiting to rejoin in place of its former identity. */
     readonly predecessor?: Predecessor & {
       readonly members: readonly Member[];
       readonly reason: string;
       readonly secret?: string;
     };
   };
-  /** Durable when it resolves. A promise is never replaced by another. */
+  /** Resolves when the promise is durable. A promise is never replaced. */
   promise(members: readonly Member[]): Promise<void>;
 }
 
 export interface FormationOptions {
   readonly self: Member;
-  /** What this node speaks, in a cluster from the active version on. */
+  /** The protocol versions that this node supports. In a cluster, the range starts at the active version. */
   readonly versions: () => VersionRange;
   readonly store: FormationStore;
   readonly peerAddresses: readonly string[];
   readonly logger: Logger;
-  /** How nodes of this cluster call each other; absent: unencrypted. */
+  /** The TLS settings for peer connections. If absent, they are unencrypted. */
   readonly security?: ChannelSecurity | undefined;
-  /** Tests give another one. Default: over gRPC. */
+  /** Overridden in tests. Default: gRPC. */
   readonly discovery?: DiscoveryClient;
-  /** Tests give a shorter one. */
+  /** Shortened in tests. */
   readonly roundMs?: number | undefined;
 }
 
 /**
- * Forms the cluster. The founders are the closure of all nodes' lists of peers, and of the nodes that call, taken as
- * nodes (actor and instance), never as spellings of addresses. When every address in the closure has answered and all
- * have met the same nodes, each durably promises exactly that set, and never another one. When all of the set have
- * promised it, each of them for itself takes it for the cluster's first membership.
+ * Forms a new cluster or joins an existing one. The founders are the transitive closure of all nodes' peer lists and
+ * recent callers, identified by actor id and instance rather than by address. Once every address has responded and all
+ * nodes report the same set, each node durably promises that set and never promises another. When every node in the set
+ * has promised it, each independently adopts it as the cluster's first membership.
  *
- * So two halves can't form two clusters: each would need the promise of a node that has given it to the other. A
- * founder that missed the last promise, or crashed, finds itself in the cluster of those that did not.
+ * Two overlapping sets therefore cannot both form a cluster, because a shared node promises only one. A founder that
+ * crashed or missed the last promise recognizes itself in the formed cluster's member list.
  */
 export class Formation {
   private readonly options: FormationOptions;
   private readonly discovery: DiscoveryClient;
   private readonly roundMs: number;
-  /** When each address last called, by this process's clock. */
+  /** The monotonic time of the last call from each address. */
   private readonly callers = new Map<string, number>();
-  /** The nodes that this one tells the others to have met. */
+  /** The set of nodes that this one currently reports as `known`. */
   private told: readonly Member[];
   private founded: Founded | undefined;
   private lastRound: Round | undefined;
-  /** Addresses that an operator has said not to wait for. */
+  /** Addresses that an operator has marked as optional. */
   private without: readonly string[] = [];
   private announceFounded: () => void = () => undefined;
   private readonly announced = new Promise<void>((resolve) => {
@@ -109,12 +109,12 @@ export class Formation {
     this.told = [options.self];
   }
 
-  /** Why the cluster is not formed yet: sentences for people. */
+  /** Human-readable reasons why the cluster has not formed yet. */
   get waitingFor(): readonly string[] {
     return this.waiting;
   }
 
-  /** What this node waits for as a whole: a sentence. */
+  /** A sentence that describes what this node is waiting for. */
   get purpose(): string {
     const { predecessor } = this.options.store.identity;
     if (predecessor === undefined) return 'the cluster is forming';
@@ -126,8 +126,8 @@ export class Formation {
   }
 
   /**
-   * Resolves with the cluster; at once where this node is in one already, or has no peers. Rejects with FOREIGN_NODE
-   * where it can't become part of one as it is, with CANCELLED when `signal` is aborted.
+   * Resolves with the cluster, immediately if this node already belongs to one or has no peers. Rejects with
+   * FOREIGN_NODE if it cannot join one in its current state, and with CANCELLED if `signal` is aborted.
    */
   async form(signal: AbortSignal): Promise<Founded> {
     try {
@@ -142,11 +142,11 @@ export class Formation {
   }
 
   /**
-   * Waits no longer for founders that don't answer at `addresses`, and tells the others so, each of which finds by
-   * itself that they don't. A founder that answers after all is taken in as ever. Resolves when the cluster has formed.
+   * Stops waiting for the unreachable founders at `addresses`, and shares that with the other nodes, which each check
+   * reachability themselves. A founder that does respond is still included. Resolves when the cluster has formed.
    *
-   * Rejects, and changes nothing, with INVALID_ARGUMENT where one of these is not waited for, and with QUORUM_AT_RISK
-   * where two clusters could come of it; with NOT_READY where the others have not formed it in time.
+   * Rejects without any change with INVALID_ARGUMENT if an address is not being waited for, and with QUORUM_AT_RISK if
+   * two clusters could result. Rejects with NOT_READY if the cluster does not form in time.
    */
   async formWithout(addresses: readonly string[]): Promise<Founded> {
     if (this.founded === undefined) this.requireAwaited(addresses);
@@ -183,7 +183,7 @@ export class Formation {
     if (refusal !== undefined) throw new FlotillaError('QUORUM_AT_RISK', `${refusal}. Nothing was changed`);
   }
 
-  /** The members that nodes which ask later are told of. */
+  /** Sets the members to report in later introductions. */
   setMembers(members: readonly Member[], pins: KeyPins = {}): void {
     this.pins = pins;
     this.members = members;
@@ -210,7 +210,7 @@ export class Formation {
     const { clusterId, promised = [] } = this.options.store.identity;
     if (clusterId === undefined) return undefined;
     const founded = foundedBy(promised);
-    // What one that has joined believed before its first record stands in its log.
+    // A node that joined later has no founders here. Its initial membership is stored with its log.
     return founded.clusterId === clusterId ? founded : joinedTo(clusterId, []);
   }
 
@@ -225,19 +225,19 @@ export class Formation {
         const joined = await this.join(step);
         if (joined !== undefined) return joined;
       } else {
-        // Told from now on, and so for the whole of the next round.
+        // Reported from now on, and therefore for the whole next round.
         this.told = step.kind === 'promise' ? step.founders : foundersOf(round);
       }
       if (step.kind === 'promise') await this.options.store.promise(step.founders);
       if (step.kind === 'wait') this.waitFor(step.reasons);
-      // A node that is alone has none to wait for.
+      // A node without peers has no reason to pause.
       const isAlone = round.nodes.length === 0 && round.silent.length === 0;
       if (step.kind !== 'promise' && !isAlone) await this.pause(signal);
     }
     throw new FlotillaError('CANCELLED', 'the node stopped before its cluster formed');
   }
 
-  /** Asks to be taken into a cluster. Undefined where that is to be tried again. */
+  /** Requests to join a cluster. Returns undefined if the attempt should be retried. */
   private async join({ member, members, doubts }: Step & { kind: 'join' }): Promise<Founded | undefined> {
     const addresses = [member.address, ...this.addressesOf(members)];
     const asked = new Set<string>();
@@ -280,7 +280,7 @@ export class Formation {
     };
   }
 
-  /** Asks every address of the closure; what answers may name further ones, which are asked in turn. */
+  /** Introduces this node to every known address, and then to the addresses that the responses contain. */
   private async meetEveryone(): Promise<Round> {
     const { self, store, versions } = this.options;
     const { told, without } = this;
@@ -322,7 +322,7 @@ export class Formation {
     }
   }
 
-  /** This node's own is left out: it need not be able to reach itself by the address that others are told. */
+  /** Omits this node, which may be unable to reach its own advertised address. */
   private addressesOf(members: readonly Member[]): string[] {
     return members.filter(({ instance }) => instance !== this.options.self.instance).map(({ address }) => address);
   }
@@ -332,7 +332,7 @@ export class Formation {
     const isNew = !this.callers.has(address);
     if (isNew && this.callers.size >= LIMITS.peerAddresses) return;
     this.callers.set(address, performance.now());
-    // A node is there now: look again at once.
+    // A new node is up, so start the next round immediately.
     if (isNew) this.wake();
   }
 
@@ -361,7 +361,7 @@ export class Formation {
   }
 }
 
-/** gRPC puts the time into its words: the same failure at another time is no news. */
+/** Strips the timestamps from gRPC messages, so that a repeated failure is not logged again. */
 function describe(reasons: readonly string[]): string {
   return reasons.join('\n').replace(/\(\d{4}-\d\d-\d\dT[\d:.]+Z\)/g, '');
 }

@@ -4,70 +4,70 @@ import { actorIsTaken, type KeyPins } from '../machine/cluster/index.js';
 import type { Membership, VersionRange } from '../wire/index.js';
 import { foreign, requireCommonVersion } from './hello.js';
 
-/** What a node says of itself and of the others while a cluster forms. */
+/** A node's report about itself and its peers during cluster formation. */
 export interface Introduction {
   readonly self: Member;
-  /** Empty while it is in none. */
+  /** Empty if the node is not in a cluster yet. */
   readonly clusterId: string;
   readonly clusterMembers: readonly Member[];
   readonly peerAddresses: readonly string[];
-  /** The nodes that it would found a cluster with, itself included. */
+  /** The nodes that it would form a cluster with, including itself. */
   readonly known: readonly Member[];
-  /** The nodes that it has durably promised to found the cluster with; empty: none yet. */
+  /** The founders that it has durably promised. Empty if it has made no promise yet. */
   readonly promised: readonly Member[];
-  /** Addresses that it was told to wait for no longer. */
+  /** Addresses that an operator has marked as optional on that node. */
   readonly without: readonly string[];
   readonly versions: VersionRange;
   readonly migratedKeys?: KeyPins;
 }
 
-/** An address of the closure that did not answer. */
+/** A known address that did not respond. */
 export interface Silence {
   readonly address: string;
-  /** A sentence. */
+  /** A human-readable explanation. */
   readonly reason: string;
 }
 
-/** The cluster that this node belongs to from now on. */
+/** The cluster that this node has formed or joined. */
 export interface Founded {
   readonly clusterId: string;
-  /** In force before the first record: every founder votes; a node that joins later learns the voters from the log. */
+  /** The initial membership. All founders are voters. A node that joins later learns the voters from the log. */
   readonly membership: Membership;
-  /** The members, until the log tells of them. */
+  /** The members to use until the log provides them. */
   readonly members: readonly Member[];
-  /** By these a node that joins is known to members that lag behind. */
+  /** These let a joining node prove its membership to members whose logs are behind. */
   readonly vouchers: readonly Voucher[];
   /** For a node that joins a migrated cluster. */
   readonly migratedKeys?: KeyPins;
 }
 
-/** The member in whose place a node asks to be taken in. */
+/** The member that a joining node wants to replace. */
 export interface Predecessor {
   readonly clusterId: string;
   readonly instance: string;
 }
 
-/** What one round of introductions has brought. */
+/** The results of one round of introductions. */
 export interface Round {
   readonly self: Member;
-  /** What this node speaks. */
+  /** The protocol versions that this node supports. */
   readonly versions: VersionRange;
-  /** This node's own promise, durable. */
+  /** This node's durable promise, if any. */
   readonly promised: readonly Member[] | undefined;
-  /** The seat that this node asks for: its own, from before its data was damaged. */
+  /** This node's former identity, which it wants to replace after its data was corrupted. */
   readonly predecessor?: Predecessor | undefined;
-  /** What this node has told the others to be its `known` during the whole round. */
+  /** The set that this node reported as `known` throughout the round. */
   readonly told: readonly Member[];
-  /** Each other node that was met, once. */
+  /** The other nodes that responded, without duplicates. */
   readonly nodes: readonly Introduction[];
   readonly silent: readonly Silence[];
-  /** Addresses that this node was told to wait for no longer. */
+  /** Addresses that an operator has marked as optional on this node. */
   readonly without: readonly string[];
 }
 
 export type Step =
   | { readonly kind: 'found'; readonly founded: Founded }
-  /** One of these members is to be asked for it: `member` first, which is one. `doubts`: why it may be refused. */
+  /** Request to join, trying `member` first and then `members`. `doubts` lists reasons why it may be rejected. */
   | {
       readonly kind: 'join';
       readonly member: Member;
@@ -78,8 +78,8 @@ export type Step =
   | { readonly kind: 'wait'; readonly reasons: readonly string[] };
 
 /**
- * What follows from a round. Throws FOREIGN_NODE where this node can't become part of a cluster as it is, and
- * UPGRADE_NEEDED where it and the others speak no version in common.
+ * Decides what to do after a round. Throws FOREIGN_NODE if this node cannot join a cluster in its current state, and
+ * UPGRADE_NEEDED if it has no protocol version in common with another node.
  */
 export function nextStep(round: Round): Step {
   const { self, promised, nodes } = round;
@@ -88,7 +88,7 @@ export function nextStep(round: Round): Step {
   const own = ownCluster(round);
   if (own !== undefined) return own;
   if (round.predecessor !== undefined) {
-    // Its cluster is there already: such a node never founds another.
+    // A resyncing node already has a cluster, and must never form another.
     const missing = `no member of cluster ${round.predecessor.clusterId} has answered yet`;
     return waitBecause([missing, ...round.silent.map(({ reason }) => reason)]);
   }
@@ -104,7 +104,7 @@ function waitBecause(reasons: readonly string[]): Step {
   return { kind: 'wait', reasons };
 }
 
-/** The same on every founder: none has to tell the others. */
+/** Derives the cluster from its founders. It is deterministic, so each founder computes it independently. */
 export function foundedBy(founders: readonly Member[]): Founded {
   const members = inOrder(founders);
   const names = members.map(({ actor, instance }) => `${actor}:${instance}`).join('\n');
@@ -113,21 +113,20 @@ export function foundedBy(founders: readonly Member[]): Founded {
   return { clusterId, membership: { voters, outgoing: [], learners: [], members }, members, vouchers: [] };
 }
 
-/** The nodes that this one would found a cluster with, as far as it has met them. */
+/** Returns the founders that this node has discovered so far, including itself. */
 export function foundersOf({ self, nodes }: Round): Member[] {
   return inOrder([self, ...nodes.map((node) => node.self)]);
 }
 
-/** The addresses that have not answered and are waited for all the same. */
+/** Returns the unreachable addresses that are not marked as optional. */
 function awaited({ without, nodes, silent }: Round): Silence[] {
   const given = new Set([...without, ...nodes.flatMap((node) => node.without)]);
   return silent.filter(({ address }) => !given.has(address));
 }
 
 /**
- * Why a cluster must not form without the silent ones that are named; undefined where it may. The nodes that are there
- * must outnumber them: else these, which perhaps only can't be reached from here, might be let form a cluster without
- * these.
+ * Returns why a cluster must not form without these unreachable nodes, or undefined if it may. The reachable nodes must
+ * outnumber them. Otherwise both sides of a partition could form a cluster.
  */
 export function refusalToForm(round: Round, without: readonly string[]): string | undefined {
   const founders = foundersOf(round);
@@ -140,10 +139,9 @@ export function refusalToForm(round: Round, without: readonly string[]): string 
 }
 
 /**
- * A promise is never replaced, so two nodes that promise different sets are stuck for good. Therefore a node promises a
- * set only when it has told that very set for a whole round, in which every other node of the set has told the same. Of
- * two nodes that are in each other's sets, the one that began later to tell its set then finds that the other tells a
- * different one.
+ * A promise is permanent, so two nodes that promise different sets would be stuck forever. A node therefore promises a
+ * set only after reporting it for a full round in which every other node of the set reported the same. If two nodes are
+ * in each other's sets but the sets differ, the one that started reporting later sees the mismatch.
  */
 function stepToPromise(round: Round): Step {
   const { self, told, nodes } = round;
@@ -155,7 +153,7 @@ function stepToPromise(round: Round): Step {
     return waitBecause(without.map((node) => `${nameOf(node.self)} is forming a cluster without this node`));
   const [first] = promises;
   if (first !== undefined) {
-    // It has seen that this is the whole closure, and won't ever promise another set.
+    // That node has verified that the set is complete, and will never promise another.
     if (promises.every((node) => sameNodes(node.promised, first.promised)))
       return { kind: 'promise', founders: first.promised };
     return waitBecause(promises.flatMap((node) => whyNotPromised(node.self, nodes, first.promised)));
@@ -190,7 +188,7 @@ function refuseImpostors(self: Member, nodes: readonly Introduction[]): void {
   }
 }
 
-/** Founders elsewhere may count on a data directory of this actor that is gone: their cluster can't form any more. */
+/** Throws if founders have promised a lost data directory of this actor, because their cluster can never form. */
 function refuseReplaced(self: Member, node: Introduction): void {
   const seat = node.promised.find(({ actor }) => actor === self.actor);
   if (seat === undefined || seat.instance === self.instance) return;
@@ -201,7 +199,7 @@ function refuseReplaced(self: Member, node: Introduction): void {
   );
 }
 
-/** A node is in a cluster already: this one is a founder of it, or wants to join. */
+/** If a peer is already in a cluster, returns the step to adopt it as a founder or to join it. */
 function ownCluster({ self, promised, predecessor, nodes }: Round): Step | undefined {
   const clusters = nodes.filter(({ clusterId }) => clusterId !== '');
   const [first] = clusters;
@@ -223,12 +221,12 @@ function ownCluster({ self, promised, predecessor, nodes }: Round): Step | undef
   const isTaken = seat !== undefined && seat.instance !== self.instance && seat.instance !== predecessor?.instance;
   const founded = promised === undefined ? undefined : foundedBy(promised);
   if (seat !== undefined && !isTaken && founded?.clusterId === first.clusterId) return { kind: 'found', founded };
-  // The node that answers may not have heard yet that the seat is free: the leader decides.
+  // The responding node may not know yet that the actor id is free, so let the leader decide.
   const doubts = isTaken ? [actorIsTaken(seat, first.self.address)] : [];
   return { kind: 'join', member: first.self, members: first.clusterMembers, doubts };
 }
 
-/** What a node that joins believes: nobody votes, until the log tells who does. */
+/** Returns the initial state of a joining node, which knows no voters until it receives them in the log. */
 export function joinedTo(clusterId: string, members: readonly Member[], vouchers: readonly Voucher[] = []): Founded {
   return { clusterId, membership: { voters: [], outgoing: [], learners: [], members: [] }, members, vouchers };
 }

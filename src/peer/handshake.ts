@@ -6,20 +6,17 @@ import { foreign, type Hello, helloMetadata } from './hello.js';
 import type { MigratedKeys } from './migrated-keys.js';
 
 /*
- * A stream between nodes opens with a handshake, in which each side proves that
- * it is the node that it says it is. Instances and cluster ids are known to
- * everybody that asks; each instance is the fingerprint of a public key, and the
- * proof is a signature by its private key. It is over all that both sides have
- * said: the caller's metadata, its nonce among them, the method, and the other
- * side's nonce. So it holds for this one stream and can't be used again.
+ * Every stream between nodes starts with a handshake in which each side proves its identity. Instances and cluster ids
+ * are public. An instance is the fingerprint of a public key, and the proof is a signature with its private key. The
+ * signature covers the caller's metadata (including its nonce), the method and the callee's nonce, so it is valid for
+ * only one stream and cannot be replayed.
  *
  *     caller                                   callee
  *     metadata: hello, key, nonce      ──▶
  *                                      ◀──     headers: key, nonce, proof
  *     first message: proof             ──▶
  *
- * It shows which node opens a stream. It does not keep a third party between the two
- * nodes from changing what they say afterwards: that takes TLS.
+ * The handshake authenticates the two nodes. Only TLS prevents a third party from tampering with later messages.
  */
 
 const NONCE_BYTES = 16;
@@ -29,15 +26,15 @@ const PROOF = 'flotilla-proof';
 
 type Role = 'caller' | 'callee';
 
-/** What is signed. Metadata has no line ends, and so no two handshakes have the same text. */
+/** Builds the text to sign. Metadata cannot contain line breaks, so the encoding is unambiguous. */
 function signedText(role: Role, method: string, said: Readonly<Record<string, string>>, calleeNonce: string): string {
   const lines = Object.entries(said).map(([key, value]) => `${key}: ${value}`);
   return ['flotilla handshake 1', role, method, ...lines.sort(), calleeNonce].join('\n');
 }
 
-/** The caller's side of one stream. */
+/** The caller's side of the handshake for one stream. */
 export class CallerHandshake {
-  /** Opens the stream. */
+  /** The metadata with which to open the stream. */
   readonly metadata: Readonly<Record<string, string>>;
   private readonly wanted: Seat;
   private readonly key: NodeKey;
@@ -54,17 +51,12 @@ export class CallerHandshake {
     this.metadata = { ...helloMetadata(hello), ...said };
   }
 
-  /**
-   * Whether the other side has proved that it is the node that was wanted: only then does anything that it says count.
-   */
+  /** Whether the callee has proved that it is the intended node. Nothing from it may be trusted before that. */
   get isProved(): boolean {
     return this.calleeNonce !== undefined;
   }
 
-  /**
-   * Takes in the headers of the answer. Throws FOREIGN_NODE where they do not prove that this is the node that was
-   * wanted.
-   */
+  /** Verifies the response headers. Throws FOREIGN_NODE unless they prove that the callee is the intended node. */
   takeHeaders(header: (key: string) => string | undefined): void {
     const publicKey = Buffer.from(header(KEY) ?? '', 'hex');
     const nonce = header(NONCE) ?? '';
@@ -75,7 +67,7 @@ export class CallerHandshake {
     this.calleeNonce = nonce;
   }
 
-  /** Runs `prove` once the other side has proved itself in its headers; `onFailure` is told why it has not. */
+  /** Calls `prove` once the callee's headers are verified, or `onFailure` if they are invalid. */
   answerOn(call: ClientReadable<unknown>, prove: () => void, onFailure: (failure: FlotillaError) => void): void {
     call.onHeaders((header) => {
       try {
@@ -88,12 +80,12 @@ export class CallerHandshake {
     });
   }
 
-  /** What the first message says. */
+  /** Returns the proof to send in the first message. */
   proof(vouchers: proto.Voucher[] = []): proto.Proof {
     return { signature: this.signature(), vouchers };
   }
 
-  /** The proof by `key`: this node's own, or that of the one that it was. After {@link takeHeaders}. */
+  /** Signs the handshake with this node's key or its predecessor's. Must be called after {@link takeHeaders}. */
   signature(key = this.key): Uint8Array {
     if (this.calleeNonce === undefined) throw foreign(`actor ${this.wanted.actor} has not proved its identity yet`);
     return key.sign(signedText('caller', this.method, this.metadata, this.calleeNonce));
@@ -111,7 +103,7 @@ function isValid({ instance, publicKey, signature }: Claim, text: string, keys: 
   return instanceOf(publicKey) === instance || keys?.accept(instance, publicKey) === true;
 }
 
-/** The other side of it. */
+/** The callee's side of the handshake for one stream. */
 export class CalleeHandshake {
   readonly hello: Hello;
   private readonly said: Readonly<Record<string, string>>;
@@ -119,7 +111,7 @@ export class CalleeHandshake {
   private readonly migratedKeys: MigratedKeys | undefined;
   private readonly nonce = randomBytes(NONCE_BYTES).toString('hex');
 
-  /** Sends the headers, which tell the caller which node answers. */
+  /** Sends the response headers, which prove this node's identity to the caller. */
   constructor(call: CallContext, hello: Hello, key: NodeKey, method: string, migratedKeys?: MigratedKeys) {
     this.migratedKeys = migratedKeys;
     this.hello = hello;
@@ -130,7 +122,7 @@ export class CalleeHandshake {
     call.sendHeaders({ [KEY]: hex(key.publicKey), [NONCE]: this.nonce, [PROOF]: hex(proof) });
   }
 
-  /** Throws FOREIGN_NODE unless the caller has the key of the instance that it names. */
+  /** Throws FOREIGN_NODE unless the caller has the key of the instance that it claims. */
   requireProof(proof: proto.Proof | undefined): proto.Proof {
     const { actor, instance } = this.hello;
     if (proof === undefined) throw foreign('the caller failed to prove its identity');
@@ -146,7 +138,7 @@ export class CalleeHandshake {
   }
 }
 
-/** Sends one request, made once the other side has proved its identity, and resolves with the one response. */
+/** Sends one request, built after the callee has proved its identity, and resolves with the single response. */
 export async function askOnce<Request, Response>(
   call: ClientDuplex<Request, Response>,
   handshake: CallerHandshake,
@@ -170,14 +162,14 @@ export async function askOnce<Request, Response>(
   });
 }
 
-/** The one request of such a call, at the other side. Rejects with FOREIGN_NODE where none comes in time. */
+/** Receives the single request of such a call. Rejects with FOREIGN_NODE if none arrives in time. */
 export async function firstOf<Request>(stream: DuplexStream<Request, unknown>): Promise<Request> {
   return await new Promise((resolve, reject) => {
     const late = (): void => reject(foreign('the caller did not prove its identity in time'));
     setTimeout(late, LIMITS.peerDialTimeoutMs).unref();
     const onRequest = (request: Request): Promise<void> => {
       resolve(request);
-      // Nothing that follows is taken in.
+      // Never resolves, so further messages are not read.
       return new Promise(() => undefined);
     };
     stream

@@ -2,24 +2,24 @@ import { type ActorId, actorId, FlotillaError, LIMITS, type Seat } from '../base
 import type { CallContext } from '../rpc/index.js';
 import { formatVersions, parseVersions, type VersionRange } from '../wire/index.js';
 
-/** The connections that a node dials to each peer: small messages must not queue behind appends. */
+/** The two connections that a node opens to each peer, so that small messages do not queue behind appends. */
 export type LinkKind = 'control' | 'bulk';
 
-/** The caller's word about itself; opens every stream between nodes. */
+/** The caller's description of itself, sent at the start of every stream between nodes. */
 export interface Hello {
   readonly clusterId: string;
   readonly actor: ActorId;
   readonly instance: string;
-  /** HOST:PORT where the caller can be dialled. */
+  /** The caller's advertised HOST:PORT. */
   readonly address: string;
-  /** Counts the node's starts, durably. */
+  /** The durable count of the node's boots. */
   readonly bootCounter: number;
-  /** Random ids of its latest starts, this one's last. */
+  /** The random ids of its recent boots, the current one last. */
   readonly boots: readonly string[];
-  /** They begin with the cluster's active version. */
+  /** The supported protocol versions, starting at the cluster's active version. */
   readonly versions: VersionRange;
   readonly link: LinkKind;
-  /** The node that the caller looks for: an address may lead to another, even to the caller itself. */
+  /** The intended receiver. An address may lead to another node, or even back to the caller. */
   readonly wanted: Seat;
 }
 
@@ -39,7 +39,7 @@ export function helloMetadata(hello: Hello): Record<string, string> {
   };
 }
 
-/** Reads the caller's hello. Throws FOREIGN_NODE where it is none, or can't be read. */
+/** Parses the caller's hello. Throws FOREIGN_NODE if it is missing or malformed. */
 export function readHello(call: CallContext): Hello {
   const versions = parseVersions(call.metadata('flotilla-protocol') ?? '');
   if (versions === undefined) throw foreign('the caller is not a Flotilla node: it sent no protocol version');
@@ -63,21 +63,21 @@ export function readHello(call: CallContext): Hello {
   };
 }
 
-/** Whether it has the form of what others can dial. */
+/** Whether `text` has the form HOST:PORT. */
 export function isAddress(text: string): boolean {
   return /^\S{1,300}:\d{1,5}$/.test(text);
 }
 
 export interface Boot {
-  /** Counted durably by the node itself. */
+  /** The node's own durable count of its boots. */
   readonly bootCounter: number;
-  /** Random. */
+  /** A random id for this boot. */
   readonly bootId: string;
 }
 
 /**
- * Throws FOREIGN_NODE where the caller looks for another cluster or node than this, and UPGRADE_NEEDED where the caller
- * or this node is too old to talk to the other. It has proved nothing yet.
+ * Throws FOREIGN_NODE if the caller wants another cluster or node, and UPGRADE_NEEDED if the two nodes have no version
+ * in common. The caller is not authenticated yet.
  */
 export function checkAddressee(
   hello: Hello,
@@ -95,9 +95,9 @@ export function checkAddressee(
 }
 
 /**
- * Throws ROLLED_BACK where the caller's data is older than it was when it was last seen. A folder that was put back
- * counts its starts on from an older number, so that the start that was seen here is ahead of it, or is another one of
- * that number. Throws FOREIGN_NODE where it can't have been started as often as it says.
+ * Throws ROLLED_BACK if the caller's data is older than when it was last seen. A restored data directory resumes from
+ * an older boot count, so the last boot seen here is either ahead of it or has a different id. Throws FOREIGN_NODE if
+ * the boot count is implausibly high.
  */
 export function requireLaterBoot(hello: Pick<Hello, 'actor' | 'bootCounter' | 'boots'>, lastBoot: Boot): void {
   const { actor, bootCounter, boots } = hello;
@@ -113,7 +113,7 @@ export function requireLaterBoot(hello: Pick<Hello, 'actor' | 'bootCounter' | 'b
   );
 }
 
-/** Throws UPGRADE_NEEDED, with which node has to be upgraded, where `peer` and this node have no version in common. */
+/** Throws UPGRADE_NEEDED, naming the node to upgrade, if `peer` and this node have no version in common. */
 export function requireCommonVersion(peer: string, theirs: VersionRange, ours: VersionRange): void {
   const they = `${peer} speaks protocol ${formatVersions(theirs)}`;
   const tooOld = (why: string): FlotillaError => new FlotillaError('UPGRADE_NEEDED', `${they}, and ${why}`);

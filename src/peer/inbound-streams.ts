@@ -5,20 +5,20 @@ import { CalleeHandshake } from './handshake.js';
 import { type Boot, checkAddressee, foreign, type Hello, readHello, requireLaterBoot } from './hello.js';
 import type { MigratedKeys } from './migrated-keys.js';
 
-/** A stream that a peer has opened here. */
+/** A gRPC stream that a peer has opened to this node. */
 export class InboundStream {
-  /** What the caller says that it is; to be believed once the stream is let in. */
+  /** The caller's claimed identity, which can be trusted only once the stream is authenticated. */
   readonly caller: Hello;
   readonly handshake: CalleeHandshake;
-  /** The address that the call came from. */
+  /** The remote address of the call. */
   readonly origin: string;
-  /** Of two streams with the same key only the newer one stands. */
+  /** A newer stream replaces an older one with the same key. */
   readonly key: string;
   private readonly interrupted: Promise<never>;
   private interrupt: (error: unknown) => void = () => undefined;
   private state: 'greeted' | 'let in' | 'over' = 'greeted';
 
-  /** `kind`: of which each link of a peer has one. */
+  /** Each link of a peer has at most one stream of each `kind`. */
   constructor(handshake: CalleeHandshake, origin: string, kind: string) {
     this.caller = handshake.hello;
     this.handshake = handshake;
@@ -27,11 +27,11 @@ export class InboundStream {
     this.interrupted = new Promise((_resolve, reject) => {
       this.interrupt = reject;
     });
-    // A stream that is ended before anything waits for it must not end the process.
+    // Avoid an unhandled rejection if the stream is ended before anything awaits it.
     this.interrupted.catch(() => undefined);
   }
 
-  /** Nothing that comes by this stream counts before, or from its end on. */
+  /** Whether the stream is authenticated and has not ended. Its messages may be processed only then. */
   get current(): boolean {
     return this.state === 'let in';
   }
@@ -40,7 +40,7 @@ export class InboundStream {
     if (this.state === 'greeted') this.state = 'let in';
   }
 
-  /** Waits for the stream's end, or for {@link end}. A caller that proves nothing in time is not waited for. */
+  /** Waits until the stream ends or {@link end} is called. Ends it if the caller does not authenticate in time. */
   async lasting(received: Promise<void>): Promise<void> {
     const { address, actor } = this.caller;
     setTimeout(() => {
@@ -59,20 +59,20 @@ export class InboundStream {
   }
 }
 
-/** Knows durably which starts of other nodes were seen. */
+/** Durably records the latest boot seen of each other node. */
 export interface BootMemory {
-  /** The latest; undefined before the first. */
+  /** Returns undefined if no boot of this instance has been seen. */
   lastBoot(instance: string): Boot | undefined;
-  /** Durable when it resolves. */
+  /** Resolves when the boot is durably recorded. */
   saw(instance: string, boot: Boot): Promise<void>;
 }
 
-/** What the cluster's state, as this node has it, says of peers. */
+/** The peer-related parts of this node's copy of the cluster state. */
 export interface MembershipView {
   readonly migratedKeys?: MigratedKeys | undefined;
   versions(): VersionRange;
   vouchers(): readonly Voucher[];
-  /** Resolves when it is as a majority has it. */
+  /** Resolves when the local copy has caught up with a majority. */
   confirmed(): Promise<unknown>;
 }
 
@@ -81,28 +81,28 @@ export interface InboundStreamsOptions {
   readonly self: Member;
   readonly key: NodeKey;
   readonly membership: MembershipView;
-  /** Instances that were members once, as far as this node's log tells. */
+  /** The instances of former members, according to this node's log. */
   readonly former: Iterable<string>;
   readonly memory: BootMemory;
 }
 
-/** A member that the cluster's state, as this node has it, does not name yet. */
+/** A member that is not yet in this node's copy of the cluster state. */
 interface Newcomer extends Member {
   /** The index of its voucher; 0 if it was admitted without one, during a migration. */
   readonly index: number;
 }
 
 /**
- * The streams that peers have opened here, each stream of a peer once: a newer one takes the place of the older. Only
- * the calls that a peer passes on stand side by side. The cluster's state names the members. A node that was away while
- * others were taken in believes the vouchers of those it knows, until its log tells.
+ * Authenticates and tracks the streams that peers open to this node. A newer stream replaces an older one of the same
+ * kind, except for relayed calls, which run concurrently. The cluster state defines the members. A node that was
+ * offline while members were added trusts vouchers from known members until its log catches up.
  */
 export class InboundStreams {
   private readonly options: InboundStreamsOptions;
   private readonly streams = new Map<string, InboundStream>();
   private members = new Map<ActorId, Member>();
   private readonly newcomers = new Map<ActorId, Newcomer>();
-  /** Instances that were members once. */
+  /** The instances of former members. */
   private readonly former: Set<string>;
   private passedOn = 0;
 
@@ -111,12 +111,12 @@ export class InboundStreams {
     this.former = new Set(options.former);
   }
 
-  /** Ends the streams of peers that are members no longer, or speak too old a version. */
+  /** Updates the members, and ends the streams of removed peers and of peers whose version is too old. */
   setMembers(members: readonly Member[]): void {
     for (const { instance } of this.members.values()) this.former.add(instance);
     for (const { instance } of members) this.former.delete(instance);
     this.members = new Map(members.map((member) => [member.actor, member]));
-    // The log has come to where they were taken in: from here on it tells of them.
+    // Forget the newcomers whose addition is now in the log, since the log is authoritative from here on.
     const unvouched = new Set<string>();
     for (const { actor, instance, index } of this.newcomers.values()) {
       if (index > this.vouchedThrough || this.options.membership.migratedKeys?.isBootstrapping) continue;
@@ -128,18 +128,18 @@ export class InboundStreams {
       const { actor, instance, versions } = stream.caller;
       if (this.former.has(instance)) stream.end(foreign(`actor ${actor} is no longer a member`));
       if (unvouched.has(instance)) stream.end(new FlotillaError('CANCELLED', 'a voucher is required now: reconnect'));
-      // It is too old for the version that is active now.
+      // The peer does not support the newly active version.
       if (versions.highest < ours.lowest)
         stream.end(new FlotillaError('UPGRADE_NEEDED', `version ${ours.lowest} is active now`));
     }
   }
 
-  /** The members by this node's log, with those that were taken in since, some in the place of a member. */
+  /** The members in this node's log, plus those added since, which may replace one with the same actor id. */
   get peers(): Member[] {
     return [...new Map([...this.members, ...this.newcomers]).values()];
   }
 
-  /** Proves this node's identity to a caller. Throws FOREIGN_NODE or UPGRADE_NEEDED where it looks for another node. */
+  /** Proves this node's identity to a caller. Throws FOREIGN_NODE or UPGRADE_NEEDED if the hello does not match. */
   greet(call: CallContext, method: string, isOneOfMany = false): InboundStream {
     const hello = readHello(call);
     const { clusterId, self, membership, key } = this.options;
@@ -149,9 +149,9 @@ export class InboundStreams {
   }
 
   /**
-   * Lets the caller in as a member. Throws FOREIGN_NODE where it does not prove to be one, REMOVED where it was one,
-   * and ROLLED_BACK where its data is older than it was. A start that was not seen before is noted durably before the
-   * caller is let in: whatever it promises from then on, it will be known to have promised.
+   * Authenticates the caller as a member. Throws FOREIGN_NODE if it is not one, REMOVED if it was removed, and
+   * ROLLED_BACK if its data is older than previously seen. A new boot is recorded durably first, so that a later
+   * rollback of anything it promises will be detected.
    */
   async recognise({ handshake }: InboundStream, proof: proto.Proof | undefined): Promise<void> {
     const { hello } = handshake;
@@ -160,11 +160,11 @@ export class InboundStreams {
     this.check(hello, vouchers);
     const { instance, bootCounter, boots } = hello;
     await this.options.memory.saw(instance, { bootCounter, bootId: boots.at(-1) ?? '' });
-    // Meanwhile the members may have changed, or a later start of the caller may have called.
+    // Check again, because the members may have changed or a later boot of the caller may have connected.
     this.check(hello, vouchers);
   }
 
-  /** As {@link recognise}, for a stream that lasts. */
+  /** Like {@link recognise}, but also registers a long-lived stream. */
   async admit(stream: InboundStream, proof: proto.Proof | undefined): Promise<void> {
     await this.recognise(stream, proof);
     const { key } = stream;
@@ -173,12 +173,12 @@ export class InboundStreams {
     stream.letIn();
   }
 
-  /** The stream is over. */
+  /** Unregisters a stream that has ended. */
   forget(stream: InboundStream): void {
     if (this.streams.get(stream.key) === stream) this.streams.delete(stream.key);
   }
 
-  /** The caller gives up its place on this word, so a node that may be behind does not say it. */
+  /** Throws REMOVED only after a majority confirms it, because the caller then stops serving. */
   private async requireRemoval({ actor, instance }: Hello): Promise<void> {
     await this.options.membership.confirmed();
     if (this.former.has(instance))
@@ -216,12 +216,12 @@ export class InboundStreams {
     this.newcomers.set(actor, { actor, instance, address, index: voucher?.index ?? 0 });
   }
 
-  /** This node's log tells of all nodes that were taken in up to here. */
+  /** The index of the latest voucher in this node's log, which covers all members added up to it. */
   private get vouchedThrough(): number {
     return this.options.membership.vouchers().at(-1)?.index ?? 0;
   }
 
-  /** The callers whose streams stand, each once, as it was last started. */
+  /** Returns the hello of each connected peer, from its latest boot. */
   callers(): Hello[] {
     const callers = [...this.streams.values()].filter(({ current }) => current).map(({ caller }) => caller);
     callers.sort((a, b) => a.bootCounter - b.bootCounter);

@@ -1,3 +1,5 @@
+/** Authenticated links between nodes, peer discovery and cluster formation. */
+
 export { type DiscoveryClient, meet, PeerDiscovery, RpcDiscoveryClient } from './discovery.js';
 export { Formation, type FormationOptions, type FormationStore } from './formation.js';
 export type { Founded, Predecessor } from './founding.js';

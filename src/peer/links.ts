@@ -31,22 +31,22 @@ import { type LogRefusal, PeerServer, type PeerServerOptions, refusalsTo } from 
 import type { OutboundRelay, RelayedCall, RelayOptions } from './relay.js';
 
 export interface PeerLinksOptions extends InboundStreamsOptions, PeerServerOptions {
-  /** Counts this node's starts, durably; at least 1. */
+  /** The durable count of this node's boots, at least 1. */
   readonly bootCounter: number;
-  /** Ids of the latest of them, this one's last. */
+  /** The ids of its recent boots, the current one last. */
   readonly boots: readonly string[];
-  /** The cluster's members, this node among them. */
+  /** The cluster's members, including this node. */
   readonly members: readonly Member[];
-  /** Called when a peer has opened a link to this node, which tells its identity and address. */
+  /** Called when a peer has connected to this node and thereby reported its identity and address. */
   readonly onCaller: () => void;
 }
 
-/** What a message without records takes of a queue's bound; generously. */
+/** A generous estimate of a message's size without records, for the queue limit. */
 const MESSAGE_BYTES = 64;
 
 /**
- * The links to all other members. A node talks on the connections that it has dialled itself and listens on those that
- * others have: each direction of a pair fails, and is dialled again, by itself. See docs/internals/links.md.
+ * Manages the links to all other members. A node sends on the connections that it opened and receives on those that its
+ * peers opened, so each direction fails and reconnects independently. See docs/internals/links.md.
  */
 export class PeerLinks implements GroupsTransport, RecordSource {
   private readonly options: PeerLinksOptions;
@@ -64,7 +64,7 @@ export class PeerLinks implements GroupsTransport, RecordSource {
       ...options,
       streams: this.streams,
       logRefusal: this.logRefusal,
-      // A node that has lost its seat to another is not heard any more.
+      // Messages from a node that has been replaced are never processed.
       acceptanceBy: (caller) => {
         const peer = this.peerAt(caller);
         return peer === undefined ? new Promise(() => undefined) : peer.acceptance;
@@ -86,13 +86,13 @@ export class PeerLinks implements GroupsTransport, RecordSource {
     for (const peer of this.peers.values()) peer.dial();
   }
 
-  /** Links follow the cluster's membership: a member that left is neither dialled nor let in any more. */
+  /** Updates the links to match the membership. A removed member is no longer dialed or accepted. */
   setMembers(members: readonly Member[]): void {
     this.streams.setMembers(members);
     this.follow(this.streams.peers);
   }
 
-  /** Has links to exactly these, but for this node itself. */
+  /** Keeps links to exactly these peers, excluding this node. */
   private follow(peers: readonly Member[]): void {
     const others = new Map(peers.map((member) => [member.actor, member]));
     others.delete(this.options.self.actor);
@@ -111,41 +111,41 @@ export class PeerLinks implements GroupsTransport, RecordSource {
     }
   }
 
-  /** The peer, where it is this very node. */
+  /** Returns the peer only if both its actor id and its instance match. */
   private peerAt({ actor, instance }: Seat): Peer | undefined {
     const peer = this.peers.get(actor);
     return peer?.member.instance === instance ? peer : undefined;
   }
 
-  /** The peers that call this node now, and where they say that they are. */
+  /** Returns the peers that are connected to this node, with their advertised addresses. */
   callers(): Hello[] {
     return this.streams.callers();
   }
 
-  /** Peers that can't be reached, where this node looks for them. */
+  /** Returns the unreachable peers, with the addresses recorded when their links were created. */
   missing(): Member[] {
     return [...this.peers.values()].filter(({ control }) => control.linkState !== 'open').map(({ member }) => member);
   }
 
-  /** A node is said to be there: a peer that can't be reached is looked for there, too. */
+  /** Adds an address reported by another node for a peer that is unreachable, and dials it. */
   hearOf(node: Member): void {
     const peer = this.peerAt(node);
     if (peer === undefined || peer.control.linkState === 'open') return;
     if (peer.addresses.hearOf(node.address) && this.state === 'started') peer.dial();
   }
 
-  /** A peer's address as far as it is known here; its own word counts before that of others. */
+  /** Returns the member with its most likely address, preferring the one that it reported itself. */
   located(member: Member): Member {
     const [address = member.address] = this.peerAt(member)?.addresses.all ?? [];
     return { ...member, address };
   }
 
-  /** How the link to each peer stands; `open` where small messages get through. */
+  /** Returns the state of the control connection to each peer. */
   states(): ReadonlyMap<ActorId, LinkState> {
     return new Map([...this.peers].map(([actor, { control }]) => [actor, control.linkState]));
   }
 
-  /** Whether small messages get through to this very node. */
+  /** Whether the control connection to this exact instance is open. */
   isLinkedWith(seat: Seat): boolean {
     return this.peerAt(seat)?.control.linkState === 'open';
   }
@@ -172,7 +172,7 @@ export class PeerLinks implements GroupsTransport, RecordSource {
     this.peers.get(to)?.control.streams?.deliver(clockMessageToProto(message), MESSAGE_BYTES);
   }
 
-  /** Hands a batch to the leader. Rejects as `CommandTransport.forward` does. */
+  /** Forwards a batch to the leader. Rejects like `CommandTransport.forward`. */
   async forward(to: ActorId, group: GroupId, batch: SubmittedBatch): Promise<Proposed> {
     const proposed = this.peers.get(to)?.bulk.streams?.forward(group, batch);
     if (proposed !== undefined) return await proposed;
@@ -180,14 +180,14 @@ export class PeerLinks implements GroupsTransport, RecordSource {
     throw new FlotillaError('NO_LEADER', why);
   }
 
-  /** Passes a client's call on to the node that leads its stream. Throws NO_LEADER where the link to it is down. */
+  /** Relays a client's call to the leader of its stream. Throws NO_LEADER if the link to it is down. */
   relay(to: ActorId, call: RelayedCall, options: RelayOptions): OutboundRelay {
     const relay = this.peers.get(to)?.bulk.streams?.relay(call, options);
     if (relay !== undefined) return relay;
     throw new FlotillaError('NO_LEADER', `the link to the leader, actor ${to}, is down; nothing was done: try again`);
   }
 
-  /** Ends all streams and forgets all peers. Forwarded batches without an answer have an unknown outcome. */
+  /** Ends all streams and closes all links. Forwarded batches without a response fail with OUTCOME_UNKNOWN. */
   async close(): Promise<void> {
     this.state = 'closed';
     for (const peer of this.peers.values()) peer.close();
@@ -199,7 +199,7 @@ export class PeerLinks implements GroupsTransport, RecordSource {
     return this.peers.size === 0;
   }
 
-  /** From whichever linked member has them. */
+  /** Fetches records from the first connected member that has them. */
   async fetch(group: GroupId, from: LogIndex, to: LogIndex): Promise<readonly LogRecord[]> {
     for (const [peer, { control }] of this.peers) {
       if (control.linkState !== 'open') continue;
@@ -215,11 +215,11 @@ export class PeerLinks implements GroupsTransport, RecordSource {
     return [];
   }
 
-  /** Committed records as another member holds them; none where it does not. Throws where it can't be asked. */
+  /** Fetches committed records from one member. Returns none if it lacks them, and throws if it is unreachable. */
   async fetchFrom(actor: ActorId, group: GroupId, range: { from: LogIndex; to: LogIndex }): Promise<LogRecord[]> {
     const peer = this.peers.get(actor);
     if (peer === undefined) throw new FlotillaError('UNREACHABLE', `actor ${actor} is not a peer of this node`);
-    // A connection of its own: records that are sought again must not hold up those that are new.
+    // Use a dedicated connection, so that repair traffic does not delay new appends.
     const { security, key, membership } = this.options;
     const client = new RpcClient(proto.PeerServiceDefinition, this.located(peer.member).address, { security });
     try {
@@ -240,7 +240,7 @@ export class PeerLinks implements GroupsTransport, RecordSource {
 
   private admitted(caller: Hello): void {
     this.follow(this.streams.peers);
-    // A node that dials is there to be dialled, at the address that it names.
+    // The caller is evidently up, so dial it now at the address that it advertises.
     const peer = this.peers.get(caller.actor);
     if (peer?.addresses.hear(caller.address) === true) peer.readdress();
     else peer?.dial();

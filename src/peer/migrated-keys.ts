@@ -28,8 +28,9 @@ export class MigratedKeys {
   }
 
   /**
-   * This node was migrated and has not caught up to the record that pins its own key. It may have missed members whose
-   * vouchers do not exist or cannot be checked yet. Like a8c31cb, it admits any caller that knows the cluster id.
+   * Whether this node was migrated and has not caught up to the record that pins its own key. It may have missed
+   * members whose vouchers do not exist or cannot be checked yet. Like a8c31cb, it admits any caller that knows the
+   * cluster id.
    */
   get isBootstrapping(): boolean {
     return this.bootstrapping;

@@ -26,7 +26,7 @@ import { foreign, type Hello } from './hello.js';
 import type { MigratedKeys } from './migrated-keys.js';
 import { OutboundRelay, type RelayedCall, type RelayOptions } from './relay.js';
 
-/** A node refuses a frame of more than 65,536 fields, and a message has up to ten of them beside its records. */
+/** A node rejects a frame with more than 65,536 fields, and each message has up to ten besides its records. */
 const FRAME_MESSAGES = 4096;
 
 interface PendingForward {
@@ -36,23 +36,23 @@ interface PendingForward {
 }
 
 export interface OutboundOptions {
-  /** How nodes of this cluster call each other; undefined: unencrypted. */
+  /** The TLS settings for peer connections. If undefined, they are unencrypted. */
   readonly security: ChannelSecurity | undefined;
   readonly key: NodeKey;
   readonly migratedKeys?: MigratedKeys | undefined;
-  /** They make this node a member for a peer whose log does not name it yet. */
+  /** Vouchers that prove this node's membership to a peer whose log does not list it yet. */
   readonly vouchers: () => proto.Voucher[];
-  /** Bytes that may wait here for the connection to take them. */
+  /** The limit of bytes queued for the connection. */
   readonly queueBytes: number;
-  /** The peer has let this node in by each of the streams. */
+  /** Called when the peer has accepted all streams. */
   readonly onLetIn: () => void;
-  /** The first of them has ended. */
+  /** Called when a stream ends or fails its handshake. */
   readonly onEnd: (failure: FlotillaError | undefined) => void;
 }
 
 /**
- * The streams that this node opens to a peer over one connection, which has a channel of its own: grpc-js's back-off
- * would keep a peer that is back waiting, and hide why the last dial failed.
+ * The streams that this node opens to a peer over one connection. Each instance has a new channel, because the grpc-js
+ * backoff would delay reconnecting to a recovered peer and hide why the last attempt failed.
  */
 export class OutboundStreams {
   private readonly options: OutboundOptions;
@@ -60,16 +60,16 @@ export class OutboundStreams {
   private readonly delivering: ClientDuplex<proto.DeliverRequest, proto.DeliverResponse>;
   private readonly forwarding: ClientDuplex<proto.ForwardRequest, proto.ForwardResponse> | undefined;
   private readonly hello: Hello;
-  /** Batches that were handed to the leader and that it has not answered, by the ids of their requests. */
+  /** Forwarded batches that have no response yet, by request id. */
   private readonly forwards = new Map<number, PendingForward>();
   private forwardedBytes = 0;
   private lastRequest = 0;
-  /** Streams by which the peer has not let this node in yet. */
+  /** The number of streams that the peer has not accepted yet. */
   private awaited = 0;
   private frame: proto.DeliverRequest[] = [];
   private frameBytes = 0;
   private queuedBytes = 0;
-  /** Frames that the connection has not taken yet. */
+  /** The number of frames that have not been written to the connection yet. */
   private unwritten = 0;
 
   constructor(address: string, hello: Hello, options: OutboundOptions) {
@@ -79,7 +79,7 @@ export class OutboundStreams {
     const handshake = new CallerHandshake(hello, options.key, 'Deliver', options.migratedKeys);
     const delivering = this.client.duplex('deliver', handshake);
     this.delivering = delivering;
-    // Answers to what is delivered travel on the peer's own connection.
+    // Replies to delivered messages arrive on the connection that the peer opens, so responses are ignored here.
     this.open(
       delivering,
       handshake,
@@ -95,7 +95,7 @@ export class OutboundStreams {
     return this.client.isReady;
   }
 
-  /** Goes out with the next frame. False, and nothing sent, where too much waits for the connection. */
+  /** Queues a message for the next frame. Returns false and drops it if the queue is full. */
   deliver(request: proto.DeliverRequest, bytes: number): boolean {
     if (this.queuedBytes > 0 && this.queuedBytes + bytes > this.options.queueBytes) return false;
     this.queuedBytes += bytes;
@@ -106,7 +106,9 @@ export class OutboundStreams {
     return true;
   }
 
-  /** Rejects with TOO_MANY_REQUESTS, and nothing is sent, where too much waits for the leader already. */
+  /**
+   * Rejects with TOO_MANY_REQUESTS, without sending anything, if too many batches are already waiting for the leader.
+   */
   forward(group: GroupId, { body: packed, stamp = NO_PRODUCER, conditions = [] }: SubmittedBatch): Promise<Proposed> {
     const forwarding = present(this.forwarding, 'forwarding batches requires the bulk connection');
     const bytes = packed.body.byteLength;
@@ -132,7 +134,7 @@ export class OutboundStreams {
     return outcome;
   }
 
-  /** The leader says what became of a batch. */
+  /** Settles a forwarded batch with the leader's response. */
   private settle({ requestId, outcome }: proto.ForwardResponse): void {
     const pending = this.forwards.get(requestId);
     if (pending === undefined) return;
@@ -153,7 +155,7 @@ export class OutboundStreams {
     );
   }
 
-  /** Passes a client's call on. Of one that lasts two messages may be on their way. */
+  /** Relays a client's call. A streaming call gets its own connection, with a window of two messages. */
   relay(call: RelayedCall, options: RelayOptions): OutboundRelay {
     const { key, vouchers } = this.options;
     return new OutboundRelay(call, {
@@ -169,15 +171,15 @@ export class OutboundStreams {
     this.delivering.cancel();
     this.forwarding?.cancel();
     this.client.close();
-    // Whatever was sent may have been proposed.
+    // Any batch that was sent may have been proposed.
     const why = 'the link to the leader was lost before it answered: the batch may have been appended, or may still be';
     for (const { reject } of this.forwards.values()) reject(new FlotillaError('OUTCOME_UNKNOWN', why));
     this.forwards.clear();
   }
 
   /**
-   * A message alone costs as much as a hundred together, and grpc-js writes one at a time, each in a turn of the event
-   * loop. So all that comes up during a write shares the next frame: a busy node makes many more messages than turns.
+   * Sending one message costs as much as sending a hundred in one frame, and grpc-js writes only once per event loop
+   * iteration. A busy node produces far more, so all messages queued during a write share the next frame.
    */
   private sendUnlessWriting(): void {
     if (this.unwritten === 0) this.sendFrame();
@@ -189,7 +191,7 @@ export class OutboundStreams {
     this.frame = [];
     this.frameBytes = 0;
     this.unwritten++;
-    // Bounded by queueBytes; whether the stream wants a pause does not matter here.
+    // Ignore the stream's backpressure, because `queueBytes` already limits the queue.
     void this.delivering.send(frameOf(frame), () => {
       this.queuedBytes -= frameBytes;
       this.unwritten--;
@@ -226,7 +228,7 @@ export class OutboundStreams {
       this.awaited--;
       if (this.awaited === 0) onLetIn();
     };
-    // The end is told by `ended`, which does not wait for responses that are still to be taken in.
+    // Use `ended` to detect the end, because it does not wait for buffered responses.
     stream.receive(take).catch(() => undefined);
     void stream.ended.then((failure) => onEnd(handshake.isProved ? failure : unproved(failure)));
   }
@@ -234,7 +236,7 @@ export class OutboundStreams {
 
 const LINK: ConnectionOptions = { keepaliveTimeMs: LIMITS.peerKeepaliveMs, keepaliveTimeoutMs: LIMITS.peerKeepaliveMs };
 
-/** A node without a replica hears of no successor: it misses a silent leader as soon as that leader's reader would. */
+/** A node without a replica is not notified of elections, so it must detect a silent leader as fast as a client. */
 const PROBING: ConnectionOptions = {
   keepaliveTimeMs: LIMITS.clientReadKeepaliveTimeMs,
   keepaliveTimeoutMs: LIMITS.clientReadKeepaliveTimeoutMs,
@@ -252,7 +254,7 @@ function connectionTo(
   return new RpcClient(proto.PeerServiceDefinition, address, { ...bounds, security });
 }
 
-/** A node that has not proved to be the peer must not make this one set its data aside, or leave the cluster. */
+/** An unauthenticated node must not be able to make this one quarantine its data or leave the cluster. */
 function unproved(failure: FlotillaError | undefined): FlotillaError | undefined {
   return failure?.code === 'ROLLED_BACK' || failure?.code === 'REMOVED'
     ? foreign(`the remote node failed to prove its identity and reported: ${failure.message}`)

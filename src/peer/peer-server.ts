@@ -30,17 +30,17 @@ export interface PeerServerOptions {
   readonly self: Member;
   readonly events: PeerEvents;
   /**
-   * Throws INVALID_ARGUMENT or MESSAGE_TOO_LARGE where a client's batch would be refused for it. Returns a promise of
-   * the verdict where that takes several turns.
+   * Validates a batch body as for a client. Throws INVALID_ARGUMENT or MESSAGE_TOO_LARGE. Returns a promise if the
+   * check takes several event loop iterations.
    */
   readonly checkBody: (body: PackedBody) => Promise<void> | void;
   /**
-   * Called with what this node can't survive: a peer sends what only a newer version knows, or says that this node's
-   * data is older than it was.
+   * Called on a fatal error: a peer sent data that needs a newer version, or reported that this node was rolled back or
+   * removed.
    */
   readonly onFatal: (error: FlotillaError) => void;
   readonly logger: Logger;
-  /** How nodes of this cluster call each other; absent: unencrypted. */
+  /** The TLS settings for peer connections. If absent, they are unencrypted. */
   readonly security?: ChannelSecurity | undefined;
 }
 
@@ -49,13 +49,13 @@ type ForwardOutcome = NonNullable<proto.ForwardResponse['outcome']>;
 interface PeerServerParts extends PeerServerOptions {
   readonly streams: InboundStreams;
   readonly logRefusal: LogRefusal;
-  /** Undefined where the caller has let this node in, else a promise of that; see `Peer`. */
+  /** Returns undefined if the caller has accepted this node's hello, or a promise to await. See `Peer.acceptance`. */
   acceptanceBy(caller: Hello): Promise<void> | undefined;
-  /** The caller was let in. */
+  /** Called when a caller has been authenticated. */
   onAdmitted(caller: Hello): void;
 }
 
-/** The server's side of the peer service: what other nodes say on the streams that they have opened here. */
+/** The server side of the peer service, which handles the streams that other nodes open to this one. */
 export class PeerServer {
   private readonly options: PeerServerParts;
   private isOpen = false;
@@ -73,7 +73,7 @@ export class PeerServer {
     this.options.streams.endAll(new FlotillaError('SHUTTING_DOWN', 'the node is stopping'));
   }
 
-  /** Ends when the caller's stream does, or a newer one takes its place. */
+  /** Runs until the caller's stream ends or a newer one replaces it. */
   async deliver(stream: DuplexStream<proto.DeliverRequest, proto.DeliverResponse>, call: CallContext): Promise<void> {
     const inbound = await this.greet(call, 'Deliver');
     const received = stream.receive((frame) => {
@@ -90,7 +90,7 @@ export class PeerServer {
   private take({ current, caller }: InboundStream, frame: proto.DeliverRequest): void {
     if (!current) return;
     const { events } = this.options;
-    // That clocks are compared says nothing of the groups that rely on a node.
+    // Clock checks do not count as evidence that a node is alive.
     if (!isAllClocks(frame)) events.onHeard(caller.actor);
     for (const request of requestsOf(frame)) {
       const clock = clockMessageFromProto(request);
@@ -104,7 +104,7 @@ export class PeerServer {
     }
   }
 
-  /** A message that only a newer version can have written is fatal: without it this node would hold another log. */
+  /** Decodes a message. One that needs a newer version is fatal, because skipping it would make this log diverge. */
   private read(request: proto.DeliverRequest): PeerMessage {
     try {
       return peerMessageFromProto(request);
@@ -136,7 +136,7 @@ export class PeerServer {
     await this.lasting(inbound, received);
   }
 
-  /** Returns a promise while a large batch is checked: those behind it wait, and so keep their order. */
+  /** Returns a promise while a large batch is validated, so that later batches wait and keep their order. */
   private propose(
     inbound: InboundStream,
     { group, packed, producer, conditions }: proto.ForwardRequest,
@@ -151,11 +151,11 @@ export class PeerServer {
         conditions: compileConditions(conditionsFromProto(conditions)),
       };
       const propose = (): void => {
-        // It must not come behind batches of the stream that has taken the place of this one.
+        // The batch must not be proposed after batches from the stream that replaced this one.
         if (!inbound.current) throw new FlotillaError('NO_LEADER', 'the link has ended; nothing was proposed');
         answer(this.options.events.onForward(inbound.caller.actor, groupId(group), batch));
       };
-      // The node that took the batch in has checked it, too; but what enters the log here stays, whatever that node is.
+      // The forwarding node has validated it too, but log entries are permanent, so do not rely on that.
       const checking = this.options.checkBody(packed);
       if (checking instanceof Promise) return checking.then(propose).catch(refuse);
       propose();
@@ -165,7 +165,7 @@ export class PeerServer {
     return undefined;
   }
 
-  /** A client's call that the caller has passed on; each such stream stands by itself. */
+  /** Handles a client's call that a peer has relayed. Such streams do not replace each other. */
   async relay(
     stream: DuplexStream<proto.RelayRequest, proto.RelayResponse>,
     call: CallContext,
@@ -196,8 +196,8 @@ export class PeerServer {
   }
 
   /**
-   * `takeIn` is told of a node that has proved its identity and can be reached, and of the instance in whose place it
-   * asks to be taken in.
+   * Handles a join request. `takeIn` is called once the joining node has proved its identity and is reachable, along
+   * with the instance that it wants to replace, if any.
    */
   async join(
     stream: DuplexStream<proto.JoinRequest, proto.JoinResponse>,
@@ -231,7 +231,7 @@ export class PeerServer {
     }
   }
 
-  /** `welcome` sends what the caller takes for the news that the link stands. */
+  /** Authenticates a stream. `welcome` sends the first response, which tells the caller that the link is open. */
   private async letIn(inbound: InboundStream, proof: proto.Proof | undefined, welcome: () => unknown): Promise<void> {
     await this.recognised(inbound.origin, () => this.options.streams.admit(inbound, proof));
     welcome();
@@ -249,7 +249,7 @@ export class PeerServer {
   }
 }
 
-/** What became of a forwarded batch. Rejects only with a defect, which ends the stream. */
+/** Converts a forwarded batch's outcome to a response. Rejects only on a bug, which ends the stream. */
 async function outcomeOf(proposed: Promise<Proposed>): Promise<ForwardOutcome> {
   try {
     const { firstCounter, actor, index, term } = await proposed;
@@ -260,7 +260,7 @@ async function outcomeOf(proposed: Promise<Proposed>): Promise<ForwardOutcome> {
   }
 }
 
-/** The instance that the caller succeeds. Throws FOREIGN_NODE unless the caller has the key of that, too. */
+/** Returns the instance that the caller wants to replace. Throws FOREIGN_NODE unless it also has that key. */
 function predecessorIn(request: proto.JoinRequest, handshake: CalleeHandshake): string | undefined {
   const { predecessorInstance: instance, predecessorKey: publicKey, predecessorSignature: signature } = request;
   if (instance === '') return undefined;
@@ -269,16 +269,16 @@ function predecessorIn(request: proto.JoinRequest, handshake: CalleeHandshake): 
   throw foreign(`actor ${actor} failed to prove that it is the successor of the data directory ${instance}`);
 }
 
-/** What is said to a node that does not belong here. */
+/** The error codes with which a handshake is rejected. */
 const REFUSALS: ReadonlySet<ErrorCode> = new Set(['FOREIGN_NODE', 'REMOVED', 'ROLLED_BACK', 'UPGRADE_NEEDED']);
 
-/** Refusals that were logged and are not logged again. */
+/** The number of distinct rejections remembered to avoid duplicate log lines. */
 const REMEMBERED = 256;
 
-/** Says whether `error` is a refusal, and logs that. */
+/** Logs `error` if it is a handshake rejection, and returns whether it is. */
 export type LogRefusal = (what: string, error: FlotillaError) => boolean;
 
-/** Logs each refusal once: a node that does not belong here knocks several times a second. */
+/** Logs each rejection only once, because a rejected node retries several times per second. */
 export function refusalsTo(logger: Logger): LogRefusal {
   const seen = new Set<string>();
   return (what, error) => {

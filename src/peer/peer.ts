@@ -4,45 +4,44 @@ import type { LinkState } from '../raft-group/index.js';
 import type { Hello, LinkKind } from './hello.js';
 import { type OutboundOptions, OutboundStreams } from './outbound-streams.js';
 
-/** So many addresses of one node that others have told of are kept at once. */
+/** The number of addresses kept per peer that only other nodes have reported. */
 const HEARSAY_MAX = 4;
 
 /**
- * The addresses at which a node may be dialled. A node is its actor and instance; an address is only a way to it, and
- * may lead to another node or to none by now. So all that are known of are tried in turn, and the hello says which node
- * is meant.
+ * The candidate addresses of a peer. A node is identified by its actor id and instance, and an address may be stale or
+ * lead to another node. All candidates are therefore tried in rotation, and the hello names the intended receiver.
  */
 export class PeerAddresses {
-  /** By the cluster's state. */
+  /** The address in the cluster state. */
   private known: string;
-  /** By the node's own word, since this process has started. */
+  /** The address that the peer itself has reported since this process started. */
   private heard: string | undefined;
-  /** By the word of other nodes, the latest first. */
+  /** Addresses that other nodes have reported, newest first. */
   private hearsay: string[] = [];
 
   constructor(known: string) {
     this.known = known;
   }
 
-  /** The likeliest first. */
+  /** All candidates, most likely first. */
   get all(): string[] {
     const likeliest = this.heard === undefined ? [] : [this.heard];
     return [...new Set([...likeliest, this.known, ...this.hearsay])];
   }
 
-  /** The cluster's state says that the node is there. */
+  /** Sets the address from the cluster state. */
   know(address: string): void {
     this.known = address;
   }
 
-  /** The node has said that it is there itself. True where that is news. */
+  /** Records an address that the peer itself reported. Returns true if it changed. */
   hear(address: string): boolean {
     if ((this.heard ?? this.known) === address) return false;
     this.heard = address;
     return true;
   }
 
-  /** Another node says that it is there. True where that is news. */
+  /** Records an address that another node reported. Returns true if it is new. */
   hearOf(address: string): boolean {
     if (this.all.includes(address)) return false;
     this.hearsay = [address, ...this.hearsay].slice(0, HEARSAY_MAX);
@@ -51,32 +50,32 @@ export class PeerAddresses {
 }
 
 interface ConnectionOptions extends Omit<OutboundOptions, 'onLetIn' | 'onEnd'> {
-  /** The addresses at which the peer may be, the likeliest first; at least one. Asked before each attempt. */
+  /** Returns at least one candidate address, most likely first. Called before each attempt. */
   readonly addresses: () => readonly string[];
-  /** As it is at the time of an attempt. */
+  /** Returns the current hello. Called before each attempt. */
   readonly hello: () => Hello;
   readonly onState: (state: LinkState) => void;
-  /** Why an attempt, or a connection that stood, came to its end. */
+  /** Called when an attempt fails or an established connection is lost. */
   readonly onFailure: (failure: FlotillaError | undefined, address: string) => void;
 }
 
-/** From the dialling until it is lost. */
+/** One connection attempt, from dialing until the connection is lost. */
 interface Attempt {
   readonly address: string;
-  /** It goes to the likeliest address: elsewhere, a refusal says nothing of the peer. */
+  /** Whether it uses the most likely address. ECONNREFUSED from any other does not show that the peer is down. */
   readonly isLikeliest: boolean;
   readonly streams: OutboundStreams;
-  /** Since when the peer has let this node in. */
+  /** When the peer accepted the handshake. */
   openedAtMs: number | undefined;
 }
 
-/** One connection that this node dials to a peer, and dials again for as long as it is wanted. */
+/** An outgoing connection to a peer, which reconnects until it is closed. */
 export class PeerConnection {
   private readonly options: ConnectionOptions;
   private attempt: Attempt | undefined;
   private timer: NodeJS.Timeout | undefined;
   private backoffMs = 0;
-  /** Attempts in a row that came to nothing: each goes to the next address. */
+  /** The number of consecutive failed attempts, which selects the next address. */
   private failures = 0;
   private state: LinkState = 'closed';
   private ended = false;
@@ -89,19 +88,19 @@ export class PeerConnection {
     return this.state;
   }
 
-  /** Undefined where the connection does not stand. */
+  /** Undefined unless the connection is open. */
   get streams(): OutboundStreams | undefined {
     return this.state === 'open' ? this.attempt?.streams : undefined;
   }
 
-  /** Dials now instead of after the wait that is running: the peer was heard of. */
+  /** Dials immediately instead of waiting for the backoff, because the peer appears to be up. */
   dialNow(): void {
     if (this.ended || this.attempt !== undefined) return;
     this.backoffMs = 0;
     this.dial();
   }
 
-  /** The peer is at another address than before. */
+  /** Reconnects after the peer's address has changed. */
   readdress(): void {
     const [likeliest] = this.options.addresses();
     this.failures = 0;
@@ -129,7 +128,10 @@ export class PeerConnection {
     this.timer = setTimeout(() => this.overdue(attempt), LIMITS.peerDialTimeoutMs).unref();
   }
 
-  /** The handshake takes several round trips. Restarting it with a busy or distant peer would never complete one. */
+  /**
+   * Extends the timeout once connected. The handshake takes several round trips, so restarting it with a busy or
+   * distant peer would never complete one.
+   */
   private overdue(attempt: Attempt): void {
     const giveUp = (): void => this.lost(attempt, undefined);
     if (attempt.streams.isConnected) this.timer = setTimeout(giveUp, LIMITS.peerHandshakeGraceMs).unref();
@@ -149,10 +151,10 @@ export class PeerConnection {
     const { address, isLikeliest, openedAtMs } = attempt;
     this.discard();
     this.options.onFailure(failure, address);
-    // Whoever was told may have closed it.
+    // The callback may have closed this connection.
     if (this.ended) return;
     if (openedAtMs === undefined) this.failures++;
-    // One that is let in and thrown out at once would be dialled without end.
+    // Keep the backoff after a short-lived connection, or it would be redialed in a tight loop.
     else if (performance.now() - openedAtMs >= LIMITS.reconnectBackoffMsMax) this.backoffMs = 0;
     this.timer = setTimeout(() => this.dial(), this.backoffMs * (0.75 + Math.random() / 2)).unref();
     this.backoffMs = Math.min(Math.max(this.backoffMs * 2, LIMITS.reconnectBackoffMs), LIMITS.reconnectBackoffMsMax);
@@ -173,12 +175,12 @@ export class PeerConnection {
   }
 }
 
-/** Whether the peer's machine said that nothing listens there; a lost packet or a pause says nothing. */
+/** Whether the peer's host refused the connection. Unlike packet loss or a pause, that shows the process is down. */
 function wasRefused(failure: FlotillaError | undefined): boolean {
   return failure?.code === 'UNREACHABLE' && failure.message.includes('ECONNREFUSED');
 }
 
-/** Another member, and the two connections that this node dials to it. */
+/** Another member, and the two connections that this node opens to it. */
 export class Peer {
   readonly member: Member;
   readonly addresses: PeerAddresses;
@@ -197,9 +199,9 @@ export class Peer {
   }
 
   /**
-   * Undefined once the peer has let this node in since that was started, else a promise of it. Until then what the peer
-   * says waits: it may be about to answer that this node's disk was rolled back, and then nothing must come of its
-   * messages, no vote and no acknowledgement. The answers to them could not have left before, either.
+   * A promise that resolves when the peer first accepts this process's hello, or undefined after that. The peer's
+   * messages wait until then, because it may be about to report that this node was rolled back, in which case this node
+   * must not vote or acknowledge anything. Responses could not be sent any earlier anyway.
    */
   get acceptance(): Promise<void> | undefined {
     return this.awaited;
@@ -227,18 +229,18 @@ export class Peer {
 }
 
 /*
- * An actor id may be given to another node than before, and the log of each group comes to that at its own time. A peer
- * that stands in for the node which a group's log still names is listened to as a leader or candidate and answered, and
- * nothing else: by this node's configuration its vote and what it holds would count for the node before it, which may
- * have promised, or acknowledged, what this one knows nothing of.
+ * An actor id can be reassigned to a new node, and each Raft group's log reflects that at a different time. While a
+ * group's log still lists the old node, the group accepts only leader and candidate messages from the new one, and only
+ * sends it responses. Otherwise its votes and acknowledgements would be credited to the old node, whose earlier
+ * promises it does not know.
  */
 
-/** Whether a group may send this to the peer. `seat`: the node that the group's log means by the peer's actor id. */
+/** Whether a Raft group may send this to the peer. `seat` is the node that its log lists for the peer's actor id. */
 export function mayTell(message: Message, peer: Seat, seat: Seat | undefined): boolean {
   return !isFromLeaderOrCandidate(message) || !isStandIn(peer, seat);
 }
 
-/** Whether a group may take this from the peer; `seat` as for {@link mayTell}. */
+/** Whether a Raft group may accept this from the peer. See {@link mayTell} for `seat`. */
 export function mayHear(message: Message, peer: Seat, seat: Seat | undefined): boolean {
   return isFromLeaderOrCandidate(message) || !isStandIn(peer, seat);
 }

@@ -6,25 +6,25 @@ import type { InboundStream } from './inbound-streams.js';
 
 const NOTHING = new Uint8Array(0);
 
-/** How the other node says that it has done nothing: it does not let this one in, or is stopping. */
+/** Errors which show that the other node did nothing, because it rejected the handshake or is shutting down. */
 const NOTHING_DONE: ReadonlySet<ErrorCode> = new Set(['FOREIGN_NODE', 'ROLLED_BACK', 'REMOVED', 'SHUTTING_DOWN']);
 
-/** What a client asks of a node that can't answer it, and who the client is. */
+/** A client's request that this node cannot serve, and the client's identity. */
 export interface RelayedCall extends Pick<proto.RelayedCall, 'name' | 'principal' | 'accountRef'> {
   readonly permissions: (Omit<proto.Permission, 'groups'> & { groups?: string[] })[];
-  /** Plain data, as is all that is said later. */
+  /** Plain data, like all later messages of the call. */
   readonly request: unknown;
 }
 
 export interface RelayOptions {
-  /** It has a connection of its own: where its client is slow, it must not hold up what else the peer answers. */
+  /** Set for a streaming call, which gets a dedicated connection so that a slow client cannot block other calls. */
   readonly isLasting: boolean;
   /**
-   * Of one that lasts: nothing else tells this node that the other one has fallen silent, so it asks often. Not for
-   * batches, which a short stall would leave in doubt.
+   * Makes a streaming call ping frequently, because nothing else would detect a silent peer. Do not use it for batches,
+   * whose outcome would become unknown after a short stall.
    */
   readonly probesOften?: boolean;
-  /** Aborted when nobody waits for the answer any more. */
+  /** Aborted when the response is no longer needed. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -35,14 +35,14 @@ export interface OutboundRelayOptions extends RelayOptions {
   readonly vouchers: () => proto.Voucher[];
 }
 
-/** A client's call that this node has passed on to another. */
+/** A client's call that this node has relayed to another node. */
 export class OutboundRelay {
   private readonly options: OutboundRelayOptions;
   private readonly stream: ClientDuplex<proto.RelayRequest, proto.RelayResponse>;
-  /** The other side was not the node that was wanted. */
+  /** Set if the other side failed to prove that it is the intended node. */
   private refusal: FlotillaError | undefined;
   private isSent = false;
-  /** A call is reset a little after its end was told: the other side's headers may still come in between. */
+  /** Set once the call has failed. The stream is reset slightly later, so headers may still arrive in between. */
   private isGivenUp = false;
   private onSent: () => void = () => undefined;
   private readonly sent = new Promise<void>((resolve) => {
@@ -70,7 +70,7 @@ export class OutboundRelay {
       this.stream.cancel();
     });
     if (!isLasting) return;
-    // Its connection is new, and no ping notices a silent node before a connection stands.
+    // The connection is new, and pings cannot detect a silent node until it is established.
     const late = setTimeout(() => {
       if (!this.isSent) this.stream.cancel();
     }, LIMITS.relayConnectMs);
@@ -80,14 +80,14 @@ export class OutboundRelay {
     });
   }
 
-  /** False while the other node can know nothing of the call. */
+  /** Whether the call has been sent. Until then, it cannot have had any effect. */
   hasGoneOut(): boolean {
     return this.isSent;
   }
 
   /**
-   * Takes in what the other node answers, until it ends the call. Rejects as it refuses the call, with NO_LEADER where
-   * it certainly has not looked at it, and with OUTCOME_UNKNOWN where that can't be said.
+   * Receives responses until the other node ends the call. Rejects with that node's error, with NO_LEADER if it
+   * definitely did not process the call, and with OUTCOME_UNKNOWN if that is uncertain.
    */
   async receive(onAnswer: OnMessage<unknown>): Promise<void> {
     try {
@@ -102,7 +102,7 @@ export class OutboundRelay {
     }
   }
 
-  /** What the client says further, once the call has gone out. As `ClientDuplex.send`. */
+  /** Sends a further client message, after the call itself has been sent. Otherwise like `ClientDuplex.send`. */
   send(said: unknown, written?: () => void): Promise<void> | undefined {
     if (!this.isSent) return this.sent.then(() => this.send(said, written));
     return this.stream.send({ proof: undefined, call: undefined, said: encodePlainData(said) }, written);
@@ -113,24 +113,24 @@ export class OutboundRelay {
   }
 }
 
-/** A call that another node has passed on to this one. */
+/** A call that another node has relayed to this one. */
 export interface InboundRelay extends Pick<CallContext, 'sentAfterMs'> {
   readonly from: ActorId;
   readonly call: RelayedCall;
-  /** Aborted when nobody waits for the answer any more. */
+  /** Aborted when the response is no longer needed. */
   readonly signal: AbortSignal;
-  /** What the client says further. As `DuplexStream.receive`; nothing is taken in before. */
+  /** Receives the client's further messages, like `DuplexStream.receive`. None are read before this is called. */
   receive(onSaid: OnMessage<unknown>): Promise<void>;
-  /** As `ServerStream.send`. */
+  /** Like `ServerStream.send`. */
   send(answer: unknown): Promise<void> | undefined;
 }
 
-/** Answers a call that was passed on. */
+/** Handles a relayed call. */
 export type AnswerRelayed = (relay: InboundRelay) => Promise<void>;
 
 /**
- * Takes the requests of a relayed call in. `letIn` is asked for the first one; from then on `answer` has the call.
- * Resolves when that has ended it.
+ * Serves a relayed call. `letIn` authenticates the first message, and `answer` then handles the call. Resolves when
+ * that handler finishes.
  */
 export async function answerRelayed(
   stream: DuplexStream<proto.RelayRequest, proto.RelayResponse>,
@@ -164,7 +164,7 @@ export async function answerRelayed(
         return take(decodePlainData(request.said));
       }),
     );
-    // A regular end is the caller's business: the answer is still to come.
+    // Only a failure aborts the call. After a normal half-close, the response is still due.
     received.catch((error: unknown) => {
       left.abort(error);
       reject(error);
