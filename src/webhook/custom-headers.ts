@@ -7,7 +7,7 @@ type Headers = Readonly<Record<string, string>>;
 const NAME = /^[!#$%&'*+.^_`|~0-9A-Za-z-]+$/;
 const VALUE = /^[\t -~]*$/;
 
-/** These describe the body, its signature or the connection. */
+/** Headers that cannot be overridden, because they describe the body, its signature or the connection. */
 const RESERVED: ReadonlySet<string> = new Set([
   ...['webhook-id', 'webhook-timestamp', 'webhook-signature'],
   ...['content-type', 'content-length', 'content-encoding', 'accept-encoding', 'transfer-encoding'],
@@ -38,7 +38,7 @@ export function checkHeaders(headers: Headers): void {
 /** Masking shorter values would garble responses and protect nothing. */
 const SECRET_LENGTH_MIN = 4;
 
-/** Masks the header values that a receiver repeats in its response, before the response is stored. */
+/** Masks header values that the receiver echoes, before its response is stored. */
 export function redact(response: string, headers: Headers = {}): string {
   const secrets = Object.values(headers)
     // A receiver may quote the credential without its scheme, such as "Bearer".
@@ -49,7 +49,7 @@ export function redact(response: string, headers: Headers = {}): string {
   return secrets.reduce((text, secret) => maskEnd(text.replaceAll(secret, '***'), secret), response);
 }
 
-/** The stored response is truncated, possibly within a secret. */
+/** Masks a partial secret at the end of a truncated response. */
 function maskEnd(text: string, secret: string): string {
   for (let length = Math.min(text.length, secret.length); length >= SECRET_LENGTH_MIN; length--)
     if (text.endsWith(secret.slice(0, length))) return `${text.slice(0, -length)}***`;

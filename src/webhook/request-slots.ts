@@ -5,8 +5,8 @@ interface Usage {
 }
 
 /**
- * Limits the concurrent requests of a node's webhooks. Each webhook can always send one, so silent targets cannot stop
- * it. Further requests share the slots, and a free slot goes to the webhook that has the fewest.
+ * Limits the concurrent requests of a node's webhooks. Each webhook can always send one, so unresponsive targets cannot
+ * starve it. Further requests share the slots, and a free slot goes to the webhook with the fewest in flight.
  */
 export class RequestSlots {
   private readonly usages = new Map<unknown, Usage>();

@@ -11,7 +11,7 @@ export function newSecret(): string {
   return PREFIX + randomBytes(NEW_BYTES).toString('base64');
 }
 
-/** Throws INVALID_ARGUMENT, which does not repeat the secret. */
+/** Throws INVALID_ARGUMENT if the secret is malformed. The message does not quote it. */
 export function checkSecret(secret: string, field: string): void {
   const key = keyOf(secret);
   const isWhole = PREFIX + key.toString('base64') === secret;
@@ -19,7 +19,7 @@ export function checkSecret(secret: string, field: string): void {
   throw invalidArgument(`${field}: must be ${PREFIX} and the Base64 of ${BYTES_MIN} to ${BYTES_MAX} random bytes`);
 }
 
-/** What a receiver holds `webhook-signature` against; one for each secret. */
+/** The value of the `webhook-signature` header, with one signature per secret. */
 export function signatures(secrets: readonly string[], id: string, timestamp: number, body: string): string {
   const signed = `${id}.${timestamp}.${body}`;
   return secrets.map((secret) => `v1,${createHmac('sha256', keyOf(secret)).update(signed).digest('base64')}`).join(' ');

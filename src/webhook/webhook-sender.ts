@@ -14,9 +14,9 @@ import { WebhookConnections } from './webhook-connections.js';
 
 export interface WebhookSenderOptions {
   readonly guard: AddressGuard;
-  /** Names this program to the targets. */
+  /** The value of the `User-Agent` header. */
   readonly userAgent: string;
-  /** The limit of open sockets. */
+  /** The maximum number of open sockets. */
   readonly connections?: number;
 }
 
@@ -26,20 +26,20 @@ interface Post {
 }
 
 interface Answer extends WebhookAnswer {
-  /** Where to ask instead, as the target says. */
+  /** The `Location` header of a redirect. */
   readonly location?: string | undefined;
 }
 
 interface Exchange {
   readonly request: ClientRequest;
-  /** Its begin has come. */
+  /** The response, of which only the headers are known to have arrived. */
   readonly response: IncomingMessage;
 }
 
-/** Those that leave the method as it is. */
+/** The redirect statuses that preserve the request method. */
 const REDIRECTS: readonly number[] = [307, 308];
 
-/** Sends events over HTTP as Standard Webhooks has it, from this node. */
+/** Sends events over HTTP according to the Standard Webhooks specification. */
 export class WebhookSender implements WebhookTransport {
   private readonly options: WebhookSenderOptions;
   private readonly connections: WebhookConnections;
@@ -55,7 +55,7 @@ export class WebhookSender implements WebhookTransport {
       const ending = new AbortController();
       const end = (): void => ending.abort(new Error('the request was cancelled'));
       const timer = setTimeout(() => ending.abort(new Error(`no answer within ${timeoutMs} ms`)), timeoutMs);
-      // AbortSignal.any would leave something of each request with a signal that outlives them all.
+      // `AbortSignal.any` would leak memory for each request, because `signal` outlives them all.
       setMaxListeners(0, signal);
       signal.addEventListener('abort', end);
       if (signal.aborted) end();
@@ -84,7 +84,7 @@ export class WebhookSender implements WebhookTransport {
       if (!REDIRECTS.includes(answer.status) || redirects >= webhook.maxRedirects)
         return { ...answer, error: `${target} was not followed; check the URL and max-redirects` };
       const next = URL.canParse(location, url.href) ? new URL(location, url) : undefined;
-      // What was encrypted stays so.
+      // Never downgrade from HTTPS to HTTP.
       if (next === undefined || (next.protocol !== url.protocol && next.protocol !== 'https:'))
         return { ...answer, error: `${target} has an invalid or insecure URL` };
       url = next;
@@ -118,7 +118,7 @@ export class WebhookSender implements WebhookTransport {
 
   private async send(url: URL, post: Post, signal: AbortSignal): Promise<Answer> {
     const host = url.hostname.replace(/^\[|\]$/g, '');
-    // An address is connected to without a look-up.
+    // A literal IP address bypasses the DNS lookup, so check it here.
     const refusal = isIP(host) === 0 ? undefined : this.options.guard.refusalOf(host);
     if (refusal !== undefined) throw new Error(refusal);
     const exchange = await this.exchange(url, post, signal);
@@ -144,7 +144,7 @@ export class WebhookSender implements WebhookTransport {
     try {
       return { request: sent, response: await answered };
     } catch (error) {
-      // The target may have closed a kept connection just when this was sent.
+      // Retry on a new connection, because the target may have just closed the keep-alive one.
       if (!sent.reusedSocket || signal.aborted) throw error;
       return await this.exchange(url, post, signal, true);
     }
@@ -154,13 +154,13 @@ export class WebhookSender implements WebhookTransport {
 function answerTo(request: ClientRequest): Promise<IncomingMessage> {
   return new Promise((resolve, reject) => {
     request.once('response', resolve);
-    // Also later: the target may close before it has read all.
+    // Keep listening after the response, because the target may close before it has read the whole request.
     request.on('error', reject);
     request.once('close', () => reject(new Error('the target closed the connection without responding')));
   });
 }
 
-/** Its status counts, however much of the rest comes. */
+/** Reads the start of the response body. Errors are ignored, because only the status decides the outcome. */
 async function beginOf({ request, response }: Exchange): Promise<string> {
   const chunks: Buffer[] = [];
   let bytes = 0;
@@ -172,25 +172,25 @@ async function beginOf({ request, response }: Exchange): Promise<string> {
       if (bytes >= LIMITS.webhookAnswerBytes) break;
     }
   } catch {
-    // What has come is all there is.
+    // Keep the part that has arrived.
   } finally {
     clearTimeout(timer);
-    // Of a target that answers before it has read all, the connection can't be used again.
+    // The connection cannot be reused unless both the request and the response are complete.
     if (!response.complete || !request.writableFinished) request.destroy();
   }
   const text = Buffer.concat(chunks).subarray(0, LIMITS.webhookAnswerBytes).toString('utf8');
-  // What nobody can read would take six times its bytes in each checkpoint.
+  // Replace unprintable characters, which JSON would expand to six bytes each in every checkpoint.
   return text.replace(/[^\P{Cc}\t\r\n]|\ufffd/gu, '?');
 }
 
-/** Seconds, or a date. */
+/** Parses a `Retry-After` header, which holds either seconds or a date. */
 function retryAfterMs(header: string | undefined): number | undefined {
   if (header === undefined) return undefined;
   const ms = /^\d+$/.test(header) ? Number(header) * 1000 : Date.parse(header) - Date.now();
   return Number.isNaN(ms) ? undefined : Math.max(0, ms);
 }
 
-/** Where several addresses of a host were tried, there is an error of each and no message. */
+/** If several addresses of a host were tried, the AggregateError has no message, so this uses its first error. */
 function reasonOf(error: unknown): string {
   const first = error instanceof AggregateError ? error.errors[0] : error;
   return shorten(messageOf(first), LIMITS.webhookErrorLength);

@@ -1,3 +1,5 @@
+/** The binary, JSON and protobuf encodings of events, log records and peer messages, and the filters on events. */
+
 export * from './batch/batch-body.js';
 export * from './batch/batch-events.js';
 export { compressBody, decompressBody } from './batch/compressed-body.js';

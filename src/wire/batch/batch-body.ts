@@ -24,29 +24,30 @@ import { BodyCursor, binaryHeader, malformed } from './body-cursor.js';
 import { DataBlocks } from './data-blocks.js';
 
 /**
- * A batch's body is encoded once, where its events enter, and never again: the same bytes go over links, to disk, into
- * the cache and out to consumers.
+ * A batch's body is encoded once, when its events enter the system. The same bytes are replicated, stored, cached and
+ * sent to consumers.
  *
- * It is one MessagePack array, version 1, of ten elements, one a column, so that a filter looks at the distinct
- * namespaces only and an event costs a few reads at known places instead of a decoding of its own:
+ * Version 1 is a MessagePack array of ten elements in a columnar layout. A filter only has to match the distinct
+ * namespaces, and reading an event takes a few lookups at known offsets instead of a separate decode:
  *
  *     0  version          1
  *     1  count            number of events, 1 to 65,536
- *     2  namespaces       array of the distinct ones, in the order of their first appearance
- *     3  namespace index  bin, per event the position in 2: u8 where there are up to 256, else u16;
- *                         nil where there is one
- *     4  data lengths     bin, u32 per event; or one number where all have the same
- *     5  data             bin, back to back
- *     6  parents          bin, per event u64 counter and u16 actor, all zero for none; nil where there are none
- *     7  types            [distinct, index] as 2 and 3, the empty string for none; nil where there are none
- *     8  content types    likewise
- *     9  metadata         array, per event nil or [key, value, key, value …]; nil where there is none
+ *     2  namespaces       array of distinct values, in order of first appearance
+ *     3  namespace index  bin, each event's position in element 2: u8 for up to 256 namespaces, otherwise u16;
+ *                         nil if there is only one
+ *     4  data lengths     bin, u32 per event; or a single number if all are equal
+ *     5  data             bin, concatenated
+ *     6  parents          bin, per event u64 counter and u16 actor, all zero for none; nil if no event has one
+ *     7  types            [distinct, index] like elements 2 and 3, the empty string for none; nil if no event has one
+ *     8  content types    like element 7
+ *     9  metadata         array, per event nil or [key, value, key, value …]; nil if no event has any
  *
- * If an event has a delivery time, an eleventh column follows: see src/event/schedule.ts. A compressed body differs
- * only in elements 0 and 5: see compressed-body.ts.
+ * If any event has a delivery time, an eleventh column follows (see src/event/schedule.ts). A compressed body differs
+ * only in elements 0 and 5 (see compressed-body.ts).
  *
- * Numbers inside a bin are little-endian. Metadata is sorted by key, by UTF-16 units. Every MessagePack value has its
- * shortest form, and nothing follows the array. So one batch has one encoding, and a digest of it is one of its events.
+ * Numbers inside a bin are little-endian. Metadata is sorted by key, comparing UTF-16 code units. Every MessagePack
+ * value uses its shortest form, and nothing follows the array. The encoding is therefore canonical, and a digest of the
+ * body identifies its events.
  */
 export const BODY_VERSION = 1;
 export const BODY_COLUMNS = 10;
@@ -57,7 +58,7 @@ export const PLAIN_PREFIX_BYTES = 2;
 /** Element 0 of a compressed body: its version, and the length and CRC-32 of the plain body. */
 export const SUMMARY_BYTES = 9;
 
-/** An encoded body on its way in: what the leader stamps a header onto. */
+/** An encoded body before the leader adds a batch header. */
 export interface PackedBody {
   readonly body: Uint8Array;
   /** Number of events. */
@@ -66,28 +67,28 @@ export interface PackedBody {
   readonly checksum: number;
 }
 
-/** What a body holds, a column each; undefined where no event has any. */
+/** The columns of a body. An optional column is undefined if no event has a value. */
 interface Columns {
   readonly namespaces: TextColumn;
-  /** What all events' data measures, where it is the same; else where each begins and, behind the last, ends. */
+  /** The data length if it is the same for all events. Otherwise each event's start offset, followed by the end. */
   readonly lengths: number | Float64Array;
   readonly data: Buffer | DataBlocks;
   readonly parents: DataView | undefined;
   readonly types: TextColumn | undefined;
   readonly contentTypes: TextColumn | undefined;
-  /** Per event its keys and values in turn. */
+  /** Each event's keys and values, alternating. */
   readonly metadata: readonly (readonly string[] | undefined)[] | undefined;
   readonly schedules: DataView | undefined;
 }
 
-/** Texts of which most are alike: the distinct ones, and which of them each event has. */
+/** A dictionary-encoded column: the distinct strings, and each event's index into them. */
 export interface TextColumn {
   readonly distinct: readonly string[];
-  /** Undefined where there is one distinct text. */
+  /** Undefined if there is only one distinct string. */
   readonly index: Uint8Array | Uint16Array | undefined;
 }
 
-/** The events of an encoded body, each read at its place when it is asked for. Positions count from 0. */
+/** Reads the events of an encoded body lazily, by zero-based position. */
 export class BodyReader {
   readonly count: number;
   readonly columns: Columns;
@@ -102,7 +103,7 @@ export class BodyReader {
     return this.columns.namespaces.distinct;
   }
 
-  /** Position in `namespaces`. */
+  /** The index of an event's namespace in `namespaces`. */
   namespaceIndexOf(position: number): number {
     return this.columns.namespaces.index?.[position] ?? 0;
   }
@@ -120,7 +121,7 @@ export class BodyReader {
   dataOf(position: number): Uint8Array {
     const { data, lengths } = this.columns;
     if (data instanceof DataBlocks) return data.read(offsetOf(lengths, position), this.dataLengthOf(position));
-    // A third of the time that subarray takes, which is what decoding consists of.
+    // Three times as fast as `subarray`, which would dominate the cost of decoding.
     return new Uint8Array(data.buffer, data.byteOffset + offsetOf(lengths, position), this.dataLengthOf(position));
   }
 
@@ -163,7 +164,7 @@ export class BodyReader {
     return this.columns.schedules?.getFloat64(position * SCHEDULE_BYTES, true) ?? 0;
   }
 
-  /** The whole event: its id and time are not in the body. */
+  /** Decodes a whole event. The caller supplies the id and timestamp, which are not in the body. */
   eventAt(position: number, id: EventId, timestampMs: number): Event {
     const event: Event = {
       id,
@@ -196,7 +197,7 @@ export function openBody(body: Uint8Array): BodyReader {
   return finish(openingBody(body));
 }
 
-/** {@link openBody}, with places to interrupt it. */
+/** Like {@link openBody}, but yields periodically. */
 export function* openingBody(body: Uint8Array): Work<BodyReader> {
   const cursor = new BodyCursor(body);
   const columns = cursor.array('it', BODY_COLUMNS + 1);
@@ -265,7 +266,7 @@ export function namespacesIn(body: Uint8Array, limit: number = LIMITS.eventsPerB
   return Array.from({ length }, () => cursor.text('namespaces'));
 }
 
-/** Whether some events of a checked body have no namespace. It looks at the first columns only. */
+/** Whether any event of a checked body has an empty namespace. Only the first columns are read. */
 export function isNameless(body: Uint8Array): boolean {
   const cursor = cursorAtNamespaces(body);
   for (let left = cursor.array('namespaces', LIMITS.eventsPerBatch); left > 0; left--)
@@ -281,7 +282,7 @@ function cursorAtNamespaces(body: Uint8Array): BodyCursor {
   return cursor;
 }
 
-/** So many texts are read without an interruption. */
+/** The number of strings to read between yields. */
 const TEXTS_AT_ONCE = 256;
 
 function* readTexts(cursor: BodyCursor, count: number, what: string): Work<TextColumn> {
@@ -312,14 +313,14 @@ function readIndex(cursor: BodyCursor, count: number, distinct: number, what: st
   return index;
 }
 
-/** `width` bytes for each event. */
+/** Reads a column with `width` bytes per event. */
 function readColumn(cursor: BodyCursor, count: number, width: number, what: string): Buffer {
   const column = cursor.binary(what);
   if (column.byteLength === count * width) return column;
   throw malformed(`${what}: ${column.byteLength} bytes for ${count} events`);
 }
 
-/** Columns stand at odd offsets: a typed array over them isn't possible. */
+/** Copies the values, because a Uint16Array cannot view a column at an unaligned offset. */
 function readUint16s(column: Uint8Array, count: number): Uint16Array {
   const values = new Uint16Array(count);
   const view = viewOf(column);
@@ -330,7 +331,7 @@ function readUint16s(column: Uint8Array, count: number): Uint16Array {
 function readLengths(cursor: BodyCursor, count: number): Columns['lengths'] {
   if (!cursor.nextIsBinary()) return cursor.number('data lengths');
   const view = viewOf(readColumn(cursor, count, 4, 'data lengths'));
-  // Not 32 bits: the sum of a hostile column must not wrap around to the right one.
+  // Use 64-bit floats, so that the lengths in a malicious column cannot overflow to the expected total.
   const offsets = new Float64Array(count + 1);
   let offset = 0;
   for (let at = 0; at < count; at++) {
@@ -376,9 +377,9 @@ function* readMetadata(cursor: BodyCursor, count: number): Work<NonNullable<Colu
   return events;
 }
 
-/** Most events repeat the keys, and many of the values, of the `previous` one. */
+/** Reuses the strings of the `previous` event, because most events repeat its keys and many of its values. */
 function readPairs(cursor: BodyCursor, previous: readonly string[] | undefined): readonly string[] {
-  // Every pair but one has a key of at least one byte, so this is more than the attributes of an event can hold.
+  // All keys but one have at least one byte, so no event within the attribute limit can exceed this count.
   const length = cursor.array('metadata', 2 * (LIMITS.attributeBytes + 1));
   if (length === 0 || length % 2 !== 0) throw malformed(`metadata of an event has ${length} keys and values`);
   const pairs = new Array<string>(length);

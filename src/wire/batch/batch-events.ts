@@ -3,18 +3,18 @@ import { DEAD_LETTERS_FLAG, type Event, type StoredBatch } from '../../event/ind
 import type { Filter } from '../filter/filter.js';
 import { type BodyReader, openingBody } from './batch-body.js';
 
-/** The last time that a Date can show. */
+/** The latest time that a Date can represent. */
 export const LATEST_TIMESTAMP_MS = 8.64e15;
 
-/** Which events of a batch a reader gets: positions count from 0, ascending. */
+/** The selected events of a batch. A list holds zero-based positions in ascending order. */
 export type Selection = 'all' | 'none' | readonly number[];
 
-/** Opens the body of a stored batch. Throws DATA_LOSS where the batch isn't what a leader stamped. */
+/** Opens the body of a stored batch. Throws DATA_LOSS if it is malformed or does not match its header. */
 export function openStoredBatch(batch: StoredBatch): BodyReader {
   return finish(openingStoredBatch(batch));
 }
 
-/** {@link openStoredBatch}, with places to interrupt it. */
+/** Like {@link openStoredBatch}, but yields periodically. */
 export function* openingStoredBatch(batch: StoredBatch): Work<BodyReader> {
   const { flags, count, timestampMs } = batch.header;
   if (flags !== 0 && flags !== DEAD_LETTERS_FLAG)
@@ -39,8 +39,8 @@ function damaged({ header }: StoredBatch, why: string, cause?: unknown): Flotill
 }
 
 /**
- * Which events of a batch come after `afterCounter`, before `beforeCounter`, and are what `filter` selects. It is asked
- * once per distinct namespace, and then about each event, where it has more to ask.
+ * Selects the events of a batch that match `filter` and lie strictly between `afterCounter` and `beforeCounter`. The
+ * filter runs once per distinct namespace, and per event only if it has further conditions.
  */
 export function selectEvents(
   batch: StoredBatch,
@@ -51,14 +51,14 @@ export function selectEvents(
   return finish(selectingEvents(batch, filter, afterCounter, beforeCounter));
 }
 
-/** So many names are matched without an interruption: the longest against the worst pattern take some milliseconds. */
+/** The number of namespaces to match between yields. The worst case takes a few milliseconds. */
 const NAMES_AT_ONCE = 16;
-/** So many events are looked into without an interruption. */
+/** The number of events to test between yields. */
 const EVENTS_AT_ONCE = 64;
 
 /**
- * {@link selectEvents}, with places to interrupt it: there may be as many long namespaces as events. `opened`: the
- * batch's body, where the caller has it.
+ * Like {@link selectEvents}, but yields periodically, because every event may have a different long namespace. Pass
+ * `opened` if the body is already open.
  */
 export function* selectingEvents(
   batch: StoredBatch,
@@ -93,25 +93,25 @@ export function* selectingEvents(
   return positions.length === 0 ? 'none' : positions;
 }
 
-/** Decodes a stored batch, or what was selected of it. Data are views of the batch's bytes. */
+/** Decodes the selected events of a stored batch. Their data are views of the batch's bytes. */
 export function eventsOf(batch: StoredBatch, selection: Selection = 'all'): Event[] {
   if (selection === 'none') return [];
   const reader = openStoredBatch(batch);
   return [...eventsIn(batch, reader, positionsOf(selection, reader.count))];
 }
 
-/** What was selected of a batch of `count` events. */
+/** Expands a selection into positions, for a batch of `count` events. */
 export function positionsOf(selection: Selection, count: number): readonly number[] {
   if (selection === 'none') return [];
   return selection === 'all' ? consecutive(0, count) : selection;
 }
 
-/** The events at these positions of an opened batch, each decoded when it is asked for. */
+/** Lazily decodes the events at the given positions of an opened batch. */
 export function* eventsIn(batch: StoredBatch, reader: BodyReader, positions: readonly number[]): Iterable<Event> {
   for (const position of positions) yield eventIn(batch, reader, position);
 }
 
-/** One event of an opened batch. */
+/** Decodes one event of an opened batch. */
 export function eventIn({ header }: StoredBatch, reader: BodyReader, position: number): Event {
   const id = { counter: counter(header.baseCounter + position), actor: header.actor };
   return reader.eventAt(position, id, header.timestampMs);

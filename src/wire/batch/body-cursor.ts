@@ -4,11 +4,11 @@ import { type FlotillaError, invalidArgument } from '../../base/index.js';
 const NIL = 0xc0;
 
 /**
- * Reads the five kinds of MessagePack values that a body is made of (nil, unsigned numbers, text, binary, arrays), each
- * in its shortest form, and throws INVALID_ARGUMENT for everything else, whatever the bytes.
+ * Reads the five MessagePack types that a body uses: nil, unsigned integers, strings, binary and arrays. Each must be
+ * in its shortest form. Any other input throws INVALID_ARGUMENT.
  *
- * msgpackr writes bodies but does not read them: on bytes from a client its reader would follow extension and record
- * definitions, recurse as deep as they say, take invalid UTF-8 for U+FFFD, and drop a leading U+FEFF.
+ * Bodies are written with msgpackr but not read with it. On untrusted input, it would follow extension and record
+ * definitions, recurse without limit, replace invalid UTF-8 with U+FFFD and drop a leading U+FEFF.
  */
 export class BodyCursor {
   private readonly bytes: Buffer;
@@ -18,7 +18,7 @@ export class BodyCursor {
     this.bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   }
 
-  /** Steps over a nil, where there is one. */
+  /** Skips the next value if it is nil, and returns whether it was. */
   skipNil(): boolean {
     if (this.bytes[this.at] !== NIL) return false;
     this.at++;
@@ -30,13 +30,13 @@ export class BodyCursor {
     return kind >= 0xc4 && kind <= 0xc6;
   }
 
-  /** An unsigned number below 2^32. */
+  /** Reads an unsigned integer below 2^32. */
   number(what: string): number {
     const kind = this.byte(what);
     return kind < 0x80 ? kind : this.sized(kind - 0xcc, 0x80, what, 'a number');
   }
 
-  /** Steps over a text, and returns its length in bytes. */
+  /** Skips a string and returns its length in bytes. */
   skipText(what: string): number {
     const kind = this.byte(what);
     const length = kind >= 0xa0 && kind <= 0xbf ? kind & 0x1f : this.sized(kind - 0xd9, 32, what, 'text');
@@ -44,7 +44,7 @@ export class BodyCursor {
     return length;
   }
 
-  /** Returns `likely` if that is the text, which saves creating a string. */
+  /** Reads a string. If it equals `likely`, that is returned to save an allocation. */
   text(what: string, likely?: string): string {
     const length = this.skipText(what);
     const end = this.at;
@@ -60,14 +60,14 @@ export class BodyCursor {
     return same ?? this.bytes.toString('latin1', start, end);
   }
 
-  /** A view, no copy. */
+  /** Reads a binary value as a view, without copying it. */
   binary(what: string): Buffer {
     const length = this.sized(this.byte(what) - 0xc4, 0, what, 'binary');
     const start = this.at;
     return this.bytes.subarray(start, this.advance(length, what));
   }
 
-  /** Number of elements that follow; at most `max`. */
+  /** Reads an array header and returns the number of elements, which must not exceed `max`. */
   array(what: string, max: number): number {
     const kind = this.byte(what);
     let length: number;
@@ -75,17 +75,17 @@ export class BodyCursor {
     else if (kind === 0xdc) length = this.uint(2, what, 16);
     else if (kind === 0xdd) length = this.uint(4, what, 2 ** 16);
     else throw malformed(`${what} is not an array`);
-    // Each element takes a byte at least: nothing is allocated for elements that can't be there.
+    // Each element takes at least one byte, so a forged length cannot cause a large allocation.
     if (length > max || length > this.bytes.length - this.at) throw malformed(`${what} has ${length} elements`);
     return length;
   }
 
-  /** Refuses what stands after the last value. */
+  /** Throws if any bytes follow the last value. */
   end(): void {
     if (this.at !== this.bytes.length) throw malformed(`${this.bytes.length - this.at} bytes follow its end`);
   }
 
-  /** A number of 1, 2 or 4 bytes, for which the format has three kinds in a row: `order` says which. */
+  /** Reads an integer of 1, 2 or 4 bytes. These widths have consecutive type codes, and `order` selects one. */
   private sized(order: number, min: number, what: string, expected: string): number {
     if (order === 0) return this.uint(1, what, min);
     if (order === 1) return this.uint(2, what, 2 ** 8);
@@ -93,7 +93,7 @@ export class BodyCursor {
     throw malformed(`${what} is not ${expected}`);
   }
 
-  /** A longer form than the value needs, which is one below `min`, would be a second encoding of the same events. */
+  /** Rejects a value below `min`, which has a shorter form. Accepting it would make the encoding non-canonical. */
   private uint(bytes: 1 | 2 | 4, what: string, min = 0): number {
     const start = this.advance(bytes, what) - bytes;
     let value = 0;
@@ -108,7 +108,7 @@ export class BodyCursor {
     return byte;
   }
 
-  /** The position after the next `length` bytes. */
+  /** Advances by `length` bytes and returns the new position. */
   private advance(length: number, what: string): number {
     if (length > this.bytes.length - this.at) throw malformed(`it ends within ${what}`);
     this.at += length;

@@ -19,9 +19,9 @@ import {
 import { binaryHeader, malformed } from './body-cursor.js';
 import { compressData, DataBlocks } from './data-blocks.js';
 
-/** Less data than this does not repay the fixed cost of the codec. */
+/** Smaller data is not worth the fixed cost of compression. */
 const DATA_BYTES_MIN = 2048;
-/** A body stays plain unless it shrinks to this share of its size. */
+/** A body stays uncompressed unless it shrinks to this fraction of its size. */
 const SHARE_MAX = 7 / 8;
 
 /** Compresses the data column of a plain body. Returns its argument if that would save too little. */

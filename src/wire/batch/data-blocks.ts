@@ -7,7 +7,7 @@ export const BLOCK_BYTES = 16 * 1024;
 const LENGTH_BYTES = 2;
 
 /**
- * Returns the pieces of a compressed data column: the length of each block, then the blocks. Gives up early if
+ * Returns the pieces of a compressed data column: the length of each block, then the blocks. Returns undefined early if
  * neither the first nor the middle block shrinks to `share` of its size.
  */
 export function compressData(data: Uint8Array, share: number): Uint8Array[] | undefined {

@@ -19,7 +19,8 @@ import { LATEST_TIMESTAMP_MS } from './batch-events.js';
 import { encodeBody } from './packed-body.js';
 
 /**
- * Events from many batches, packed together: what a batch's header says once, each has for itself. Layout,
+ * Events from many batches, packed together. Counters, actor ids and timestamps, which normally come from the batch
+ * header, are stored with the events. A stamp holds the actor id and timestamp of a run of events. The layout is
  * little-endian:
  *
  *     offset  size
@@ -29,10 +30,10 @@ import { encodeBody } from './packed-body.js';
  *          8     8  counter of the first event
  *         16     4  number of stamps
  *         20     4  length of the body
- *         24     4  CRC-32 of bytes 0 to 23, then of all that follows this field
- *         28        per event 4 bytes: its counter less the first one's, ascending
- * per stamp 14 bytes: number of events, next to each other, that have it (4), actor id (2), UTC milliseconds (8)
- *                   a body as a batch has it, see batch-body.ts
+ *         24     4  CRC-32 of bytes 0 to 23, then of everything after this field
+ *         28        4 bytes per event: its counter minus the first counter, ascending
+ *                   14 bytes per stamp: number of consecutive events (4), actor id (2), UTC milliseconds (8)
+ *                   a batch body (see batch-body.ts)
  */
 const HEADER_BYTES = 28;
 const CHECKSUM_OFFSET = 24;
@@ -41,13 +42,13 @@ const COUNTER_BYTES = 4;
 const STAMP_BYTES = 14;
 
 interface Stamp {
-  /** Position behind the last event that has it. */
+  /** The position after the last event with this stamp. */
   end: number;
   readonly actor: ActorId;
   readonly timestampMs: number;
 }
 
-/** Packs events of ascending counters, 1 to 65,536 that lie less than 2^32 apart. */
+/** Packs 1 to 65,536 events. Their counters must be ascending and less than 2^32 apart. */
 export function packGathered(events: readonly Event[]): Buffer {
   const [first] = events;
   assert(first !== undefined, 'no events to pack');
@@ -82,9 +83,9 @@ export function gatheredBodyOf(bytes: Uint8Array): Uint8Array {
   return bytes.subarray(-viewOf(bytes).getUint32(20, true));
 }
 
-/** Events that were packed together, each read at its place when it is asked for. Positions count from 0. */
+/** Reads the result of {@link packGathered} lazily, by zero-based position. */
 export class GatheredEvents {
-  /** As they were packed. */
+  /** The packed bytes. */
   readonly bytes: Uint8Array;
   readonly count: number;
   readonly firstCounter: Counter;
@@ -101,7 +102,7 @@ export class GatheredEvents {
     this.body = body;
   }
 
-  /** Opens what stands at `offset`, whatever may follow. Throws DATA_LOSS where that is not what was packed. */
+  /** Opens the packed events at `offset`, ignoring any bytes after them. Throws DATA_LOSS if they are corrupt. */
   static open(source: Uint8Array, offset = 0): GatheredEvents {
     const bytes = wholeAt(source, offset);
     const view = viewOf(bytes);
@@ -148,7 +149,7 @@ export class GatheredEvents {
     }
   }
 
-  /** One after the other, each decoded when it is asked for. */
+  /** Lazily decodes the events in order. */
   *events(): Generator<Event, void, void> {
     const { body } = this;
     let position = 0;

@@ -2,12 +2,12 @@ import { LIMITS } from '../../base/index.js';
 import type { LastEvent } from '../../event/index.js';
 import type { BodyReader } from './batch-body.js';
 
-/** What is done with so many events of the longest names takes some milliseconds. */
+/** The number of events per slice, which takes a few milliseconds with the longest namespaces. */
 const SLICE_EVENTS = 256;
 
 /**
- * The last event of each namespace and type in a batch, a slice of the batch at a time: other work may go first between
- * two. Earlier events come in earlier slices, and in no order within one.
+ * Yields the last event of each namespace and type, for one slice of the batch at a time, so that other work can run in
+ * between. Slices are in event order, but the events within a slice are not.
  */
 export function* lastEventsOf(reader: BodyReader): Generator<LastEvent[], void, void> {
   const { count, namespaces, columns } = reader;

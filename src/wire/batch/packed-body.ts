@@ -31,7 +31,7 @@ export function packBody(events: readonly NewEvent[]): PackedBody {
   return { body, count: events.length, checksum: crc32(body) };
 }
 
-/** The same without a checksum, behind `before` bytes that are the caller's to fill: they hold anything. */
+/** Encodes a body without a checksum, after `before` uninitialized bytes that the caller must fill. */
 export function encodeBody(events: readonly NewEvent[], before = 0): Buffer {
   const count = events.length;
   assert(count >= 1 && count <= LIMITS.eventsPerBatch, `invalid batch size: ${count} events`);
@@ -72,7 +72,7 @@ export function encodeBody(events: readonly NewEvent[], before = 0): Buffer {
   position = 0;
   for (const { data } of events) {
     body.set(data, offset);
-    // A property of a typed array is slow to read where the array is cold.
+    // Reuse the saved length, because reading it from a typed array that is not in the CPU cache is slow.
     offset += lengths[position++] ?? 0;
   }
   body.set(back, offset);
@@ -90,19 +90,19 @@ export function withoutSchedules(scheduled: Uint8Array, count: number): PackedBo
 const packr = new Packr({ useRecords: false, structuredClone: false, moreTypes: false, bundleStrings: false });
 const FIXED_ARRAY = 0x90;
 const NIL = 0xc0;
-/** No parents, types, content types, metadata. */
+/** The encoding of empty parent, type, content type and metadata columns. */
 const NO_OPTIONAL_COLUMNS = new Uint8Array([NIL, NIL, NIL, NIL]);
 
 /**
- * The elements without the array around them. MessagePack values stand side by side, so a body can be put together from
- * pieces around its data. The result is overwritten by nothing, but keeps a larger buffer alive: copy it.
+ * Encodes elements without an array header, so that a body can be assembled from pieces around its data. The result is
+ * never overwritten, but callers should copy it, because it keeps a larger buffer alive.
  */
 function packElements(elements: readonly unknown[]): Uint8Array {
   assert(elements.length < 16, 'too many elements for a one-byte array header');
   return packr.pack(elements).subarray(1);
 }
 
-/** Texts of which most are alike: each distinct one once, in the order of first appearance, and an index per event. */
+/** Builds a dictionary-encoded column: distinct strings in order of first appearance, and an index per event. */
 class DistinctTexts {
   readonly distinct: string[] = [];
   private readonly positions: Uint16Array;
@@ -183,7 +183,7 @@ function metadataColumn(events: readonly NewEvent[]): (string[] | null)[] | null
 /** Up to this many pairs, an insertion sort is several times faster than `Array.sort`. */
 const INSERTED_PAIRS_MAX = 32;
 
-/** Keys and values in turn, sorted by key, so that the same events have the same bytes whatever encodes them. */
+/** Returns alternating keys and values, sorted by key so that every encoder produces the same bytes. */
 function sortedPairs(metadata: ReadonlyMap<string, string>): string[] {
   if (metadata.size > INSERTED_PAIRS_MAX)
     return [...metadata].sort(([left], [right]) => (left < right ? -1 : 1)).flat();
@@ -203,21 +203,21 @@ function sortedPairs(metadata: ReadonlyMap<string, string>): string[] {
 }
 
 /**
- * Checks a packed body where it enters from a client: afterwards it is as good as one that this node packed itself from
- * events that passed `checkNewEvent`, byte for byte. Throws INVALID_ARGUMENT, or MESSAGE_TOO_LARGE for an event's data.
+ * Validates a packed body from a client. A valid one is byte for byte what this node would have packed from events that
+ * passed `checkNewEvent`. Throws INVALID_ARGUMENT, or MESSAGE_TOO_LARGE if an event's data is too large.
  */
 export function checkPackedBody(packed: PackedBody, limits: EventLimits): void {
   finish(checkingPackedBody(packed, limits));
 }
 
-/** So many texts or events are checked without an interruption. */
+/** The number of strings or events to check between yields. */
 const CHECKS_AT_ONCE = 256;
 
 function endsStep(at: number): boolean {
   return at % CHECKS_AT_ONCE === CHECKS_AT_ONCE - 1;
 }
 
-/** {@link checkPackedBody}, with places to interrupt it. */
+/** Like {@link checkPackedBody}, but yields periodically. */
 export function* checkingPackedBody({ body, count, checksum }: PackedBody, limits: EventLimits): Work<void> {
   const actual = crc32(body);
   if (checksum !== actual)
@@ -264,9 +264,7 @@ function checkData(reader: BodyReader, limits: EventLimits): void {
   if (uniform) throw malformed('data lengths are all the same and not written as one number');
 }
 
-/**
- * Distinct texts must be that, used, and in the order of their first appearance: there is one way to write a column.
- */
+/** Checks that a dictionary is canonical: no duplicates, no unused entries, and in order of first appearance. */
 function* checkTexts({ distinct, index }: TextColumn, count: number, what: string): Work<void> {
   if (index === undefined) return;
   let seen = 0;
@@ -319,7 +317,7 @@ function* checkMetadata(metadata: readonly (readonly string[] | undefined)[]): W
   }
 }
 
-/** Works on the columns. Only an invalid event is decoded, to report what is wrong with it. */
+/** Checks attribute sizes on the columns. Only an invalid event is decoded, to build the error message. */
 function* checkEachAttributes(reader: BodyReader): Work<void> {
   const { types, contentTypes, metadata } = reader.columns;
   const typeBytes = yield* sizesOf(types);

@@ -2,15 +2,15 @@ import { Packr } from 'msgpackr';
 import { type FlotillaError, invalidArgument, isStackOverflow, messageOf } from '../../base/index.js';
 import { findUnrepresentable, UnrepresentableValue } from './unrepresentable.js';
 
-/** How values become bytes, and bytes values. Both throw anything where there is no such form. */
+/** Converts between values and bytes. Both methods may throw any error if the input cannot be converted. */
 interface Codec {
   encode(value: unknown): Uint8Array;
   decode(data: Uint8Array): unknown;
 }
 
-/** Without records, whose definitions a reader would keep from one text to the next. */
+/** Records are disabled, because the decoder would keep their definitions from one payload to the next. */
 const packr = new Packr({ useRecords: false, moreTypes: false, bundleStrings: false });
-/** U+FEFF in front is a mark of the encoding to JSON and other texts. */
+/** Strips a leading U+FEFF, which is a byte order mark in JSON and other text. */
 const utf8 = new TextDecoder('utf-8', { fatal: true });
 
 function requireRepresentable(value: unknown, encoding: 'json' | 'msgpack'): void {
@@ -54,7 +54,7 @@ const BYTES: Codec = {
   decode: (data) => data,
 };
 
-/** JSON, MessagePack and texts; whatever else there is stays bytes. */
+/** Selects the codec for JSON, MessagePack or text. Any other content type is treated as raw bytes. */
 function codecOf(contentType: string): Codec {
   if (contentType === 'application/json' || isJsonType(contentType)) return JSON_TEXT;
   const [type, subtype] = partsOf(contentType);
@@ -62,7 +62,7 @@ function codecOf(contentType: string): Codec {
   return type === 'text' ? TEXT : BYTES;
 }
 
-/** Whether data of this MIME type is JSON: `application/json`, or one that ends in `+json`. */
+/** Whether a MIME type is `application/json` or ends in `+json`. */
 export function isJsonType(contentType: string): boolean {
   const [, subtype] = partsOf(contentType);
   return subtype === 'json' || subtype.endsWith('+json');
@@ -74,7 +74,7 @@ function partsOf(contentType: string): readonly [string, string] {
   return [type, subtype];
 }
 
-/** A value as the data of an event of this MIME type. Throws a TypeError that says why it has no such form. */
+/** Encodes a value as event data of the given MIME type. Throws a TypeError with the reason if it cannot. */
 export function encodePayload(value: unknown, contentType: string): Uint8Array {
   try {
     return codecOf(contentType).encode(value);
@@ -90,7 +90,7 @@ export function invalidPayload(field: string, error: unknown): FlotillaError {
   return invalidArgument(`${field}${path}: ${messageOf(error)}`, { cause: error });
 }
 
-/** The opposite of {@link encodePayload}. Throws a TypeError where the data is not what its type says. */
+/** The inverse of {@link encodePayload}. Throws a TypeError if the data does not match its content type. */
 export function decodePayload(data: Uint8Array, contentType: string): unknown {
   try {
     return codecOf(contentType).decode(data);

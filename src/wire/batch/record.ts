@@ -17,13 +17,12 @@ import { type RecordKind, recordKindOf, traitsOf, VERSION_4, VERSION_5 } from '.
 import type { Configuration, EntryInfo, ReplicaSeat } from '../../raft/index.js';
 
 /**
- * A log record: one Raft entry in the envelope in which it travels and is stored.
+ * A log record is one Raft entry with a header, in the same format on disk and on the network.
  *
- * LevelDB may lose a record in the middle or return a wrong value without an error, so nothing that it returns is
- * believed before the envelope has been checked: the CRC says that the bytes are those that were written, the index and
- * the chained checksum say that no record is missing or of another history.
+ * LevelDB can silently lose a record or return a wrong value, so every record is verified when it is read. The CRC
+ * detects altered bytes. The index and the chained checksum detect missing records and records from another history.
  *
- * Layout, little-endian:
+ * The layout is little-endian:
  *
  *     offset  size
  *          0     1  format, 1
@@ -32,17 +31,17 @@ import type { Configuration, EntryInfo, ReplicaSeat } from '../../raft/index.js'
  *          4     4  length of the payload
  *          8     8  index
  *         16     8  term
- *         24     8  first counter: what the first event in or after this record has
+ *         24     8  counter of the first event in or after this record
  *         32     4  number of events in the payload
- *         36     4  checksum of the record before (0 before the first)
- *         40     8  log time, UTC milliseconds: when this record was appended, or later
- *         48     4  checksum: CRC-32 over bytes 0..47, then the payload
+ *         36     4  checksum of the previous record (0 in the first)
+ *         40     8  log time in UTC milliseconds: the time of the append, or later
+ *         48     4  checksum: CRC-32 of bytes 0 to 47, then the payload
  *         52        payload
  *
- * The timestamps of events go back where a leader's clock is behind that of the one before it; log time does not, so it
- * finds a record, and it is the same on every node whatever its log begins with. Only a `log-time` record sets it back,
- * where clocks were wrong: what stands before was appended by then, whatever log time says there
- * (docs/adr/0001-clocks.md).
+ * Event timestamps can decrease if a leader's clock is behind its predecessor's. Log time does not, so it can be used
+ * to search for a record, and it is the same on every node regardless of where its log starts. Only a `log-time` record
+ * resets it, after clocks were wrong. All earlier records were then appended by that time, regardless of their own log
+ * time (docs/adr/0001-clocks.md).
  */
 export const RECORD_HEADER_BYTES = 52;
 const CHECKSUM_OFFSET = 48;
@@ -62,11 +61,11 @@ export interface RecordHeader {
 
 export interface LogRecord extends RecordHeader {
   readonly payload: Uint8Array;
-  /** The whole record, envelope included. */
+  /** The whole record, including its header. */
   readonly bytes: Uint8Array;
 }
 
-/** Where a log ends: what the next record builds on. */
+/** The end of a log, from which the next record continues. */
 export interface LogTail {
   readonly index: LogIndex;
   readonly term: Term;
@@ -76,7 +75,7 @@ export interface LogTail {
   readonly timeMs: number;
 }
 
-/** Names a record and all before it: the checksum is chained through them. */
+/** Identifies a record and, through the chained checksum, all records before it. */
 export type LogPlace = Pick<LogTail, 'index' | 'term' | 'checksum'>;
 
 export function placeOf({ index, term: ofRecord, checksum }: LogPlace): LogPlace {
@@ -101,14 +100,15 @@ export interface UnsealedRecord {
   readonly eventCount: number;
   readonly payloadBytes: number;
   /**
-   * When it is appended, or later, for log time; absent where it does not say. A `log-time` record begins anew with it.
+   * The time of the append or later, which advances log time. If omitted, log time is unchanged. A `log-time` record
+   * resets log time to this value.
    */
   readonly appendedMs?: number;
 }
 
-/** Makes the record behind `tail`. `fill` writes the payload in place: a batch's bytes are copied only once. */
+/** Creates the record that follows `tail`. `fill` writes the payload in place, so a batch is copied only once. */
 export function sealRecord(tail: LogTail, record: UnsealedRecord, fill?: (payload: Buffer) => void): LogRecord {
-  // Not from Node's pool: see `withOwnMemory`.
+  // Avoid Node's buffer pool. See `withOwnMemory`.
   const bytes = Buffer.allocUnsafeSlow(RECORD_HEADER_BYTES + record.payloadBytes);
   const view = viewOf(bytes);
   const index = logIndex(tail.index + 1);
@@ -142,10 +142,7 @@ export function sealRecord(tail: LogTail, record: UnsealedRecord, fill?: (payloa
   };
 }
 
-/**
- * Checks the envelope of one record. Throws DATA_LOSS where a single bit is wrong, UPGRADE_NEEDED where a newer version
- * wrote it.
- */
+/** Verifies and parses a record. Throws DATA_LOSS if it is corrupt, or UPGRADE_NEEDED if a newer version wrote it. */
 export function openRecord(bytes: Uint8Array): LogRecord {
   const damaged = (what: string): FlotillaError => new FlotillaError('DATA_LOSS', `a log record is corrupt: ${what}`);
   if (bytes.byteLength < RECORD_HEADER_BYTES) throw damaged(`${bytes.byteLength} bytes are too short for its envelope`);
@@ -173,8 +170,8 @@ export function openRecord(bytes: Uint8Array): LogRecord {
 }
 
 /**
- * The same records, in memory that holds little else. A record that is a view keeps all of its buffer: one of a hundred
- * bytes would keep the 8 KiB of Node's pool, or the whole message that it came in, as long as it is cached.
+ * Copies records out of a shared buffer, unless they nearly fill it. A cached view keeps its whole buffer alive, so a
+ * 100-byte record could pin 8 KiB of Node's pool or the entire message that it arrived in.
  */
 export function withOwnMemory(records: readonly LogRecord[]): readonly LogRecord[] {
   const buffer = records[0]?.bytes.buffer;
@@ -188,7 +185,7 @@ export function withOwnMemory(records: readonly LogRecord[]): readonly LogRecord
   });
 }
 
-/** Records that fill so much of one buffer are not copied: large ones come so, and they are cached together. */
+/** Records that fill this fraction of one buffer are not copied. That is typical of large ones, cached together. */
 const TIGHT_SHARE = 7 / 8;
 
 function newer(what: string): FlotillaError {
@@ -209,7 +206,7 @@ export function tailAfter(record: RecordHeader): LogTail {
   };
 }
 
-/** Whether `record` is the one that comes next after `tail`, in this very history. */
+/** Whether `record` directly follows `tail` in the same history. */
 export function follows(tail: LogTail, record: RecordHeader): boolean {
   return (
     record.index === tail.index + 1 &&
@@ -230,7 +227,7 @@ export function batchesOf(record: LogRecord): StoredBatch[] {
   return partsOf(record).filter(({ header }) => header.count > 0);
 }
 
-/** The same with what the record tells of consumer groups, in the form of batches without events. */
+/** Like `batchesOf`, but includes batches without events, such as consumer group progress. */
 export function partsOf(record: LogRecord): StoredBatch[] {
   assert(record.kind === 'events', `a ${record.kind} record has no batches`);
   const batches: StoredBatch[] = [];
@@ -244,12 +241,12 @@ export function partsOf(record: LogRecord): StoredBatch[] {
   return batches;
 }
 
-/** What a configuration record holds: which actors vote and listen, and which nodes these are. */
+/** The content of a configuration record: the voters and learners, and the identity of each. */
 export interface Membership extends Configuration {
   readonly members: readonly ReplicaSeat[];
 }
 
-/** A membership and the index of the record that put it in force; 0 for the one that the group was created with. */
+/** A membership and the index of the record that set it, or 0 for the Raft group's initial one. */
 export interface IndexedMembership {
   readonly index: LogIndex;
   readonly membership: Membership;
@@ -265,7 +262,7 @@ export function decodeMembership(payload: Uint8Array): Membership {
   return JSON.parse(Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength).toString()) as Membership;
 }
 
-/** What consensus needs to know of a record. */
+/** Extracts the fields of a record that the Raft core needs. */
 export function entryInfoOf({ kind, index, term: inTerm, bytes, payload }: LogRecord): EntryInfo {
   const { byteLength } = bytes;
   if (kind === 'events') return { index, term: inTerm, bytes: byteLength, holdsEvents: true };
@@ -277,29 +274,29 @@ function checksumOf(bytes: Uint8Array): number {
   return crc32(bytes.subarray(RECORD_HEADER_BYTES), crc32(bytes.subarray(0, CHECKSUM_OFFSET)));
 }
 
-/** Where a log, or a segment of one, begins: what a segment's header holds. */
+/** The starting point of a log or segment, as stored in the segment's header. */
 export interface LogOrigin {
   /** 32 hexadecimal digits. */
   readonly incarnation: string;
-  /** What stands before the first record. */
+  /** The tail of the log before the first record. */
   readonly before: LogTail;
-  /** The configuration in force before the first record, and the index that set it. */
+  /** The configuration in effect before the first record, and the index that set it. */
   readonly membership: Membership;
   readonly membershipIndex: LogIndex;
 }
 
 /**
- * All that a log builds on: where it begins, and the state as of there. A snapshot is that of the first segment, and a
- * node that has it goes on with the records after it.
+ * A log's starting point and the state at that point. A Raft snapshot is the checkpoint of the first segment, and a
+ * node that installs it continues with the records after it.
  */
 export interface Checkpoint extends LogOrigin {
-  /** The machine's encoded state when the record before the first was applied; see src/machine. */
+  /** The encoded state machine just before the first record. See src/machine. */
   readonly state: Uint8Array;
 }
 
 /**
  * All formats have the same keys. Release a8c31cb reads only `legacy`, and ad8c9e0 only `plain`. The others precede the
- * records in a restore, so that a node without that cluster version refuses them instead of misreading them.
+ * records in a restore, so that a node without that cluster version rejects them instead of misreading them.
  */
 export const CHECKPOINT_FORMATS = { plain: 1, legacy: 2, version4: 3, version5: 4 } as const;
 const LINE_END = 0x0a;
@@ -310,7 +307,7 @@ export function checkpointFormatOf(version: number): number {
   return version >= VERSION_4 ? CHECKPOINT_FORMATS.version4 : CHECKPOINT_FORMATS.plain;
 }
 
-/** One line of JSON, then the state. The code that keeps or sends the bytes adds a checksum. */
+/** Encodes one line of JSON, then the state. The code that stores or sends the bytes adds a checksum. */
 export function encodeCheckpoint(
   { state, incarnation, before, membership, membershipIndex }: Checkpoint,
   format: number = CHECKPOINT_FORMATS.plain,
@@ -319,7 +316,7 @@ export function encodeCheckpoint(
   return Buffer.concat([Buffer.from(`${line}\n`), state]);
 }
 
-/** Verify the digest of the bytes first. Throws FOREIGN_NODE where they are of another format. */
+/** The checksum must already be verified. Throws FOREIGN_NODE if the format is unknown. */
 export function decodeCheckpoint(bytes: Uint8Array): Checkpoint {
   const lineEnd = bytes.indexOf(LINE_END);
   const line = Buffer.from(bytes.buffer, bytes.byteOffset, lineEnd === -1 ? bytes.byteLength : lineEnd).toString();

@@ -5,7 +5,7 @@ import { compareDecimals, isDecimal } from './decimal.js';
 import { matchesLike, parseLike } from './like.js';
 import type { Operator, WhereTerm } from './where-term.js';
 
-/** Whether an event is wanted, beyond its namespace. */
+/** A predicate on the fields of an event other than its namespace. */
 export type EventCondition = (event: Event) => Work<boolean>;
 
 /** Tests the result of a comparison, which is NaN for values of different kinds. */

@@ -5,19 +5,19 @@ import { parseStoredTerm, parseTerm } from './where-term.js';
 
 /** Selects the events that satisfy all given options. */
 export interface FilterTerms extends NamespaceTerms {
-  /** Any of these. */
+  /** An event must have one of these types. */
   readonly types?: readonly string[] | undefined;
-  /** All of these, each `FIELD OP VALUE`. */
+  /** Conditions of the form `FIELD OP VALUE`, all of which must hold. */
   readonly where?: readonly string[] | undefined;
 }
 
 export interface Filter {
   readonly namespaces: NamespaceFilter;
-  /** Undefined where an event's namespace says all. */
+  /** Undefined if the filter depends only on namespaces. */
   readonly condition?: EventCondition | undefined;
 }
 
-/** Throws INVALID_ARGUMENT, which names the term that is wrong, such as `where[2]`. */
+/** Throws INVALID_ARGUMENT, naming the invalid term, such as `where[2]`. */
 export function compileFilter(terms: FilterTerms): Filter {
   return compile(terms, parseTerm);
 }
@@ -27,7 +27,7 @@ export function compileStoredFilter(terms: FilterTerms): Filter {
   return compile(terms, parseStoredTerm);
 }
 
-/** Identifies a filter together with the globs of the namespaces that its reader may see, if not all. */
+/** Serializes a filter together with `scope`, the namespace globs that its reader is restricted to, if any. */
 export function filterKeyOf(terms: FilterTerms, scope: readonly string[] | undefined): string {
   return JSON.stringify([terms, scope]);
 }

@@ -1,16 +1,16 @@
 import type { Work } from '../../base/index.js';
 
-/** So many characters are compared without an interruption. */
+/** The number of characters to compare between yields. */
 const STEPS_AT_ONCE = 64 * 1024;
 
 /**
- * Whether a text matches a pattern of SQL's LIKE: `%` stands for any characters, `_` for one, and a backslash takes the
- * next one literally. Steps: at most the text's length times the pattern's.
+ * Matches a text against a SQL LIKE pattern: `%` matches any sequence, `_` matches one character, and a backslash
+ * escapes the next one. The number of steps is at most the text's length times the pattern's.
  */
 export function* matchesLike(text: string, pattern: readonly LikeToken[]): Work<boolean> {
   let at = 0;
   let next = 0;
-  // Where the last "%" stands, and where what comes behind it was tried last: only that is ever tried again.
+  // The position of the last "%" in the pattern, and the text position to retry from. Only that "%" backtracks.
   let percent = -1;
   let retry = 0;
   for (let steps = 1; at < text.length; steps++) {
@@ -32,7 +32,7 @@ export function* matchesLike(text: string, pattern: readonly LikeToken[]): Work<
   return pattern.slice(next).every((token) => token === 'any');
 }
 
-/** `any`: a `%`; `one`: a `_`. */
+/** `any` represents `%`, and `one` represents `_`. */
 export type LikeToken = 'any' | 'one' | { readonly character: string };
 
 export function parseLike(pattern: string): LikeToken[] {

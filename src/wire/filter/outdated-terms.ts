@@ -3,7 +3,7 @@ import { outdatedTermProblem, parseTerm } from './where-term.js';
 
 /**
  * Checks a filter that a client wants to store, and returns the problems of terms that only earlier releases accepted.
- * The node decides about these, because it allows them if the group, channel or webhook already has them.
+ * The node makes the final decision, because it allows them if the consumer group, channel or webhook already has them.
  */
 export function checkFilterToStore(terms: FilterTerms): string[] {
   compileStoredFilter(terms);

@@ -48,6 +48,6 @@ export function parseAbsoluteTime(text: string): number | undefined {
   const date = `${year}-${padded(monthNumber)}-${padded(day)}`;
   const zone = `${sign ?? '+'}${padded(zoneHour)}:${padded(zoneMinute)}`;
   const timeMs = Date.parse(`${date}T${padded(hour)}:${padded(minute)}:${padded(second)}.${fraction}${zone}`);
-  // Date.parse takes February 31 for a day in March.
+  // Date.parse rolls February 31 over into March.
   return Number.isNaN(timeMs) || new Date(date).getUTCDate() !== Number(day) ? undefined : timeMs;
 }

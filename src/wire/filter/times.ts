@@ -1,15 +1,15 @@
 import { invalidArgument } from '../../base/index.js';
 
-/** Numbers from here to there are taken for UTC milliseconds: from 1973 to the year 33658. */
+/** The range of numbers that are plausible as Unix milliseconds, from 1973 to the year 33658. */
 const PLAUSIBLE_FROM_MS = 1e11;
 const PLAUSIBLE_BEFORE_MS = 1e15;
 
-/** How many of them a millisecond has. */
+/** The number of each unit in one millisecond. */
 const OTHER_UNITS = { seconds: 1e-3, microseconds: 1e3, nanoseconds: 1e6 } as const;
 
 /**
- * Why a bare number can hardly be the UTC milliseconds that its writer means; undefined where it can. Seconds, taken
- * for milliseconds, are a day in January 1970: a read `since` then has everything, one `until` then nothing.
+ * Explains why a number is implausible as Unix milliseconds, or returns undefined if it is plausible. Seconds read as
+ * milliseconds fall in January 1970, so `since` would match everything and `until` nothing.
  */
 export function timeProblem(number: number): string | undefined {
   if (number === 0 || isPlausible(number)) return undefined;

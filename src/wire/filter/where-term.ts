@@ -11,7 +11,7 @@ export type Operator = (typeof OPERATORS)[number];
 export interface WhereTerm {
   readonly name: string;
   readonly operator: Operator;
-  /** Without its quotes. A time is in ISO 8601 and an id has 25 digits. */
+  /** The value without its quotes. Times are normalized to ISO 8601, and ids to 25 digits. */
   readonly value: string;
   readonly isQuoted: boolean;
 }
@@ -42,7 +42,7 @@ const ORDERING_MISTAKES: Mistakes = [
   [/^(?:meta)?data\./, 'two fields cannot be compared'],
 ];
 
-/** Parses a whole term. Throws INVALID_ARGUMENT, which names `field`, unless the term has one plain meaning. */
+/** Parses a whole term. Throws INVALID_ARGUMENT, naming `field`, if the term is malformed or ambiguous. */
 export function parseTerm(term: string, field: string): WhereTerm {
   const [, written = '', sign = '', rest = ''] = TERM.exec(term) ?? [];
   const operator = SYNONYMS[sign] ?? findWord(OPERATORS, sign);
@@ -135,7 +135,7 @@ export function parseStoredTerm(term: string, field: string): WhereTerm {
   }
 }
 
-/** Validates a term, and respells it if a node older than 0.2.0 would misread or reject it. */
+/** Validates a term, and rewrites it if a node older than 0.2.0 would misread or reject it. */
 export function portableTerm(term: string, field: string): string {
   const { name, operator, value, isQuoted } = parseTerm(term, field);
   const legacy = parseLegacyTerm(term);

@@ -1,7 +1,7 @@
 /** The cluster metadata that a backup needs besides the streams' logs. */
 export interface CatalogueCopy {
   readonly clusterId: string;
-  /** The position in the cluster's own log. Of two copies, the newer one has the higher index. */
+  /** The index in the log of group 0. Of two copies, the newer one has the higher index. */
   readonly index: number;
   /** True if a majority confirmed that the copy is current. */
   readonly confirmed: boolean;

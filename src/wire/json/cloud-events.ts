@@ -7,18 +7,19 @@ import { valueText } from './json-keys.js';
 import { scheduleFrom } from './schedule-input.js';
 
 /**
- * CloudEvents 1.0 (https://github.com/cloudevents/spec), in their JSON format and in the binary mode of HTTP.
+ * Maps events to and from CloudEvents 1.0 (https://github.com/cloudevents/spec), in the JSON format and the HTTP binary
+ * mode.
  *
- * `subject` is the namespace, or `source` where there is none; `type`, `datacontenttype` and the data are the event's
- * own. Metadata has the rest: extensions by their names, and these by the names of their headers, because many programs
- * have an `id` or a `source` in metadata that mean something else.
+ * `subject` becomes the namespace, with `source` as a fallback. `type`, `datacontenttype` and the data map to the
+ * event's fields. The rest goes into metadata: extensions under their own names, and the attributes below with the
+ * prefix `ce-`, because many applications already use `id` or `source` in metadata for something else.
  */
 const KEPT: ReadonlySet<string> = new Set(['id', 'source', 'time', 'dataschema']);
 const HEADER_PREFIX = 'ce-';
 
 const ATTRIBUTE = /^[a-z0-9]+$/;
 const OWN_ATTRIBUTES = ['specversion', 'id', 'source', 'type', 'subject', 'time', 'datacontenttype', 'dataschema'];
-/** Extensions of ours: an event's id in its stream, and that of the event which caused it. */
+/** Flotilla's extensions: the event's id in its stream, and the id of its parent event. */
 const EXTENSIONS = ['flotillaid', 'parentid'];
 const RESERVED: ReadonlySet<string> = new Set([...OWN_ATTRIBUTES, ...EXTENSIONS, 'data']);
 const TIME = /^\d{4}-\d\d-\d\d[Tt]\d\d:\d\d:\d\d(\.\d+)?([Zz]|[+-]\d\d:\d\d)$/;
@@ -107,7 +108,7 @@ export function newEventFromHeaders(headers: Headers, data: Uint8Array): NewEven
   return eventOf(attributes, data, [], (name) => HEADER_PREFIX + name);
 }
 
-/** `place` names an attribute in errors. */
+/** Builds an event from CloudEvent attributes. `place` returns an attribute's name for error messages. */
 function eventOf(
   attributes: ReadonlyMap<string, string>,
   data: Uint8Array,
@@ -159,14 +160,14 @@ function scheduleOf(attributes: ReadonlyMap<string, string>, place: (attribute: 
   );
 }
 
-/** The source of a stream's events; no other stream has it. */
+/** The CloudEvents `source` of a stream, which is unique to it. */
 export function cloudEventSource(incarnation: string): string {
   return `urn:flotilla:${incarnation}`;
 }
 
 /**
- * Writes a CloudEvent in the JSON format. An event that arrived as a CloudEvent is returned as it came, plus
- * `flotillaid`. Any other event gets its own id and time, and this source.
+ * Writes a CloudEvent in the JSON format. An event that arrived as a CloudEvent is returned unchanged, plus
+ * `flotillaid`. Any other event uses its own id and time, and the given source.
  */
 export function cloudEventToJson(event: EventJson, source: string): string {
   const { id, parentId, namespace, timestamp, type = 'event', contentType, metadata = {} } = event;

@@ -54,7 +54,7 @@ function contentToJson(event: NonDurableEvent): Omit<EventJson, 'id'> {
     ...(event.deliverAt === undefined ? {} : { deliverAt: new Date(event.deliverAt).toISOString() }),
     ...(event.type === undefined ? {} : { type: event.type }),
     ...(event.contentType === undefined ? {} : { contentType: event.contentType }),
-    // fromEntries makes even of "__proto__" a key like any other.
+    // `Object.fromEntries` treats "__proto__" as an ordinary key.
     ...(event.metadata === undefined ? {} : { metadata: Object.fromEntries(event.metadata) }),
     ...dataToJson(event.data),
   };
@@ -68,12 +68,12 @@ function dataToJson(data: Uint8Array): { data?: string; dataBase64?: string } {
     : { dataBase64: bytes.toString('base64') };
 }
 
-/** Text is easier to read and to search: it gives way only where base64 saves more than this. */
+/** Text is easier to read and search, so Base64 is used for it only if that saves more than this. */
 const BASE64_SAVES_BYTES = 64 * 1024;
 
 /**
- * Whether text is so full of control characters, which JSON writes in six bytes each, that base64 is much shorter.
- * Quotes and backslashes, of which JSON within JSON is full, do not count: they take two.
+ * Whether text has so many control characters, which take six bytes each in JSON, that Base64 is much shorter. Quotes
+ * and backslashes, which are common in nested JSON, take only two and are not counted.
  */
 function swellsInJson(bytes: Uint8Array): boolean {
   const allowed = BASE64_SAVES_BYTES + bytes.length / 3;
@@ -83,7 +83,7 @@ function swellsInJson(bytes: Uint8Array): boolean {
   return controls * 5 > allowed;
 }
 
-/** Every key of an export; an event's id and time are given anew. */
+/** The keys allowed in an imported event. Its `id` and `timestamp` are reassigned. */
 const KEYS = [
   'id',
   'parentId',
@@ -99,8 +99,8 @@ const KEYS = [
 ];
 
 /**
- * Reads one line of JSON as an event to append; still to be checked by `checkNewEvent`. A line without a namespace
- * takes `defaultNamespace`. Throws INVALID_ARGUMENT, which names `field`, such as `line 3`, and the key.
+ * Parses one line of JSON as an event to append, which must still pass `checkNewEvent`. A line without a namespace uses
+ * `defaultNamespace`. Throws INVALID_ARGUMENT, naming the key and `field`, such as `line 3`.
  */
 export function newEventFromJson(
   line: string,
@@ -111,23 +111,23 @@ export function newEventFromJson(
   return newEventOf(eventRecord(line, field, defaultContentType), field, defaultNamespace);
 }
 
-/** An event that somebody has sent, and whether it is to be stored. */
+/** An event from a client, and whether it should be stored. */
 export interface SentEvent {
   readonly event: NewEvent;
   readonly isDurable: boolean;
 }
 
-/** Like {@link newEventFromJson}, with one key more: `durable`. */
+/** Like {@link newEventFromJson}, but also accepts the key `durable`. */
 export function sentEventFromJson(line: string, field: string): SentEvent {
   const record = eventRecord(line, field);
   const isDurable = record.get('durable') ?? true;
   if (typeof isDurable !== 'boolean') throw invalidArgument(`${field}.durable: must be true or false`);
   record.delete('durable');
-  // The stream decides what becomes of an event without a namespace: it may keep dead letters.
+  // Allow a missing namespace here, because the stream may store such an event as a dead letter.
   return { event: newEventOf(record, field, ''), isDurable };
 }
 
-/** A line of an export, with the id and time that its event had. */
+/** A line of an export, with the event's original id and timestamp. */
 export interface ExportedEvent {
   readonly id: EventId | undefined;
   readonly timestamp?: unknown;
@@ -175,7 +175,7 @@ function newEventOf(record: ReadonlyMap<string, unknown>, field: string, default
   );
 }
 
-/** The keys and values of an object, each key there once. Throws INVALID_ARGUMENT. */
+/** Parses a JSON object into a Map. Throws INVALID_ARGUMENT if it is malformed or has a duplicate key. */
 export function parseRecord(line: string, field: string): Map<string, unknown> {
   let value: unknown;
   try {
@@ -226,15 +226,15 @@ function dataOf(record: ReadonlyMap<string, unknown>, field: string): Uint8Array
   return base64 === undefined ? bytesOfText(text ?? '', `${field}.data`) : bytesOfBase64(base64, `${field}.dataBase64`);
 }
 
-/** Throws INVALID_ARGUMENT. */
+/** Decodes padded Base64. Throws INVALID_ARGUMENT if it is malformed. */
 export function bytesOfBase64(base64: string, field: string): Uint8Array {
   const bytes = Buffer.from(base64, 'base64');
-  // Node skips what is not Base64; only what comes out the same was that.
+  // Node.js skips invalid characters, so validate by encoding the result again.
   if (bytes.toString('base64') !== base64) throw invalidArgument(`${field}: is not valid padded Base64`);
   return bytes;
 }
 
-/** Throws INVALID_ARGUMENT. */
+/** Encodes text as UTF-8. Throws INVALID_ARGUMENT if it contains a lone surrogate. */
 export function bytesOfText(text: string, field: string): Uint8Array {
   const bytes = Buffer.from(text, 'utf8');
   if (bytes.toString('utf8') !== text)

@@ -8,7 +8,7 @@ export function decodeHeader(latin1: string): string {
   return isUtf8(bytes) ? bytes.toString('utf8') : latin1;
 }
 
-/** Decodes percent escapes, and keeps a `%` that starts none. Throws INVALID_ARGUMENT if they are not UTF-8. */
+/** Decodes percent escapes and keeps any other `%`. Throws INVALID_ARGUMENT if the escapes are not UTF-8. */
 export function decodePercent(text: string, field: string): string {
   return text.replace(/(?:%[0-9a-f]{2})+/gi, (escapes) => {
     try {

@@ -1,7 +1,4 @@
-/**
- * A key that an object in valid JSON has twice; undefined where there is none. JSON.parse takes the last one without a
- * word, so that what somebody wrote would be lost.
- */
+/** Finds a duplicate key in any object of a valid JSON text. JSON.parse would silently keep only the last value. */
 export function repeatedKey(json: string): string | undefined {
   const open: Set<string>[] = [];
   for (let at = 0; at < json.length; at++) {
@@ -13,7 +10,7 @@ export function repeatedKey(json: string): string | undefined {
       at = end;
       COLON.lastIndex = end + 1;
       if (!COLON.test(json)) continue;
-      // "\u0061" and "a" are one key.
+      // "\u0061" and "a" are the same key.
       const key = String(JSON.parse(text));
       const keys = open.at(-1);
       if (keys?.has(key) === true) return key;
@@ -23,7 +20,7 @@ export function repeatedKey(json: string): string | undefined {
   return undefined;
 }
 
-/** The value that a key of an object in valid JSON has, as it was written; undefined where there is no such key. */
+/** Returns the source text of a top-level key's value in a valid JSON object, or undefined if the key is absent. */
 export function valueText(json: string, key: string): string | undefined {
   let begin = -1;
   let depth = 0;
@@ -43,7 +40,7 @@ export function valueText(json: string, key: string): string | undefined {
   return undefined;
 }
 
-/** The elements of an array in valid JSON, as they were written. */
+/** Returns the source text of each element of a valid JSON array. */
 export function elementTexts(json: string): string[] {
   const elements: string[] = [];
   let begin = json.indexOf('[') + 1;
@@ -61,7 +58,7 @@ export function elementTexts(json: string): string[] {
 
 const COLON = /[ \t\r\n]*:/y;
 
-/** Position of the quote that ends the string which begins at `start`: the first with an even number of `\` before. */
+/** Finds the closing quote of the string at `start`: the first one preceded by an even number of backslashes. */
 function endOfString(json: string, start: number): number {
   for (let end = json.indexOf('"', start + 1); ; end = json.indexOf('"', end + 1)) {
     let escapes = 0;

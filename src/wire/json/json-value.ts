@@ -1,17 +1,17 @@
 import type { Work } from '../../base/index.js';
 
-/** An object or an array that is open. */
+/** An object or array that is being parsed. */
 interface Container {
   readonly isObject: boolean;
-  /** Whether it stands on the path. */
+  /** Whether it lies on the requested path. */
   readonly isOnPath: boolean;
-  /** Position of an array's next element. */
+  /** The index of an array's next element. */
   next: number;
 }
 
-/** A text nested more deeply is taken for none. */
+/** Text that is nested more deeply is treated as invalid JSON. */
 const DEPTH_MAX = 1000;
-/** So many characters are gone through without an interruption. */
+/** The number of characters to scan between yields. */
 const CHARACTERS_AT_ONCE = 64 * 1024;
 
 const NUMBER = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
@@ -19,9 +19,9 @@ const ESCAPE = /\\(?:["\\/bfnrt]|u[0-9a-fA-F]{4})/y;
 const LITERALS = ['true', 'false', 'null'];
 
 /**
- * Returns the string, number or literal at a path of keys and array indexes, as it is written in a JSON text. Undefined
- * if there is none or the text is not JSON. Of duplicate keys the last one counts. JSON.parse is not used because it
- * rounds numbers and can block for a second on 1 MiB.
+ * Returns the source text of the string, number or literal at a path of keys and array indexes, or undefined if there
+ * is none or the text is not JSON. For duplicate keys, the last one wins. JSON.parse is not used because it rounds
+ * numbers and can block for a second on 1 MiB.
  */
 export function* jsonScalarAt(text: string, path: readonly string[]): Work<string | undefined> {
   const open: Container[] = [];
@@ -50,7 +50,7 @@ export function* jsonScalarAt(text: string, path: readonly string[]): Work<strin
       if (isOnPath && open.length === path.length) found = text.slice(at, end);
       at = spaceEnd(text, end);
     }
-    // A value has ended, or stands empty at its close; whatever ends with it ends, too.
+    // After a value, or in an empty container, close all containers that end here.
     while (open.length > 0 && text[at] === closeOf(open)) {
       open.pop();
       at = spaceEnd(text, at + 1);
@@ -61,7 +61,7 @@ export function* jsonScalarAt(text: string, path: readonly string[]): Work<strin
     if (at === -1) return undefined;
   }
 
-  /** Goes to the next value of the innermost container; returns where it begins, or -1. */
+  /** Advances to the next value of the innermost container. Returns its start, or -1 on a syntax error. */
   function enter(from = at): number {
     const container = open.at(-1);
     const wanted = path[open.length - 1];
@@ -91,7 +91,7 @@ function spaceEnd(text: string, start: number): number {
   }
 }
 
-/** Where the string, number or literal at `start` ends; -1 where there is none. */
+/** Returns the end of the string, number or literal at `start`, or -1 if there is none. */
 function scalarEnd(text: string, start: number): number {
   if (text[start] === '"') return stringEnd(text, start);
   const literal = LITERALS.find((word) => text.startsWith(word, start));
@@ -112,7 +112,7 @@ function stringEnd(text: string, start: number): number {
   return -1;
 }
 
-/** Where what a sticky expression finds at `start` ends; -1 where it finds nothing. */
+/** Returns the end of a sticky expression's match at `start`, or -1 if it does not match. */
 function matchEnd(expression: RegExp, text: string, start: number): number {
   expression.lastIndex = start;
   return expression.test(text) ? expression.lastIndex : -1;

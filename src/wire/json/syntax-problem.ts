@@ -1,6 +1,6 @@
 import { messageOf } from '../../base/index.js';
 
-/** What editors and other tools leave outside the strings of a JSON text. */
+/** Common mistakes outside the strings of a JSON text, with advice for each. */
 const CAUSES: readonly (readonly [pattern: RegExp, cause: string])[] = [
   [/```/, 'remove the Markdown fence'],
   [/\/[/*]/, 'JSON has no comments'],

@@ -10,21 +10,21 @@ import {
 import { LIMITS, present, type Voucher, type VoucherClaim } from '../../base/index.js';
 import type * as proto from '../protobuf/proto.js';
 
-/** Bytes of an Ed25519 public key, and of a signature (RFC 8032). */
+/** The sizes of an Ed25519 public key and signature (RFC 8032). */
 export const PUBLIC_KEY_BYTES = 32;
 export const SIGNATURE_BYTES = 64;
 
 const CURVE = { kty: 'OKP', crv: 'Ed25519' } as const;
 
 /**
- * The key pair of one node's data directory (Ed25519). Everyone may know a node's instance id, which is the fingerprint
- * of its public key; only the directory has the private key. So a node can show that it is the member that the log
- * names, and no one else can.
+ * The Ed25519 key pair of a node's data directory. The instance id is the fingerprint of the public key and is not
+ * secret. Only the directory has the private key, so only that node can prove that it is the member listed in the log.
  */
 export class NodeKey {
   readonly publicKey: Uint8Array;
   /**
-   * A process that has it is this node: it stays in the data directory. The private key and the public one, base64url.
+   * The private and public keys in base64url. Anyone who has them can act as this node, so they must not leave the data
+   * directory.
    */
   readonly secret: string;
   /** 32 hexadecimal digits. */
@@ -53,12 +53,12 @@ export class NodeKey {
   }
 }
 
-/** The id of the data directory that has this key: half of the SHA-256 of its public part, 32 hexadecimal digits. */
+/** Derives an instance id: the first 32 hexadecimal digits of the public key's SHA-256. */
 export function instanceOf(publicKey: Uint8Array): string {
   return createHash('sha256').update(publicKey).digest('hex').slice(0, 32);
 }
 
-/** Whether the holder of `publicKey` has signed `text`. False, too, where these are no key and no signature. */
+/** Verifies a signature of `text`. Returns false if the key or signature has the wrong length. */
 export function isSignedBy(publicKey: Uint8Array, text: string, signature: Uint8Array): boolean {
   if (publicKey.byteLength !== PUBLIC_KEY_BYTES || signature.byteLength !== SIGNATURE_BYTES) return false;
   const key = createPublicKey({ key: { ...CURVE, x: Buffer.from(publicKey).toString('base64url') }, format: 'jwk' });
@@ -74,8 +74,8 @@ export function vouch(key: NodeKey, clusterId: string, claim: VoucherClaim): Vou
 }
 
 /**
- * The voucher by which `claimed` is a member of the cluster for a node that knows `trusted` as members: signed by one
- * of these, or by one that has such a voucher before it in the list. Undefined where there is none.
+ * Finds a valid voucher for `claimed`. It must be signed by a `trusted` instance, or by one that has a valid voucher
+ * earlier in the list. Returns undefined if there is none.
  */
 export function findVoucher(
   vouchers: readonly Voucher[],

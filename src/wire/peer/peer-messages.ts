@@ -4,7 +4,7 @@ import { LATEST_TIMESTAMP_MS } from '../batch/batch-events.js';
 import { entryInfoOf, follows, type LogRecord, openRecord, tailAfter } from '../batch/record.js';
 import type * as proto from '../protobuf/proto.js';
 
-/** One message of consensus between two nodes, and the records that travel with an append. */
+/** A Raft message between two nodes, including the records of an append. */
 export interface PeerMessage {
   readonly group: GroupId;
   readonly message: Message;
@@ -19,18 +19,18 @@ export function peerMessageToProto({ group, message, records }: PeerMessage): pr
   return { group, message: toWire(message, records), more: [], replicas };
 }
 
-/** Says that the sender's node is alive. */
+/** Creates a message that only signals that the sending node is alive. */
 export function nodeHeartbeat(): proto.DeliverRequest {
   return { group: 0, message: { $case: 'nodeHeartbeat', value: {} }, more: [], replicas: undefined };
 }
 
-/** Several requests as one, in their order; at least one. */
+/** Combines one or more requests into a frame, preserving their order. */
 export function frameOf(requests: readonly proto.DeliverRequest[]): proto.DeliverRequest {
   const [first, ...more] = requests;
   return { ...present(first, 'a frame must contain at least one message'), more };
 }
 
-/** The requests of a frame; none is said by node heartbeats. Throws INVALID_ARGUMENT where frames are nested. */
+/** Splits a frame into its requests, omitting node heartbeats. Throws INVALID_ARGUMENT if frames are nested. */
 export function requestsOf(frame: proto.DeliverRequest): proto.DeliverRequest[] {
   if (frame.more.some(({ more }) => more.length > 0)) throw invalidArgument('more: must not contain nested frames');
   return [frame, ...frame.more].filter(({ message }) => message?.$case !== 'nodeHeartbeat');
@@ -71,8 +71,8 @@ function toWire(message: Message, records: readonly LogRecord[]): WireMessage {
 }
 
 /**
- * The inverse. Nothing in it is believed: throws DATA_LOSS where a record's envelope is damaged, FOREIGN_NODE where it
- * is of a later format, and INVALID_ARGUMENT where the message or the order of its records makes no sense.
+ * Decodes and validates a peer's message. Throws DATA_LOSS if a record is corrupt, UPGRADE_NEEDED if it has a newer
+ * format, and INVALID_ARGUMENT if the message is invalid or its records are out of order.
  */
 export function peerMessageFromProto(request: proto.DeliverRequest): PeerMessage {
   const group = groupId(request.group);
@@ -93,7 +93,7 @@ function addressed(message: Message, { replicas }: proto.DeliverRequest): Messag
   return { ...message, fromReplica: replicas.fromReplica || undefined, toReplica: replicas.toReplica || undefined };
 }
 
-/** What a message of a type consists of; the numbers that arrive are not told apart yet. */
+/** The fields of a message type as they arrive, with plain numbers instead of branded ones. */
 type Arrived<Type extends Message['type'], Fields = Omit<Extract<Message, { type: Type }>, 'type'>> = {
   [Field in keyof Fields]: Fields[Field] extends number ? number : Fields[Field];
 };
@@ -141,7 +141,7 @@ function fromWire(
   }
 }
 
-/** Their positions are the protocol's numbers. */
+/** Indexed by the value on the wire. */
 const DISK_PRESSURES: readonly HeartbeatResult['diskPressure'][] = [undefined, 'low', 'full'];
 
 function heartbeatResultToWire({ term, round, quiesced, diskPressure }: HeartbeatResult): proto.HeartbeatResult {
@@ -164,7 +164,7 @@ function appendFromWire(wire: proto.Append, records: readonly LogRecord[]): Appe
   };
 }
 
-/** The checksum says that these are the bytes that were sent, not that they were made with sense. */
+/** A valid checksum does not prove that the sender wrote a well-formed configuration. */
 function entryInfo(record: LogRecord): EntryInfo {
   try {
     return entryInfoOf(record);
@@ -173,7 +173,7 @@ function entryInfo(record: LogRecord): EntryInfo {
   }
 }
 
-/** The records of an append: each whole, each following the one before it in one and the same history. */
+/** Verifies that the records of an append are intact and form one consecutive history. */
 function openRecords(append: proto.Append): LogRecord[] {
   const records = append.records.map(openRecord);
   let before: LogRecord | undefined;
@@ -191,7 +191,7 @@ function openRecords(append: proto.Append): LogRecord[] {
   return records;
 }
 
-/** How nodes compare their clocks: a question, and the time of day when it came. */
+/** A clock comparison between nodes. The response holds the wall-clock time at which the request arrived. */
 export type ClockMessage =
   | { readonly type: 'clock-request'; readonly requestId: number }
   | { readonly type: 'clock-answer'; readonly requestId: number; readonly utcMs: number };
@@ -208,7 +208,7 @@ export function clockMessageToProto(message: ClockMessage): proto.DeliverRequest
   };
 }
 
-/** The inverse; undefined where it is another message. Throws INVALID_ARGUMENT where the time is none. */
+/** Returns undefined if the request is not a clock message. Throws INVALID_ARGUMENT if its time is invalid. */
 export function clockMessageFromProto({ message }: proto.DeliverRequest): ClockMessage | undefined {
   if (message?.$case === 'clockRequest') return { type: 'clock-request', requestId: message.value.requestId };
   if (message?.$case !== 'clockAnswer') return undefined;
@@ -217,7 +217,7 @@ export function clockMessageFromProto({ message }: proto.DeliverRequest): ClockM
   return { type: 'clock-answer', requestId, utcMs };
 }
 
-/** Whether a frame is about clocks only. */
+/** Whether a frame contains only clock messages. */
 export function isAllClocks(frame: proto.DeliverRequest): boolean {
   return [frame, ...frame.more].every(
     ({ message }) => message?.$case === 'clockRequest' || message?.$case === 'clockAnswer',

@@ -2,16 +2,15 @@ import { deserialize, serialize } from 'node:v8';
 import { invalidArgument } from '../../base/index.js';
 
 /*
- * What nodes say to each other about the calls that they pass on has the types of src/service: objects, arrays, maps,
- * texts, numbers and bytes. It travels in the form in which V8 clones such data, which every later version reads. None
- * of it is stored.
+ * Relayed calls use the types of src/service: objects, arrays, maps, strings, numbers and bytes. They are sent in V8's
+ * serialization format, which all later versions can read, and are never stored.
  */
 
 export function encodePlainData(value: unknown): Uint8Array {
   return serialize(value);
 }
 
-/** The inverse of {@link encodePlainData}; bytes in it may be views. Throws INVALID_ARGUMENT. */
+/** The inverse of {@link encodePlainData}. Byte arrays may be views of the input. Throws INVALID_ARGUMENT. */
 export function decodePlainData(bytes: Uint8Array): unknown {
   try {
     return deserialize(bytes);

@@ -1,20 +1,20 @@
 import { VERSION_5 } from '../../machine/index.js';
 
-/** Versions of what nodes say to each other and put into the log, from the lowest to the highest that a node speaks. */
+/** An inclusive range of cluster versions, which cover both the peer protocol and the log format. */
 export interface VersionRange {
   readonly lowest: number;
   readonly highest: number;
 }
 
-/** What this version of Flotilla speaks. */
+/** The cluster versions that this build supports. */
 export const SPOKEN_VERSIONS: VersionRange = { lowest: 1, highest: VERSION_5 };
 
-/** As the hello says it: `1`, or `1-2`. */
+/** Formats a range for the handshake, such as `1` or `1-2`. */
 export function formatVersions({ lowest, highest }: VersionRange): string {
   return lowest === highest ? String(lowest) : `${lowest}-${highest}`;
 }
 
-/** Undefined where the text is none. */
+/** Returns undefined if the text is not a valid range. */
 export function parseVersions(text: string): VersionRange | undefined {
   const found = /^(\d{1,6})(?:-(\d{1,6}))?$/.exec(text);
   if (found === null) return undefined;

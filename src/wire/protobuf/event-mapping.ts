@@ -14,7 +14,7 @@ import {
 import { LATEST_TIMESTAMP_MS } from '../batch/batch-events.js';
 import type * as proto from './proto.js';
 
-/** A plain event as it came in, for `checkNewEvent`. A wrong parent id is INVALID_ARGUMENT and names `field`. */
+/** Converts an event that must still pass `checkNewEvent`. Throws INVALID_ARGUMENT for an invalid parent id. */
 export function newEventFromProto(message: proto.NewEvent, field: string): NewEvent {
   return {
     namespace: message.namespace,
@@ -26,7 +26,7 @@ export function newEventFromProto(message: proto.NewEvent, field: string): NewEv
   };
 }
 
-/** One that is not stored has no id. */
+/** A non-durable event gets an empty id. */
 export function eventToProto(event: Event | NonDurableEvent): proto.Event {
   return {
     id: 'id' in event ? formatEventId(event.id) : '',
@@ -41,12 +41,12 @@ export function eventToProto(event: Event | NonDurableEvent): proto.Event {
   };
 }
 
-/** An event that a node sent, and that is stored. Throws INVALID_ARGUMENT where no node of this version would. */
+/** Converts a stored event that a node sent. Throws INVALID_ARGUMENT if an id or the timestamp is invalid. */
 export function eventFromProto(message: proto.Event): Event {
   return { id: parseEventId(message.id, 'event.id'), ...nonDurableFromProto(message) };
 }
 
-/** The same of one that is not. */
+/** Like {@link eventFromProto}, for a non-durable event. */
 export function nonDurableFromProto(message: proto.Event): NonDurableEvent {
   if (Math.abs(message.timestampMs) > LATEST_TIMESTAMP_MS) {
     throw invalidArgument(`event.timestamp_ms: ${message.timestampMs} is not a time`);
@@ -61,7 +61,7 @@ export function nonDurableFromProto(message: proto.Event): NonDurableEvent {
   };
 }
 
-/** On the wire an empty field is an absent one. */
+/** On the wire, an empty field means that it is absent. */
 function attributesOf(message: Pick<proto.Event, keyof EventAttributes>): Required<EventAttributes> {
   const { type, contentType, metadata } = message;
   return {
@@ -71,7 +71,7 @@ function attributesOf(message: Pick<proto.Event, keyof EventAttributes>): Requir
   };
 }
 
-/** Throws INVALID_ARGUMENT where an id is none. */
+/** Throws INVALID_ARGUMENT if an event id is invalid. */
 export function conditionsFromProto(messages: readonly proto.AppendCondition[]): ConditionTerms[] {
   return messages.map(({ globs, exclude, types, after }, at) => ({
     globs,
@@ -90,7 +90,7 @@ export function conditionsToProto(conditions: readonly ConditionTerms[]): proto.
   }));
 }
 
-/** What a producer holds, with its ids as they are in our own types. */
+/** A producer's receipt, with parsed event ids. */
 interface EventReceipt extends Omit<proto.Receipt, 'firstId' | 'lastId' | 'deadLetters' | 'replicas'> {
   readonly firstId: EventId;
   readonly lastId: EventId;
@@ -109,18 +109,18 @@ export function receiptToProto(receipt: EventReceipt): proto.Receipt {
   };
 }
 
-/** A stamp on its way to another node; absent for a batch that has none. */
+/** Converts a producer stamp for forwarding to another node. Returns undefined if the batch has no producer. */
 export function stampToProto(stamp: ProducerStamp): proto.ProducerStamp | undefined {
   const { producer: producerId, epoch, sequence, bornAfter = 0 } = stamp;
   return producerId === 0 ? undefined : { producerId, epoch, sequence, incarnation: '', firstSentMsAgo: 0, bornAfter };
 }
 
-/** The inverse of {@link stampToProto}. Throws INVALID_ARGUMENT where a number is missing. */
+/** The inverse of {@link stampToProto}. Throws INVALID_ARGUMENT if the id, epoch or sequence is missing. */
 export function stampFromPeer(message: proto.ProducerStamp | undefined): ProducerStamp {
   return message === undefined ? NO_PRODUCER : { bornAfter: logIndex(message.bornAfter), ...stampFromProto(message) };
 }
 
-/** The stamp of a client's batch. Throws INVALID_ARGUMENT where a number is missing. */
+/** Converts a client's producer stamp. Throws INVALID_ARGUMENT if the id, epoch or sequence is missing. */
 export function stampFromProto(message: proto.ProducerStamp | undefined): ProducerStamp {
   if (message === undefined) return NO_PRODUCER;
   for (const field of ['producerId', 'epoch', 'sequence'] as const) {

@@ -1,10 +1,10 @@
 import { errorFromRecord, errorToRecord, FlotillaError } from '../../base/index.js';
 import type * as proto from './proto.js';
 
-/** How the 0.1.0 releases reject a batch with delivery times. */
+/** The error message with which the 0.1.0 releases reject a batch that has delivery times. */
 const UNKNOWN_COLUMN = 'packed.body: not a batch body: it has 11 elements';
 
-/** Why one thing of many on a stream has failed. */
+/** Encodes the failure of one request within a streaming call. */
 export function failureToProto(error: FlotillaError): proto.Failure {
   const { code, message, leader = '', retryAfterMs = 0, hadNoEffect = false } = errorToRecord(error);
   return { code, message, leader, retryAfterMs, hadNoEffect };

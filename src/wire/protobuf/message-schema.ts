@@ -1,23 +1,23 @@
 import { BinaryReader, WireType } from '@bufbuild/protobuf/wire';
 import { assert, LIMITS, present } from '../../base/index.js';
 
-/** What a scan has to know of a field: see `scanMessage`. */
+/** The properties of a field that `scanMessage` needs. */
 export interface FieldSchema {
   readonly name: string;
   readonly wireType: WireType;
-  /** A 64-bit varint, of which our numbers hold 53 bits. */
+  /** Whether it is a 64-bit varint that is decoded to a JavaScript number, which holds only 53 bits. */
   readonly wide: boolean;
   readonly signed: boolean;
-  /** A count of which more than 2^53 - 1 means as much as 2^53 - 1: no limit. */
+  /** Whether values above 2^53 - 1 are clamped to it, which means unlimited. */
   readonly saturates: boolean;
-  /** So many of them may stand in one request, wherever in it; undefined: only all fields have a bound. */
+  /** The limit on its occurrences anywhere in one request. If undefined, only the total field limit applies. */
   readonly max: RepeatedMax | undefined;
   readonly message: MessageSchema | undefined;
 }
 
 export interface MessageSchema {
   readonly name: string;
-  /** The fields by their numbers, which are small. */
+  /** Indexed by field number. The numbers are small. */
   readonly fields: (FieldSchema | undefined)[];
 }
 
@@ -26,7 +26,7 @@ export interface RepeatedMax {
   readonly refusal: string;
 }
 
-/** What a batch may have; everything else that repeats is bounded by the number of fields in a message. */
+/** The limits per batch. Other repeated fields are limited only by the total number of fields in a message. */
 const EVENTS: RepeatedMax = {
   count: LIMITS.eventsPerBatch,
   refusal: `events: exceeds the limit of ${LIMITS.eventsPerBatch} events per batch`,
@@ -52,13 +52,13 @@ const SATURATING: ReadonlySet<string> = new Set([
   'flotilla.v1.TraceRequest.limit',
 ]);
 
-/** Numbers that are text in the generated types, so that all 64 bits come through. */
+/** Integer fields that the generated types represent as strings, to preserve all 64 bits. */
 const EXACT: ReadonlySet<string> = new Set([
   'flotilla.v1.ProduceRequest.request_id',
   'flotilla.v1.Settlement.request_id',
 ]);
 
-/** Values of FieldDescriptorProto.Type by how the wire has them; a group, 10, is no field of ours. */
+/** The values of FieldDescriptorProto.Type by wire type. Type 10, a protobuf group, is not used. */
 const TYPES: ReadonlyMap<WireType, readonly number[]> = new Map([
   [WireType.Varint, [3, 4, 5, 8, 13, 14, 17, 18]],
   [WireType.Bit64, [1, 6, 16]],
@@ -74,7 +74,7 @@ export function filesOfDescriptorSet(set: Uint8Array): Buffer[] {
   return bytesOf(fieldsOf(set), 1).map((file) => Buffer.from(file));
 }
 
-/** The requests of all methods in a compiled FileDescriptorSet, by path, such as `/flotilla.v1.EventService/Append`. */
+/** Builds the request schema of each method, keyed by a path such as `/flotilla.v1.EventService/Append`. */
 export function requestSchemas(descriptorSet: Uint8Array): ReadonlyMap<string, MessageSchema> {
   const messages = new Map<string, Fields>();
   const requests = new Map<string, string>();
@@ -91,7 +91,7 @@ export function requestSchemas(descriptorSet: Uint8Array): ReadonlyMap<string, M
     const known = schemas.get(name);
     if (known !== undefined) return known;
     const schema: MessageSchema = { name, fields: [] };
-    // Before its fields: a message may hold one of its own kind.
+    // Register the schema before its fields, because a message can be recursive.
     schemas.set(name, schema);
     for (const field of bytesOf(present(messages.get(name), name), 2).map(fieldsOf)) addField(schema, field, schemaOf);
     return schema;
@@ -99,7 +99,7 @@ export function requestSchemas(descriptorSet: Uint8Array): ReadonlyMap<string, M
   return new Map([...requests].map(([path, type]) => [path, schemaOf(type)]));
 }
 
-/** A message and those that are declared in it, by their full names. */
+/** Collects a message and its nested message types by their full names. */
 function collect(bytes: Uint8Array, scope: string, messages: Map<string, Fields>): void {
   const message = fieldsOf(bytes);
   const name = `${scope}.${textOf(message, 1)}`;
@@ -129,7 +129,7 @@ function addField(message: MessageSchema, field: Fields, schemaOf: (name: string
 
 type Fields = ReadonlyMap<number, readonly (number | Uint8Array)[]>;
 
-/** The fields of a descriptor, of those kinds that are read here. */
+/** Parses a descriptor's varint and length-delimited fields. */
 function fieldsOf(bytes: Uint8Array): Fields {
   const reader = new BinaryReader(bytes);
   const fields = new Map<number, (number | Uint8Array)[]>();

@@ -4,12 +4,12 @@ import { type FlotillaError, invalidArgument, messageOf, type Permission } from 
 import type { Permission as ProtoPermission } from '../gen/flotilla/v1/access_service.js';
 import { type Allocate, MessageWriter } from './message-writer.js';
 
-/** A writer that held a longer message gives up its memory. */
+/** The shared writer is discarded if its buffer grows beyond this size. */
 const KEPT_BYTES = 512 * 1024;
 
 let kept: MessageWriter | undefined;
 
-/** Stands in for a message that a worker thread has already encoded. */
+/** Wraps a message that a worker thread has already encoded. */
 export class EncodedMessage {
   readonly bytes: Buffer;
 
@@ -29,7 +29,7 @@ export function encodeMessage<T>(
 ): Buffer {
   if (message instanceof EncodedMessage) return message.bytes;
   const writer = kept ?? new MessageWriter();
-  // One that failed halfway is of no more use.
+  // Clear it first, so that a writer that fails midway is not reused.
   kept = undefined;
   type.encode(message, writer);
   const bytes = writer.finish(allocate);
@@ -46,15 +46,15 @@ interface Decodes<T> {
 }
 
 /**
- * Decodes a protobuf message that someone else wrote, strictly: text that is no UTF-8, a 64-bit number above 2^53, a
- * cut message or bytes after its end are refused with INVALID_ARGUMENT instead of being replaced, rounded or ignored.
- * What a node takes in goes through `scanMessage` before.
+ * Strictly decodes an untrusted protobuf message. Invalid UTF-8, a 64-bit number above 2^53, truncation and trailing
+ * bytes throw INVALID_ARGUMENT instead of being replaced, rounded or ignored. A node runs `scanMessage` on incoming
+ * messages first.
  */
 export function decodeMessage<T>(type: Decodes<T>, bytes: Uint8Array): T {
   return decode(type, new BinaryReader(bytes, decodeUtf8));
 }
 
-/** The same for a message that `scanMessage` let through: what is above 2^53 - 1 there means no limit. */
+/** Decodes a message that passed `scanMessage`. Values above 2^53 - 1 mean unlimited and are clamped. */
 export function decodeScanned<T>(type: Decodes<T>, bytes: Uint8Array): T {
   return decode(type, new SaturatingReader(bytes, decodeUtf8));
 }
@@ -66,7 +66,7 @@ function decode<T>(type: Decodes<T>, reader: BinaryReader): T {
   } catch (error) {
     throw malformedMessage(messageOf(error), error);
   }
-  // The generated decoder stops without complaint at a tag that can't be one.
+  // The generated decoder silently stops at an invalid tag.
   if (reader.pos !== reader.len)
     throw malformedMessage(`${reader.len - reader.pos} bytes at its end belong to no field`);
   return message;
@@ -86,19 +86,19 @@ export function malformedMessage(why: string, cause?: unknown): FlotillaError {
   return invalidArgument(`${MALFORMED}${why}`, { cause });
 }
 
-/** Whether nothing of a message can be relied on; else it is a message, and one of its values is refused. */
+/** Whether the error is about a malformed message, as opposed to an invalid value in a well-formed one. */
 export function isMalformed(error: FlotillaError): boolean {
   return error.message.startsWith(MALFORMED);
 }
 
-/** How a request may be compressed, by its name in gRPC. */
+/** The gRPC names of the supported request compressions. */
 export type Compression = 'gzip' | 'deflate';
 
 export function isCompression(name: string): name is Compression {
   return name === 'gzip' || name === 'deflate';
 }
 
-/** Undefined where it inflates to more than `bytesMax`; then no more than these were made. Throws INVALID_ARGUMENT. */
+/** Decompresses at most `bytesMax` bytes. Returns undefined if there are more. Throws INVALID_ARGUMENT if corrupt. */
 export function inflate(compression: Compression, bytes: Uint8Array, bytesMax: number): Buffer | undefined {
   const options = { maxOutputLength: bytesMax, chunkSize: chunkSizeFor(compression, bytes, bytesMax) };
   try {
@@ -111,18 +111,18 @@ export function inflate(compression: Compression, bytes: Uint8Array, bytesMax: n
 }
 
 /**
- * What comes out in one piece takes half the memory of pieces that are joined. A gzip says in its last four bytes how
- * long it is: RFC 1952, section 2.3.1.
+ * Sizes the output to fit one chunk, which takes half the memory of concatenating several. The last four bytes of gzip
+ * data hold the uncompressed length (RFC 1952, section 2.3.1).
  */
 function chunkSizeFor(compression: Compression, bytes: Uint8Array, bytesMax: number): number {
   const { buffer, byteOffset, byteLength } = bytes;
   if (compression !== 'gzip' || byteLength < GZIP_BYTES_MIN) return CHUNK_BYTES;
   const length = new DataView(buffer, byteOffset, byteLength).getUint32(byteLength - 4, true);
-  // One byte more: a piece that is full is followed by another.
+  // Add one byte, because zlib allocates another chunk whenever one is full.
   return Math.max(CHUNK_BYTES, Math.min(length, bytesMax) + 1);
 }
 
-/** What one without any content takes. */
+/** The size of a gzip header and trailer. */
 const GZIP_BYTES_MIN = 18;
 const CHUNK_BYTES = 16 * 1024;
 

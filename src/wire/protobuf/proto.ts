@@ -1,6 +1,6 @@
 /**
- * The generated messages and service definitions of proto/flotilla/v1, as one namespace: `proto.ReadRequest`. Some
- * names (Member, PackedBody, Append) also belong to types of our own, hence the namespace.
+ * The generated messages and service definitions of proto/flotilla/v1, used as in `proto.ReadRequest`. The namespace
+ * avoids clashes with our own types, such as Member, PackedBody and Append.
  */
 
 export * from '../gen/flotilla/v1/access_service.js';

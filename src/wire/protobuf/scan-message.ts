@@ -3,34 +3,33 @@ import { invalidArgument } from '../../base/index.js';
 import type { FieldSchema, MessageSchema, RepeatedMax } from './message-schema.js';
 import { malformedMessage } from './messages.js';
 
-/** As deep as protobuf's own parsers go by default. */
+/** The default recursion limit of the official protobuf parsers. */
 const DEPTH_MAX = 100;
 const VARINT_BYTES = 10;
 
-/** A message, or a group, that is being walked through. */
+/** A message or protobuf group that is being scanned. */
 interface Level {
   readonly schema: MessageSchema | undefined;
   readonly end: number;
-  /** Number of the group's field; 0 for a message. */
+  /** The field number of a protobuf group, or 0 for a message. */
   readonly group: number;
 }
 
 /**
- * Walks through the bytes of a message without making anything of them: the generated decoder allocates as it goes,
- * never looks whether a field ends within its message, and takes a lone end of a group for the end of the message.
+ * Validates a message's bytes without decoding them. The generated decoder allocates as it goes, does not check that a
+ * field ends within its message, and treats a stray end-group tag as the end of the message.
  *
- * Returns how many fields there are, nested ones included, or undefined where there are more than `fieldsMax`, and then
- * has not looked at the rest. Throws INVALID_ARGUMENT for what a parser of protobuf must refuse, for more of a field
- * than its message may have, and for a number above 2^53 - 1, with its field's name. Fields that the schema does not
- * know are skipped, as protobuf demands.
+ * Returns the number of fields, including nested ones. If there are more than `fieldsMax`, it stops and returns
+ * undefined. Throws INVALID_ARGUMENT for malformed protobuf, for a field that repeats too often, and for a number above
+ * 2^53 - 1, naming its field. Unknown fields are skipped, as protobuf requires.
  *
- * Takes as long as there are fields, however long these are.
+ * The running time depends on the number of fields, not on their size.
  */
 export function scanMessage(schema: MessageSchema, bytes: Uint8Array, fieldsMax: number): number | undefined {
   return new Scan(schema, bytes).run(fieldsMax);
 }
 
-/** A number in the outermost message; 0 where it is absent. For bytes that a scan has found to be well-formed. */
+/** Reads a top-level varint field, or returns 0 if it is absent. The bytes must have passed `scanMessage`. */
 export function varintOf(bytes: Uint8Array, field: number): bigint {
   const reader = new BinaryReader(bytes);
   let value = 0n;
@@ -130,7 +129,7 @@ class Scan {
     this.at += bytes;
   }
 
-  /** Tags and lengths: a value that takes more than 32 bits is none, whatever its lower bits are. */
+  /** Reads a tag or length. A value above 32 bits is rejected instead of truncated. */
   private varint32(what: string): number {
     const { bytes } = this;
     const { end } = this.level;
@@ -152,7 +151,7 @@ class Scan {
     const end = Math.min(this.level.end, start + VARINT_BYTES);
     while (this.at < end) {
       if ((this.bytes[this.at++] ?? 0) >= 0x80) continue;
-      // Below 2^49 in any case; most numbers end here.
+      // Up to seven bytes always hold less than 2^49, so most numbers need no range check.
       if (field?.wide === true && this.at - start > 7) this.checkWide(field, start);
       return;
     }

@@ -49,12 +49,13 @@ export function runScan(task: ScanTask, nowMs: () => number = () => performance.
   let hasProgress = false;
   try {
     while (work.next().done !== true) {
-      // Each continuation reopens its first batch. If that counted, a slow batch would advance by single events.
+      // Restart the timer, because each continuation reopens its first batch. A slow batch would otherwise advance one
+      // event at a time.
       if (!hasProgress && scan.through !== undefined) [hasProgress, sinceMs] = [true, nowMs()];
       if (nowMs() - sinceMs >= LIMITS.scanSliceMs) break;
     }
   } catch (error) {
-    // The caller sends the events before the corruption, and then meets the error itself.
+    // The caller sends the events before the corruption, and then hits the same error itself.
     if (!(error instanceof FlotillaError)) throw error;
   }
   return scan.result();
@@ -157,7 +158,7 @@ function splitBatches(bytes: Uint8Array): StoredBatch[] {
   return batches;
 }
 
-/** Copies a view of a larger buffer, because moving it to another thread would take the whole buffer along. */
+/** Copies a view of a larger buffer, because transferring it to another thread would move the whole buffer. */
 export function transferable(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
   const { buffer, byteLength } = bytes;
   const isWhole = buffer instanceof ArrayBuffer && buffer.byteLength === byteLength;

@@ -2,7 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import { TextDecoder } from 'node:util';
 import { invalidArgument } from '../../base/index.js';
 
-/** UTF-32 comes first, because its little-endian mark starts with that of UTF-16. */
+/** UTF-32 comes first, because its little-endian byte order mark starts with that of UTF-16. */
 const MARKS = [
   ['utf-32', '\xff\xfe\0\0'],
   ['utf-32', '\0\0\xfe\xff'],
