@@ -6,18 +6,18 @@ import { LeaderLoop, type ReconcilingLoopOptions, type StepOutcome } from './rec
 export interface AwayReconcilerOptions extends ReconcilingLoopOptions {
   readonly cluster: Cluster;
   readonly isLinked: (seat: Seat) => boolean;
-  /** How long a member is gone before others get its replicas; undefined: they never do. */
+  /** How long a member may be unreachable before its replicas are moved. If undefined, they never are. */
   readonly replaceAfterMs: number | undefined;
 }
 
 /**
- * Notes in the cluster's state, while this node leads group 0, which members it has not been linked with for long, and
- * when one of them is there again. Each leader begins to count anew: it may have other links than the one before. It
- * also balances the streams again when a member is back that held back the last balancing.
+ * Runs on the leader of group 0, and marks members as away after they have been unreachable for too long, or as back
+ * when they return. Each leader restarts the timers, because its links may differ from its predecessor's. It also
+ * rebalances the streams when a member that blocked the last rebalancing returns.
  */
 export class AwayReconciler extends LeaderLoop {
   private readonly options: AwayReconcilerOptions;
-  /** In which term this node leads, and when it was last linked with each instance. */
+  /** The leader's term, and when it was last connected to each instance. */
   private seen: { readonly term: Term | undefined; readonly linkedMs: ReadonlyMap<string, number> };
 
   constructor(options: AwayReconcilerOptions) {
@@ -26,7 +26,7 @@ export class AwayReconciler extends LeaderLoop {
     this.seen = { term: undefined, linkedMs: new Map() };
   }
 
-  /** Nobody tells how long a link has been down. */
+  /** Polls, because no event fires when a link has been down for long enough. */
   protected override get retryMs(): number {
     return LIMITS.awayCheckMs;
   }
@@ -38,7 +38,7 @@ export class AwayReconciler extends LeaderLoop {
     const awaitsSomebody = cluster.state.awaited !== undefined || members.some(({ isAway }) => isAway);
     if (replaceAfterMs === Number.POSITIVE_INFINITY && !awaitsSomebody) return 'nothing';
     const nowMs = clock.nowMs();
-    // This node may have come back as the leader.
+    // This node itself may have been marked as away before it became the leader.
     const isThere = (member: Seat): boolean => member.actor === self || isLinked(member);
     const before = this.seen.term === term ? this.seen.linkedMs : new Map<string, number>();
     const linkedMs = new Map(
@@ -63,7 +63,7 @@ export class AwayReconciler extends LeaderLoop {
     return 'done';
   }
 
-  /** A stream that had no majority has stayed where it was, and a member that was down has got less than its share. */
+  /** Rebalances when a member returns, since streams without a majority could not move and it got too few replicas. */
   private async resumeBalancing(): Promise<StepOutcome> {
     const { cluster, isLinked, logger } = this.options;
     const unreachable = cluster.unreachableBy(isLinked);

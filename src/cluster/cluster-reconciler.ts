@@ -16,21 +16,21 @@ import type { Membership, VersionRange } from '../wire/index.js';
 import { CLUSTER_GROUP, type Cluster } from './cluster.js';
 import { LeaderLoop, type StepOutcome } from './reconciling-loop.js';
 
-/** What a member says of itself, as its process runs now. */
+/** The address and versions that a member's running process reports. */
 export interface Speaker extends Member {
   readonly versions: VersionRange;
 }
 
 export interface ClusterReconcilerOptions {
   readonly cluster: Cluster;
-  /** The other groups of this node. */
+  /** Returns the Raft groups of this node's streams. */
   readonly groups: () => readonly StreamGroup[];
-  /** What a cluster without a record begins with. */
+  /** The content of the cluster's founding record. */
   readonly founding: Founding;
   readonly self: Speaker;
-  /** Whether no stream names a member any more. */
+  /** Whether every stream has removed a member. */
   readonly isLetGo: (seat: Seat) => Promise<boolean>;
-  /** The others that are linked with this node now. */
+  /** Returns the other members that are currently connected to this node. */
   readonly others: () => readonly Speaker[];
   /** The keys that this node has pinned for migrated members. */
   readonly pins: () => KeyPins;
@@ -39,10 +39,10 @@ export interface ClusterReconcilerOptions {
 }
 
 /**
- * Brings the cluster's state, while this node leads group 0, in line with what is: founds it, notes where the members
- * are and which version all of them speak, and forgets a member that no configuration names any more; a leader that is
- * to leave, or to lead nothing, hands over first. Each member tells those that it dials; the leader puts it into the
- * log, from which all others, and the clients, have it.
+ * Runs on the leader of group 0 and keeps the cluster state up to date. It writes the founding record, records the
+ * members' addresses and their common version, and deletes a leaving member once no Raft configuration lists it. A
+ * leader that is leaving or drained transfers leadership first. Members report their address and versions in their
+ * hello, and the log distributes them to all nodes and clients.
  */
 export class ClusterReconciler extends LeaderLoop {
   private readonly options: ClusterReconcilerOptions;
@@ -85,7 +85,7 @@ export class ClusterReconciler extends LeaderLoop {
     return undefined;
   }
 
-  /** Nobody tells when a configuration without a member is committed, or when a successor is ready. */
+  /** Whether to poll, because no event fires when a removal commits or a successor becomes ready. */
   private get awaitsSomething(): boolean {
     const { cluster, self } = this.options;
     return cluster.state.members.some(({ isLeaving }) => isLeaving) || isDrained(cluster.state, self.actor);
@@ -97,8 +97,8 @@ export class ClusterReconciler extends LeaderLoop {
   }
 
   /**
-   * The members that may lead the cluster instead. A node that leaves might never hear that a group has committed
-   * that: another leader has to take it out.
+   * The members that could take over group 0. A leaving node must be removed by another leader, because it might never
+   * learn that its own removal has committed.
    */
   private get successors(): Seat[] {
     const { cluster, self, others } = this.options;
@@ -106,12 +106,12 @@ export class ClusterReconciler extends LeaderLoop {
     const candidates = this.isLeaving
       ? standingOf(state.members).staying
       : successorsOf(state, CLUSTER_GROUP, self.actor);
-    // Seats of the configuration, not members of the state: a node that replaces another one has no vote yet.
+    // Use the Raft configuration, not the cluster state, because a replacement node is not a voter yet.
     const seats = group.members.successorsAmong(candidates);
     return seats.filter((seat) => others().some((other) => sameSeat(other, seat)));
   }
 
-  /** False where there is no successor. Each attempt tries the next one: the last may not hear this node. */
+  /** Returns false if there is no successor. Attempts rotate through them, in case one cannot hear this node. */
   private async tryHandOver(): Promise<boolean> {
     const { successors } = this;
     const successor = successors[this.handOvers % successors.length];
@@ -122,7 +122,7 @@ export class ClusterReconciler extends LeaderLoop {
   }
 }
 
-/** What the state lacks, by the configurations of all groups and by what members say; undefined: nothing. */
+/** Returns the next update that the cluster state needs, given all configurations and members' reports, if any. */
 export function nextCommand(
   self: ActorId,
   state: ClusterState,
@@ -147,8 +147,8 @@ export function nextCommand(
 }
 
 /**
- * The highest version that every member speaks, learners included: each gets every record. 0 while one is not there to
- * say so, for it may come back with another version than it had.
+ * Returns the highest version that all members support, including learners, which also receive every record. Returns 0
+ * if any member is disconnected, because it may restart with a different version.
  */
 function commonVersion(members: readonly Member[], speakers: readonly Speaker[]): number {
   const spoken = new Map(speakers.map(({ actor, versions }) => [actor, versions.highest]));

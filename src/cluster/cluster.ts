@@ -28,10 +28,10 @@ import {
 } from '../machine/cluster/index.js';
 import type { Clock, Group } from '../raft-group/index.js';
 
-/** The group of the cluster's own state: it is on every member. */
+/** The Raft group that holds the cluster state. Every member has a replica. */
 export const CLUSTER_GROUP = groupId(0);
 
-/** What stands for a stream's name in the incarnation of group 0; no stream has it. */
+/** Used in place of a stream name in the incarnation of group 0. No stream can have this name. */
 export const CLUSTER_GROUP_NAME = '';
 
 const ACTIVATION_WAIT_MS = 2000;
@@ -39,23 +39,23 @@ const ACTIVATION_WAIT_MS = 2000;
 const UNKNOWN_STATE = ClusterMachine.initial().state;
 
 export interface ClusterOptions {
-  /** It has not begun. */
+  /** Must not be started yet. */
   readonly group: Group<ClusterCommand, ClusterMachine>;
   readonly clock: Clock;
 }
 
 interface Joining extends Balancing {
-  /** The instance whose seat the node may take. */
+  /** The instance that the joining node may replace. */
   readonly predecessor?: string | undefined;
 }
 
-/** The cluster, as one node has it: what group 0 says of members, versions and streams, and the changes of it. */
+/** One node's view of the cluster state in group 0 (members, versions and streams), and operations to change it. */
 export class Cluster {
   readonly group: Group<ClusterCommand, ClusterMachine>;
   private readonly clock: Clock;
   private readonly listeners: ((state: ClusterState) => void)[] = [];
   private seen: ClusterState;
-  /** Names in lower case, as of the catalogue that it was made from. */
+  /** The streams by lowercase name, and the catalogue from which this index was built. */
   private names: { readonly of: ClusterState['streams']; readonly entries: ReadonlyMap<string, CatalogueEntry> };
 
   constructor({ group, clock }: ClusterOptions) {
@@ -102,28 +102,28 @@ export class Cluster {
     }
   }
 
-  /** The stream of this name, without regard to case, as far as this node knows. */
+  /** Looks up a stream in this node's copy of the catalogue, ignoring case. */
   streamNamed(name: string): CatalogueEntry | undefined {
     const { state } = this;
     if (state.streams !== this.names.of) this.names = namesIn(state);
     return this.names.entries.get(name.toLowerCase());
   }
 
-  /** The other members with which this node is not linked. */
+  /** Returns the other members to which this node is not connected. */
   unreachableBy(isLinked: (seat: Seat) => boolean): ActorId[] {
     const others = this.state.members.filter(({ actor }) => actor !== this.group.self);
     return others.filter((member) => !isLinked(member)).map(({ actor }) => actor);
   }
 
-  /** Called within a turn of the group, with each new state. */
+  /** Calls `listener` with each new state, within a turn of the Raft group. */
   onChange(listener: (state: ClusterState) => void): void {
     this.listeners.push(listener);
   }
 
   /**
-   * Takes a node in, on the leader: it is a member when this resolves, and is brought into each group's configuration
-   * from then on. Rejects with FOREIGN_NODE where its actor id belongs to another node, with MEMBERSHIP_CHANGING where
-   * another node was taken in at the same time, and as `Group.execute` does.
+   * Adds a member. Leader only. It is then added to each Raft configuration in the background. Rejects with
+   * FOREIGN_NODE if its actor id belongs to another node, with MEMBERSHIP_CHANGING if another node was added
+   * concurrently, or like `execute`.
    */
   async takeIn(member: Member, voucher: Voucher, { predecessor, ...balancing }: Joining = {}): Promise<ClusterState> {
     await this.group.execute(memberCommand(this.group.self, { member, voucher, ...balancing }, predecessor));
@@ -131,9 +131,8 @@ export class Cluster {
   }
 
   /**
-   * Takes a member out, on the leader; resolves when it is none any more and no group's configuration names it. Rejects
-   * with INVALID_ARGUMENT where there is no such member or no other, with OUTCOME_UNKNOWN where it takes too long, and
-   * as `Group.execute` does.
+   * Removes a member. Leader only. Resolves when it is gone from the cluster state and all Raft configurations. Rejects
+   * with INVALID_ARGUMENT if it is unknown or the last member, with OUTCOME_UNKNOWN on timeout, or like `execute`.
    */
   async remove(seat: Seat, balancing: Balancing = {}): Promise<void> {
     await this.group.execute(clusterCommand('member-leaving', this.group.self, { ...seat, ...balancing }));
@@ -150,68 +149,68 @@ export class Cluster {
   }
 
   /**
-   * Puts a stream into the catalogue, on the leader; its replicas are made from then on. Rejects with ALREADY_EXISTS,
-   * with LIMIT_REACHED, and as `Group.execute` does.
+   * Adds a stream to the catalogue. Leader only. Its replicas are then created in the background. Rejects with
+   * ALREADY_EXISTS, with LIMIT_REACHED, or like `execute`.
    */
   async createStream(created: NewStream): Promise<void> {
     await this.group.execute(clusterCommand('stream', this.group.self, created));
   }
 
   /**
-   * Takes a stream out of the catalogue, on the leader; its replicas go from then on. Rejects with NOT_FOUND, with
-   * INVALID_ARGUMENT where it belongs to the cluster, and as `Group.execute` does.
+   * Removes a stream from the catalogue. Leader only. Its replicas are then deleted in the background. Rejects with
+   * NOT_FOUND, with INVALID_ARGUMENT for a built-in stream, or like `execute`.
    */
   async deleteStream(group: GroupId): Promise<void> {
     await this.group.execute(clusterCommand('stream-deleted', this.group.self, { group }));
   }
 
   /**
-   * Says on the leader what has become of a stream that was being restored. Rejects with NOT_FOUND where it is not
-   * being restored any more, and as `Group.execute` does.
+   * Records the outcome of a stream's restore. Leader only. Rejects with NOT_FOUND if the stream is no longer being
+   * restored, or like `execute`.
    */
   async endRestore(restored: RestoredStream): Promise<void> {
     await this.group.execute(clusterCommand('stream-restored', this.group.self, restored));
   }
 
-  /** Has a member lead nothing, or lets it lead again, on the leader. Rejects as `Group.execute` does. */
+  /** Sets whether a member is drained, so that it leads no Raft groups. Leader only. Rejects like `execute`. */
   async drain(member: DrainedMember): Promise<void> {
     await this.group.execute(clusterCommand('member-drained', this.group.self, member));
   }
 
-  /** Gives the members an even share of the streams, on the leader. Rejects as `Group.execute` does. */
+  /** Spreads the streams evenly over the members. Leader only. Rejects like `execute`. */
   async balance(balancing: Balancing = {}): Promise<void> {
     await this.group.execute(clusterCommand('balance', this.group.self, balancing));
   }
 
-  /** Makes an API key, on the leader. Rejects with ALREADY_EXISTS, with LIMIT_REACHED, and as `Group.execute` does. */
+  /** Creates an API key. Leader only. Rejects with ALREADY_EXISTS, with LIMIT_REACHED, or like `execute`. */
   async createApiKey(apiKey: ApiKey): Promise<void> {
     await this.group.execute(clusterCommand('api-key', this.group.self, apiKey));
   }
 
-  /** Gives one another secret, on the leader. Rejects with NOT_FOUND, and as `Group.execute` does. */
+  /** Rotates an API key's secret. Leader only. Rejects with NOT_FOUND, or like `execute`. */
   async rotateApiKey(secret: NewSecret): Promise<void> {
     await this.group.execute(clusterCommand('api-key-secret', this.group.self, secret));
   }
 
-  /** Revokes one, on the leader. Rejects with NOT_FOUND, and as `Group.execute` does. */
+  /** Revokes an API key. Leader only. Rejects with NOT_FOUND, or like `execute`. */
   async revokeApiKey(name: string): Promise<void> {
     await this.group.execute(clusterCommand('api-key-revoked', this.group.self, { name }));
   }
 
-  /** Makes a user, on the leader. Rejects with ALREADY_EXISTS, with LIMIT_REACHED, and as `Group.execute` does. */
+  /** Creates a user. Leader only. Rejects with ALREADY_EXISTS, with LIMIT_REACHED, or like `execute`. */
   async createUser(user: User): Promise<void> {
     await this.group.execute(clusterCommand('user', this.group.self, user));
   }
 
   /**
-   * Gives one another password, on the leader. Rejects with NOT_FOUND, with UNAUTHENTICATED where it replaces one that
-   * is not in force any more, and as `Group.execute` does.
+   * Changes a user's password. Leader only. Rejects with NOT_FOUND, with UNAUTHENTICATED if the password being replaced
+   * is no longer current, or like `execute`.
    */
   async setPassword(password: NewPassword): Promise<void> {
     await this.group.execute(clusterCommand('user-password', this.group.self, password));
   }
 
-  /** Deletes one, on the leader. Rejects with NOT_FOUND, and as `Group.execute` does. */
+  /** Deletes a user. Leader only. Rejects with NOT_FOUND, or like `execute`. */
   async deleteUser(name: string): Promise<void> {
     await this.group.execute(clusterCommand('user-deleted', this.group.self, { name }));
   }
@@ -228,7 +227,7 @@ export class Cluster {
     }
   }
 
-  /** A node that takes itself out hears of no more than the configuration that does not name it. */
+  /** A node that removes itself receives nothing after the configuration that omits it, so it waits only for that. */
   private async selfHasLeft(signal: AbortSignal): Promise<void> {
     while (!this.group.members.hasLeft) {
       await this.group.roleChanged(signal);

@@ -1,3 +1,5 @@
+/** The cluster state in Raft group 0, and the reconcilers that make replicas, configurations and leaders match it. */
+
 export { CLUSTER_GROUP, CLUSTER_GROUP_NAME, Cluster } from './cluster.js';
 export { nextCommand, type Speaker } from './cluster-reconciler.js';
 export { changesOf } from './membership-reconciler.js';

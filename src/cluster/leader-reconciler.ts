@@ -7,19 +7,18 @@ import { ReconcilingLoop, type ReconcilingLoopOptions, type StepOutcome } from '
 export interface LeaderReconcilerOptions extends ReconcilingLoopOptions {
   readonly self: Seat;
   readonly cluster: Pick<Cluster, 'state'>;
-  /** The streams of this node. */
+  /** Returns the Raft groups of this node's streams. */
   readonly groups: () => readonly StreamGroup[];
   readonly isLinked: (seat: Seat) => boolean;
 }
 
 /**
- * Hands the streams that this node leads to the members that the catalogue gives them as leaders, one after another:
- * those that lead after a failure are not those among which the work was shared. A drained node hands over all that
- * another member may lead.
+ * Transfers the streams that this node leads to their preferred leaders in the catalogue, one at a time. This restores
+ * the balance after a failover. A drained node transfers every stream that another member can lead.
  */
 export class LeaderReconciler extends ReconcilingLoop {
   private readonly options: LeaderReconcilerOptions;
-  /** Since when this node leads which group. */
+  /** The Raft groups that this node leads, and since when. */
   private led = new Map<GroupId, { readonly term: Term; readonly sinceMs: number }>();
 
   constructor(options: LeaderReconcilerOptions) {
@@ -27,12 +26,12 @@ export class LeaderReconciler extends ReconcilingLoop {
     this.options = options;
   }
 
-  /** Looks again whenever this node has come to lead the group. */
+  /** Schedules a check whenever this node becomes the leader of `group`. */
   async follow(group: StreamGroup): Promise<void> {
     for (; !this.ended.aborted; await group.roleChanged()) if (group.role === 'leader') this.checkLater();
   }
 
-  /** Nobody tells when another member is there again and has caught up. */
+  /** Polls, because no event fires when another member has returned and caught up. */
   protected override get retryMs(): number {
     return LIMITS.leaderReturnCheckMs;
   }
@@ -52,7 +51,7 @@ export class LeaderReconciler extends ReconcilingLoop {
     const misplaced = ours.filter(({ id }) => successorsOf(cluster.state, id, self.actor).length > 0);
     for (const group of misplaced) {
       const successor = this.successorOf(group);
-      // Leadership that has just come here, perhaps from there, is not sent back at once.
+      // Keep new leadership for a while, so that it does not bounce between nodes.
       const sinceMs = this.led.get(group.id)?.sinceMs ?? nowMs;
       if (successor !== undefined && (leadsNothing || nowMs - sinceMs >= LIMITS.leaderReturnMs))
         await group.handOver(LIMITS.transferMs, successor.actor);
@@ -60,7 +59,7 @@ export class LeaderReconciler extends ReconcilingLoop {
     return misplaced.length === 0 ? 'nothing' : 'later';
   }
 
-  /** The member that is to lead, where it can take over without holding up the stream. */
+  /** Returns the preferred leader, if it can take over without stalling the stream. */
   private successorOf(group: StreamGroup): Seat | undefined {
     const { cluster, isLinked } = this.options;
     return group.members.successorsAmong(successorsOf(cluster.state, group.id, group.self)).find(isLinked);

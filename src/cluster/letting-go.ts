@@ -7,22 +7,22 @@ import { isTrueInTime } from './reconciling-loop.js';
 
 type Replica = Pick<StreamGroup, 'self' | 'membership' | 'members' | 'confirmReadIndex'>;
 
-/** Whether one of these groups may still need a node to decide, as far as this node knows. */
+/** Whether any of these Raft groups may still need a node for its quorum, according to the local replicas. */
 export function isNamedIn(groups: readonly Replica[], seat: Seat): boolean {
   const names = (membership: Membership): boolean =>
     isJoint(membership) || membership.members.some((member) => sameSeat(member, seat));
-  // A configuration without it may stand in a log and not be committed yet.
+  // Also check the committed configuration, because the removal may not be committed yet.
   return groups.some(({ membership, members }) => names(membership) || names(members.committed));
 }
 
 /**
- * Whether none of these groups needs a node any more, as a majority of each confirms: one that this node lags behind in
- * may have taken it in just now. This node must be in all of them, for a group that has let it go tells it nothing.
+ * Whether all of these Raft groups have removed a node, as confirmed by a majority of each. A lagging local replica
+ * could miss that the node was just added. This node must be a member of all of them, or it would get no updates.
  */
 export async function haveLetGo(groups: readonly Replica[], seat: Seat, clock: Clock): Promise<boolean> {
   const isIn = ({ self, membership }: Replica): boolean => membership.members.some(({ actor }) => actor === self);
   const seemsSo = (): boolean => groups.every(isIn) && !isNamedIn(groups, seat);
-  // The question wakes all of the groups, and a move may take hours.
+  // Check locally first, because the confirmation wakes every group and a move may take hours.
   if (!seemsSo()) return false;
   return await isTrueInTime(clock, async () => {
     await Promise.all(groups.map((group) => group.confirmReadIndex()));

@@ -7,7 +7,7 @@ import type { Membership } from '../wire/index.js';
 import { CLUSTER_GROUP } from './cluster.js';
 import { isTrueInTime, LeaderLoop, type StepOutcome } from './reconciling-loop.js';
 
-/** The fewest voters that outlive the loss of one. */
+/** The fewest voters that tolerate the loss of one. */
 const FAULT_TOLERANT_VOTERS = 3;
 
 export interface MembershipReconcilerOptions {
@@ -16,27 +16,27 @@ export interface MembershipReconcilerOptions {
     readonly state: ClusterState;
     readonly group: Pick<StreamGroup, 'members' | 'confirmReadIndex'>;
   };
-  /** Whether this node's link to this very node is open. */
+  /** Whether the link to this exact instance is open. */
   readonly isLinked: (seat: Seat) => boolean;
-  /** Shared by the groups of this node. */
+  /** Shared by all Raft groups of this node. */
   readonly copying: Copying;
-  /** Whether the groups that a node leaves before this one have let it go; absent: there are none. */
+  /** Whether the Raft groups that a node must leave before this one have removed it. Absent if there are none. */
   readonly isLetGo?: (seat: Seat) => Promise<boolean>;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** A stream, as its leader copies it. */
+/** A stream that its leader is copying to new replicas. */
 interface Copy {
-  /** The members that are to get a replica, or have one that does not vote yet, and can be reached. */
+  /** The reachable members that should have a replica but are not voters yet. */
   readonly targets: readonly ActorId[];
-  /** Those of them that take nothing, as with a full disk. */
+  /** The targets that make no progress, for example because their disk is full. */
   readonly stalledTargets: readonly ActorId[];
 }
 
 /**
- * Streams that this node, as their leader, copies to new replicas: so many at a time, and the others wait. Copies to a
- * stalled member do not count, and no further one to it is begun.
+ * Limits how many streams this node copies to new replicas at a time. Copies to a stalled member do not count, and no
+ * new ones to it are started.
  */
 export class Copying {
   private readonly admitted = new Set<Copy>();
@@ -52,9 +52,9 @@ export class Copying {
 }
 
 /**
- * Brings the configuration of one group, while this node leads it, in line with the members of the cluster: a node that
- * was taken in becomes a learner, which consensus makes a voter once it has caught up, and a node that leaves goes. A
- * replica of a stream that moves goes only when those that are to stay vote: there are never fewer than before.
+ * Runs on the leader of one Raft group, and makes its configuration match the cluster state. A new member is added as a
+ * learner and promoted once it has caught up, and a leaving member is removed. When a stream moves, the old replica is
+ * removed only after the new ones are voters, so the replica count never drops.
  */
 export class MembershipReconciler extends LeaderLoop implements Copy {
   private readonly options: MembershipReconcilerOptions;
@@ -71,8 +71,8 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
     if (this.changes.length === 0) return 'nothing';
     if (await this.tryHandOver()) return 'later';
     if (this.targets.length > 0 && !copying.admits(this)) return 'later';
-    // This node may lag behind in what it knows of the cluster: it must not take out a member that it has not heard of.
-    // The wait has a bound, because group 0 may stop sending to this node after it has answered.
+    // Catch up with group 0 first, so that a stale cluster state cannot cause a new member to be removed. The wait has
+    // a timeout, because group 0 may stop replicating to this node after it has responded.
     if (!(await isTrueInTime(clock, () => cluster.group.confirmReadIndex().then(() => true)))) return 'later';
     const letGo = await this.seatsLetGo();
     const { changes } = this;
@@ -97,7 +97,7 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
     return 'done';
   }
 
-  /** A departing member that lost its replica of group 0 needs a new one to hand its streams over. */
+  /** A leaving member that lost its replica of group 0 needs a new one to transfer its streams. */
   private async readmitLeaving(actor: ActorId): Promise<void> {
     const { group, cluster, isLetGo } = this.options;
     const member = cluster.state.members.find((each) => each.actor === actor && each.isLeaving === true);
@@ -118,8 +118,8 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
   }
 
   /**
-   * A stream may take in a node that group 0 lets go at the same time. That node can't ask group 0 anything any more,
-   * so another leader has to take it out. False where this node is not such a one, or has no successor.
+   * Transfers leadership if this node is leaving and has lost contact with group 0, which happens if a stream added it
+   * while group 0 removed it. Another leader must then remove it. Returns false if no transfer was attempted.
    */
   private async tryHandOver(): Promise<boolean> {
     const { group, cluster, isLinked } = this.options;
@@ -132,7 +132,7 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
     return true;
   }
 
-  /** Of the nodes that are to go, those that no other group needs here. */
+  /** Returns the nodes to be removed that no other Raft group still needs in this one. */
   private async seatsLetGo(): Promise<readonly Seat[]> {
     const { isLetGo } = this.options;
     const seats = this.changes.filter(({ to }) => to === 'removed').map(({ seat }) => seat);
@@ -141,7 +141,7 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
     return seats.filter((_, at) => answers[at]);
   }
 
-  /** Where the stream's replicas are to be; none for a group that is on every member. */
+  /** The members on which the stream is placed. Empty for a Raft group that is on every member. */
   private get places(): readonly Seat[] {
     const { group, cluster } = this.options;
     const { placement } = streamOf(cluster.state, group.id) ?? {};
@@ -155,7 +155,7 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
     return changesOf(group.membership, cluster.state, group.id);
   }
 
-  /** Until the change is committed, a majority of those before it and of those after it must be there. */
+  /** Whether the change is allowed now. Majorities of both the old and new voters must be reachable to commit it. */
   private isPossible({ seat, to }: SeatChange): boolean {
     const { group, isLinked } = this.options;
     const { membership, self } = group;
@@ -166,8 +166,8 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
   }
 
   /**
-   * A node joins the group of the cluster before the others, and leaves it after them: the leader of any group has to
-   * know who the members are.
+   * A node joins group 0 before any other Raft group and leaves it last, because the leader of any group needs the
+   * cluster state.
    */
   private mayJoin(seat: Seat): boolean {
     const { cluster, group } = this.options;
@@ -179,16 +179,16 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
     const { voters } = group.membership;
     // The last voter stays until another one has caught up.
     if (voters.every((actor) => actor === seat.actor)) return false;
-    // One whose place another node has taken will never speak again.
+    // A node that has been replaced never returns, so its removal waits for nothing.
     const isThere = cluster.state.members.some((member) => sameSeat(member, seat));
     if (isThere && this.successorsOf(seat).some(({ actor }) => !voters.includes(actor))) return false;
-    // This node itself goes by another leader: it might never hear that a group which it has left has committed that.
+    // Another leader must remove this node from group 0, since it might never learn that its removal committed.
     return group.id !== CLUSTER_GROUP || seat.actor !== group.self;
   }
 
   /**
-   * The members that have to vote before a node goes. A group that is on every member waits only where it would not
-   * outlive the loss of a node in between, and only for members that can catch up.
+   * Returns the members that must be voters before a node is removed. A Raft group that is on every member waits only
+   * if it would otherwise lose fault tolerance, and only for members that can catch up.
    */
   private successorsOf(leaving: Seat): readonly Seat[] {
     const { group, cluster, isLinked } = this.options;
@@ -203,22 +203,22 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
   }
 }
 
-/** What a node is to be in a group's configuration from now on. */
+/** A node's new role in a Raft configuration. */
 export interface SeatChange {
   readonly seat: Seat;
   readonly to: 'learner' | 'removed';
 }
 
 /**
- * The changes that bring a configuration in line with the cluster's members, those first that can wait least: a node
- * whose seat was given to another one will never speak again. One at a time is made; none between two configurations.
+ * Returns the changes that make a configuration match the cluster state, most urgent first: replaced nodes never
+ * return, so their removal comes first. Changes are applied one at a time, and none during a joint configuration.
  */
 export function changesOf(membership: Membership, state: ClusterState, group: GroupId): SeatChange[] {
   const { clusterId, members } = state;
-  // Before the founding record has taken effect the state names no members.
+  // The state has no members until the founding record is applied.
   if (clusterId === '' || isJoint(membership)) return [];
   const stream = streamOf(state, group);
-  // Nothing is known of it yet, or it was deleted and is about to end here.
+  // The stream is not known here yet, or it was deleted and its replica is about to be removed.
   if (stream === undefined && group !== CLUSTER_GROUP) return [];
   const wanted = members.filter(
     ({ actor, isLeaving }) => isLeaving !== true && (stream === undefined || isHeldBy(stream, actor)),

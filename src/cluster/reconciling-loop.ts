@@ -2,10 +2,10 @@ import { FlotillaError, LIMITS } from '../base/index.js';
 import type { Clock, Logger, Timer } from '../raft-group/index.js';
 import type { StreamGroup } from '../stream/index.js';
 
-/** What a step has come to. `done`: there may be more to do; `later`: it waits for what nobody tells of. */
+/** `done`: made progress, so run again. `nothing`: idle. `later`: blocked on something that must be polled. */
 export type StepOutcome = 'done' | 'nothing' | 'later';
 
-/** The answer to a question; false where it does not come in time, or fails: it is asked again later. */
+/** Resolves to the result of `ask`, or to false if it times out or fails with a FlotillaError. */
 export function isTrueInTime(clock: Clock, ask: () => Promise<boolean>): Promise<boolean> {
   return new Promise((resolve, reject) => {
     const timer = clock.after(LIMITS.readIndexTimeoutMs, () => resolve(false));
@@ -24,7 +24,7 @@ export interface LeaderLoopOptions extends ReconcilingLoopOptions {
   readonly group: Pick<StreamGroup, 'role' | 'roleChanged'>;
 }
 
-/** Brings something in line with something else, step by step, when {@link check} is called and until all is done. */
+/** A control loop that runs steps after each {@link check} until no work is left. */
 export abstract class ReconcilingLoop {
   private readonly loop: ReconcilingLoopOptions;
   private readonly ending = new AbortController();
@@ -36,10 +36,10 @@ export abstract class ReconcilingLoop {
     this.loop = options;
   }
 
-  /** One step at a time. Where it rejects with a FlotillaError, it is tried again a while later. */
+  /** Steps never overlap. A step that rejects with a FlotillaError is retried after a delay. */
   protected abstract step(): Promise<StepOutcome>;
 
-  /** Whether it is for this node to do it now. */
+  /** Whether this node should currently run the loop. */
   protected get isInCharge(): boolean {
     return true;
   }
@@ -61,18 +61,18 @@ export abstract class ReconcilingLoop {
     this.retry?.cancel();
   }
 
-  /** Something may be to be done that was not before. */
+  /** Requests a step, because there may be new work. */
   check(): void {
     this.isNews = true;
     this.running ??= this.run();
   }
 
-  /** The same, where there is no hurry: many such calls lead to one look. */
+  /** Like {@link check}, but delayed, so that many calls result in one step. */
   protected checkLater(): void {
     if (this.retry === undefined) this.planRetry();
   }
 
-  /** Resolves when what there was to do is done, or waits for another attempt. */
+  /** Resolves when the loop has no work left or is waiting to retry. */
   async idle(): Promise<void> {
     await this.running;
   }
@@ -82,7 +82,7 @@ export abstract class ReconcilingLoop {
   }
 
   private async run(): Promise<void> {
-    // Its caller may be in the midst of a turn.
+    // Defer, because the caller may be inside a Raft group's turn.
     await Promise.resolve();
     while (this.isDue) {
       this.isNews = false;
@@ -98,7 +98,7 @@ export abstract class ReconcilingLoop {
       return await this.step();
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
-      // Another change is under way, a majority is away, or another node leads by now.
+      // Another change is in progress, a majority is unreachable, or leadership has moved.
       this.loop.logger.debug({ reason: error.message }, 'failed to reconcile the cluster; will retry');
       return 'later';
     }
@@ -114,7 +114,7 @@ export abstract class ReconcilingLoop {
   }
 }
 
-/** Work that belongs to whoever leads a group: it is looked for as well when the group's role or members change. */
+/** A loop that runs only on a Raft group's leader. It is also triggered when the group's role or members change. */
 export abstract class LeaderLoop extends ReconcilingLoop {
   private readonly led: LeaderLoopOptions['group'];
 

@@ -7,32 +7,32 @@ import type { Cluster } from './cluster.js';
 import { CLUSTER_GROUP } from './cluster.js';
 import { ReconcilingLoop, type ReconcilingLoopOptions, type StepOutcome } from './reconciling-loop.js';
 
-/** A group that has no members yet: it learns them from the log. */
+/** The initial membership of a replica that learns its members from the log. */
 export const NO_MEMBERS: Membership = { voters: [], outgoing: [], learners: [], members: [] };
 
 export interface ReplicaReconcilerOptions extends ReconcilingLoopOptions {
   readonly cluster: Pick<Cluster, 'state'> & { readonly group: Pick<Cluster['group'], 'confirmReadIndex'> };
   readonly self: Seat;
   readonly storage: GroupFolder;
-  /** The group is stored: takes part in it, unless it does so already. */
+  /** Starts a stored replica, unless it is already running. */
   readonly begin: (group: GroupId) => void;
-  /** Takes part in it no more: it is about to go from the disk. */
+  /** Stops a replica before it is deleted from disk. */
   readonly end: (group: GroupId) => void;
-  /** Whether this node still hears of a leader of the stream, or leads it. */
+  /** Whether this node is the stream's leader or still hears from one. */
   readonly takesPart: (group: GroupId) => boolean;
-  /** Whether the committed configuration of a stream names this node no more, as one that has it says. */
+  /** Whether another replica confirms that the stream's committed configuration no longer lists this node. */
   readonly isLetGo: (stream: CatalogueEntry) => Promise<boolean>;
   readonly onFatal: (error: unknown) => void;
 }
 
 /**
- * Makes the replicas that the catalogue gives this node, and removes those of streams that were deleted or have moved
- * away, also while it was not there. Each step can be repeated after a crash: a group is on the disk whole, or not at
- * all.
+ * Creates the replicas that the catalogue assigns to this node, and removes those of streams that were deleted or
+ * moved, including while the node was offline. Each step is safe to repeat after a crash, because replicas are created
+ * and deleted atomically.
  */
 export class ReplicaReconciler extends ReconcilingLoop {
   private readonly options: ReplicaReconcilerOptions;
-  /** Ended, and still stored. None may begin again: its log tells only what it held when it was opened. */
+  /** Replicas that are stopped but still on disk. They must not restart, because their recovered state is stale. */
   private readonly retiring = new Set<GroupId>();
 
   constructor(options: ReplicaReconcilerOptions) {
@@ -49,10 +49,10 @@ export class ReplicaReconciler extends ReconcilingLoop {
       for (const group of this.unwanted) this.options.end(group);
       for (const group of this.retiring) await this.retire(group);
       if (this.missing.length + this.abandoned.length === 0) return this.movedAway.length === 0 ? 'nothing' : 'later';
-      // This node may lag behind: a stream that was deleted must not begin anew.
+      // Catch up first, so that a stale catalogue cannot recreate a deleted stream.
       await cluster.group.confirmReadIndex();
       const made = await Promise.allSettled(this.missing.map((entry) => this.make(entry)));
-      // Also where a replica could not be made: what goes gives the disk space.
+      // Do this even if creating a replica failed, because it frees disk space.
       for (const entry of this.abandoned) if (await isLetGo(entry)) await this.retire(entry.group);
       for (const outcome of made) if (outcome.status === 'rejected') throw outcome.reason;
       return this.movedAway.length === 0 ? 'done' : 'later';
@@ -80,7 +80,7 @@ export class ReplicaReconciler extends ReconcilingLoop {
     });
   }
 
-  /** Also those that this node has restored, from the moment on at which they can be used. */
+  /** The streams with a replica on this node, including restored ones once their restore has finished. */
   private get stored(): readonly CatalogueEntry[] {
     const { cluster, storage } = this.options;
     const stored = new Set(storage.groups());
@@ -93,7 +93,7 @@ export class ReplicaReconciler extends ReconcilingLoop {
     return cluster.state.streams.filter((entry) => stored.has(entry.group) && !isHeldBy(entry, self.actor));
   }
 
-  /** Of those that have moved away, the ones that the others may do without by now. */
+  /** The moved replicas that no longer participate in their Raft group, and may be ready for deletion. */
   private get abandoned(): readonly CatalogueEntry[] {
     return this.movedAway.filter(({ group }) => !this.options.takesPart(group));
   }
@@ -129,8 +129,8 @@ export class ReplicaReconciler extends ReconcilingLoop {
 }
 
 /**
- * Groups of streams that there are no more. One that this node has not heard of yet is none of them: its group comes
- * after all that were given out so far.
+ * Returns the Raft groups of deleted streams. Groups that this node's catalogue does not know yet are excluded, because
+ * their ids are at least `nextGroup`.
  */
 export function leftOver(state: ClusterState, stored: readonly GroupId[]): GroupId[] {
   return stored.filter(
@@ -138,7 +138,7 @@ export function leftOver(state: ClusterState, stored: readonly GroupId[]): Group
   );
 }
 
-/** Before the first record; whoever comes later than the founders learns the members from the log. */
+/** Returns the initial membership of a new replica. Replicas other than the founders learn it from the log. */
 function membershipFor(self: Seat, placement: CatalogueEntry['placement']): Membership {
   const { founders = [], later = [] } = placement ?? {};
   if (later.includes(self.actor) || !founders.some((seat) => sameSeat(seat, self))) return NO_MEMBERS;

@@ -29,10 +29,10 @@ import { isTrueInTime, type ReconcilingLoop } from './reconciling-loop.js';
 import { RejoinReconciler } from './rejoin-reconciler.js';
 import { ReplicaReconciler } from './replica-reconciler.js';
 
-/** The kinds of state machine that a node's groups run, by the names that stand in their files. */
+/** The state machine kinds of a node's Raft groups, keyed by the name stored on disk. */
 export const MACHINES = { [CLUSTER_KIND.name]: CLUSTER_KIND, [STREAM_KIND.name]: STREAM_KIND };
 
-/** Every member has the group of the cluster and that of `default` from its first day on: those that are not stored. */
+/** Returns which of group 0 and the `default` stream are not stored. Every member must have both from the start. */
 export function missingGroups(stored: readonly GroupId[]): GroupId[] {
   return [CLUSTER_GROUP, DEFAULT_GROUP].filter((group) => !stored.includes(group));
 }
@@ -46,49 +46,46 @@ export class ClusterReplicaLost extends FlotillaError {
 
 export interface ReplicationOptions extends Omit<GroupHostOptions, 'self' | 'instance'> {
   readonly self: Speaker;
-  /** Has the group of the cluster, and those of streams. */
+  /** Stores group 0 and the Raft groups of streams. */
   readonly storage: StreamStorage & GroupFolder;
   readonly transport: NodeTransport;
-  /** What differs from group to group. */
+  /** Returns the options specific to one Raft group. */
   readonly hosted: (group: GroupId) => HostedStream;
 }
 
-/** What a node needs to bring the groups that it leads in line with the cluster. */
+/** The dependencies of a node's reconcilers. */
 export interface ReconcilingOptions {
-  /** What the cluster begins with, where it has no record yet. */
+  /** The initial cluster state, used if there is no founding record yet. */
   readonly founding: { readonly clusterId: string; readonly members: readonly Member[] };
   readonly links: {
-    /** Whether this node's link to this very node is open. */
+    /** Whether the link to this exact instance is open. */
     isLinkedWith(seat: Seat): boolean;
-    /** What the other nodes that are linked with this one say of themselves. */
+    /** Returns the addresses and versions that the connected peers report. */
     callers(): readonly Speaker[];
     pins?(): KeyPins;
-    /**
-     * Asks a member for {@link Replication.hasLetGo}. Absent: every stream is on every node, and nobody has to be
-     * asked.
-     */
+    /** Calls {@link Replication.hasLetGo} on another member. May be absent if every stream is on every node. */
     hasLetGo?(actor: ActorId, seat: Seat, group?: GroupId): Promise<boolean>;
   };
-  /** How long a member is gone before others get its replicas; absent: they never do. */
+  /** How long a member may be unreachable before its replicas are moved. If absent, they never are. */
   readonly replaceAfterMs?: number | undefined;
   readonly logger: Logger;
 }
 
-/** What brings the groups of a node in line with the cluster, and the cluster with its members. */
+/** The loops that reconcile a node's Raft groups with the cluster state, and that state with the members. */
 interface Reconcilers {
   readonly cluster: ClusterReconciler;
   readonly away: AwayReconciler;
   readonly replicas: ReplicaReconciler;
   readonly leaders: LeaderReconciler;
   readonly rejoin: RejoinReconciler;
-  /** Of each group that the node has. */
+  /** One for each Raft group on this node. */
   readonly memberships: Map<GroupId, MembershipReconciler>;
   readonly membershipOf: (group: StreamGroup) => MembershipReconciler;
 }
 
 /**
- * What a node does between its ports, which are storage, transport, clock and random numbers: it takes part in the
- * groups that the catalogue of the cluster gives it, and brings those that it leads in line with the members.
+ * The core of a node, on top of its storage, transport, clock and randomness. It runs the replicas that the catalogue
+ * assigns to it, and reconciles the configurations of the Raft groups that it leads.
  */
 export class Replication {
   readonly groups: GroupHost;
@@ -105,8 +102,8 @@ export class Replication {
     this.cluster = new Cluster({ group: this.groups.add(this.hosted(CLUSTER_GROUP), { kind: CLUSTER_KIND }), clock });
     const time = streamClock && { clock: streamClock, deadlines: new Deadlines(streamClock, Number.POSITIVE_INFINITY) };
     this.streams = new StreamHost({ ...options, ...time, groups: this.groups });
-    // Streams go on without a leader of the cluster. Only a stream of which a crash has made this node forget waits for
-    // the catalogue, which has its first settings.
+    // Start the stored streams without waiting for a leader of group 0. Only a stream that is missing from the local
+    // catalogue after a crash must wait, because the catalogue has its initial settings.
     const { state } = this.cluster;
     for (const group of storage.groups()) {
       const entry = streamOf(state, group);
@@ -127,14 +124,14 @@ export class Replication {
     });
   }
 
-  /** Takes part in all groups from now on. */
+  /** Starts all Raft groups. */
   start(): void {
     this.groups.start();
   }
 
   /**
-   * From now on the state of the cluster is kept in line with what members say of themselves, the groups of this node
-   * with the catalogue, and the configurations of all groups with the members, as far as this node leads them.
+   * Starts the reconcilers. They keep this node's replicas in sync with the catalogue and, for the Raft groups that it
+   * leads, keep the cluster state and the configurations in sync with the members.
    */
   reconcile(options: ReconcilingOptions): void {
     const { cluster, streams } = this;
@@ -154,14 +151,14 @@ export class Replication {
     for (const reconciler of this.allReconcilers) reconciler.start();
   }
 
-  /** A peer has said what it is and where. */
+  /** Called when a peer has reported its address and versions. */
   peerCalled(): void {
     this.reconcilers?.cluster.check();
   }
 
   /**
-   * The stream of this name, by the catalogue. Undefined where this node knows of none, or does not take part in it:
-   * see {@link catchUp}.
+   * Looks up a stream by its name in the catalogue. Returns undefined if this node does not know it or has no replica.
+   * See {@link catchUp}.
    */
   streamNamed(name: string): Stream | undefined {
     const entry = this.cluster.streamNamed(name);
@@ -169,8 +166,8 @@ export class Replication {
   }
 
   /**
-   * Resolves when this node knows all streams that were made before, and has those that it is to have, unless that
-   * fails and is tried again. Rejects with NO_LEADER where no majority of the cluster answers.
+   * Resolves when this node knows all previously created streams and has created its replicas, except for any that
+   * failed and await a retry. Rejects with NO_LEADER if no majority of the cluster responds.
    */
   async catchUp(): Promise<void> {
     await this.cluster.group.confirmReadIndex();
@@ -178,11 +175,11 @@ export class Replication {
   }
 
   /**
-   * Whether this node has all the groups that it is to have, with their latest members, and none of them names another
-   * node any more; `only`: whether that holds for this group.
+   * Whether this node has all of its assigned replicas, they are up to date, and none of them lists `seat`. If `only`
+   * is set, checks only that Raft group.
    */
   async hasLetGo(seat: Seat, only?: GroupId): Promise<boolean> {
-    // Nodes that ask each other about one group must not wait for each other's questions to end.
+    // Skip this for a single group, or two nodes that query each other could deadlock.
     if (only === undefined) await this.catchUp();
     const { cluster, streams } = this;
     const { self, clock } = this.options;
@@ -196,11 +193,11 @@ export class Replication {
     return isHere && (await haveLetGo(groups, seat, clock));
   }
 
-  /** Whether a majority of a stream confirms a leader. May reject where none does. */
+  /** Whether a majority of the stream confirms a leader. May reject instead of returning false. */
   async hasMajority(entry: CatalogueEntry, links: ReconcilingOptions['links']): Promise<boolean> {
     const here = this.streams.get(entry.group)?.group;
     if (here?.leader !== undefined) return await here.confirmReadIndex().then(() => true);
-    // The stream may go on without this node, which another member says only once a majority has confirmed it.
+    // The stream may have removed this node. Another replica reports that only after a majority confirms it.
     const { self } = this.options;
     const holder = this.cluster.state.members.find(
       (member) => member.actor !== self.actor && isHeldBy(entry, member.actor) && links.isLinkedWith(member),
@@ -208,7 +205,7 @@ export class Replication {
     return holder !== undefined && (await links.hasLetGo?.(holder.actor, self, entry.group)) === true;
   }
 
-  /** Those that have ever been placed on a member: one without a majority must not hold up the others' leaving. */
+  /** Returns the streams ever placed on a member, so that an unrelated stream without a majority cannot block it. */
   private streamsNaming({ actor }: Seat): CatalogueEntry[] {
     return this.cluster.state.streams.filter((entry) => mayName(entry, actor));
   }
@@ -219,7 +216,7 @@ export class Replication {
     return replica !== undefined && (replica.members.takesPart || replica.divergence !== undefined);
   }
 
-  /** Whether the others do without this node's replica of a stream, as one of them says. */
+  /** Whether another replica confirms that the stream no longer needs this node's replica. */
   private async isDispensable(
     { group, placement }: CatalogueEntry,
     links: ReconcilingOptions['links'],
@@ -231,13 +228,13 @@ export class Replication {
     const { index, checksum } = here.tail;
     const { self, clock } = this.options;
     const isLetGo = await isTrueInTime(clock, async () => (await links.hasLetGo?.(holder.actor, self, group)) === true);
-    // Where the stream has come back to this node meanwhile, it may have acknowledged records again.
+    // Recheck locally, because the stream may have moved back here and this replica may have acknowledged records.
     return isLetGo && here.tail.index === index && here.tail.checksum === checksum && !this.takesPart(group);
   }
 
   /**
-   * Whether the streams do without a node. One that leaves stays in group 0 until no stream needs it. One that
-   * was replaced never speaks again: its successor must not wait for a stream that has lost its majority with it.
+   * Whether the streams have removed a node. A leaving node stays in group 0 until no stream needs it. A replaced node
+   * never returns, so its successor must not wait for a stream that lost its majority along with it.
    */
   private async isLetGo(seat: Seat, options: ReconcilingOptions): Promise<boolean> {
     const { clock } = this.options;
@@ -252,7 +249,7 @@ export class Replication {
     return (await this.isLetGoElsewhere(seat, options)) && (await this.hasLetGo(seat));
   }
 
-  /** Of the streams that this node does not have, each is answered for by one that has it. */
+  /** Checks the streams that have no replica on this node, by asking a member that has one. */
   private async isLetGoElsewhere(seat: Seat, { links }: ReconcilingOptions): Promise<boolean> {
     const { members } = this.cluster.state;
     const { self, clock } = this.options;

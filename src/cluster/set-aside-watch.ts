@@ -7,7 +7,7 @@ import { isTrueInTime, ReconcilingLoop, type ReconcilingLoopOptions, type StepOu
 /** A directory of quarantined replicas. */
 interface Folder {
   readonly path: string;
-  /** Undefined where the folder can't be read. */
+  /** Undefined if the directory cannot be read. */
   readonly groups: readonly GroupId[] | undefined;
 }
 
@@ -21,15 +21,15 @@ export interface SetAsideWatchOptions extends ReconcilingLoopOptions {
 const GUIDE = 'see "Quarantined data" in docs/operations/recovery.md';
 
 /**
- * Tells the operator which streams may depend on the data that this node has set aside, until that is removed. A stream
- * whose majority confirms a leader has all that it acknowledged. The number of its replicas would not tell: it may have
- * been moving, or have lost another one.
+ * Warns the operator about streams that may depend on this node's quarantined data, until that data is removed. A
+ * stream is safe if a majority confirms a leader, because it then has all acknowledged events. Its replica count is not
+ * enough, since it may have been moving or have lost another replica.
  */
 export class SetAsideWatch extends ReconcilingLoop {
-  /** One for each folder. */
+  /** One warning per quarantine directory. */
   warnings: readonly string[] = [];
   private readonly options: SetAsideWatchOptions;
-  /** These groups are not asked again, because the question wakes them. */
+  /** Raft groups with a confirmed majority. They are not checked again, because each check wakes them. */
   private readonly confirmed = new Set<GroupId>();
   private readonly asking = new Semaphore(LIMITS.setAsideStreamsAsked);
 
@@ -50,7 +50,7 @@ export class SetAsideWatch extends ReconcilingLoop {
 
   protected override async step(): Promise<StepOutcome> {
     const folders = await this.options.folders();
-    // The answers may take long, or never come.
+    // Warn before the checks, which may be slow or never succeed.
     if (this.warnings.length !== folders.length) this.tell(folders);
     if (folders.length === 0) return 'nothing';
     const { cluster, hasMajority } = this.options;
@@ -68,7 +68,7 @@ export class SetAsideWatch extends ReconcilingLoop {
     if (await isTrueInTime(this.options.clock, ask)) this.confirmed.add(group);
   }
 
-  /** Undefined where that is not known: in a catalogue that lags behind, a stream looks as if it was deleted. */
+  /** Returns undefined until group 0 is confirmed, because a stale catalogue makes streams look deleted. */
   private unconfirmedIn({ groups }: Folder): CatalogueEntry[] | undefined {
     if (!this.confirmed.has(CLUSTER_GROUP)) return undefined;
     const { state } = this.options.cluster;
