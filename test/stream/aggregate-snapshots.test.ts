@@ -37,7 +37,7 @@ class Harness {
     return await call;
   }
 
-  /** Appends an event, and returns a snapshot of it. */
+  /** Appends an event and returns an aggregate snapshot that covers it. */
   async snapshot(key: number, bytes = 10): Promise<AggregateSnapshot> {
     const body = packBody([{ namespace: '/a', data: Buffer.from('x') }]);
     const { firstCounter, actor, index } = await this.run(this.stream.submit(body));
@@ -65,7 +65,7 @@ class Harness {
   }
 }
 
-test('the size limit holds for concurrent saves, and after a restart or a discard', async () => {
+test('the snapshot size limit holds for concurrent saves, and after a restart or a discard', async () => {
   const harness = await Harness.start({ maxBytes: 100_000 });
   const snapshot = await harness.snapshot(0, 30_000);
   const saves = Array.from({ length: 20 }, (_, key) =>
@@ -81,7 +81,7 @@ test('the size limit holds for concurrent saves, and after a restart or a discar
   assert.equal(harness.stream.first.firstCounter, 1);
 });
 
-test('small snapshots count with their index copies, and retention releases their space gradually', async () => {
+test('index copies of small snapshots count toward the limit, and retention frees their space gradually', async () => {
   const harness = await Harness.start({ maxBytes: 220_000 });
   const fillUp = async (): Promise<number> => {
     let saved = 0;
@@ -98,7 +98,7 @@ test('small snapshots count with their index copies, and retention releases thei
   assert.ok(saved >= 47 && saved <= 50, `${saved} snapshots were saved`);
 });
 
-test('a stream with max-events has room for the largest snapshot of each event', async () => {
+test('maxEvents allows one maximum-size snapshot per retained event', async () => {
   const harness = await Harness.start({ maxEvents: 1 });
   const snapshot = await harness.snapshot(0, 600_000);
   assert.equal(await harness.save(snapshot), 'saved');

@@ -1,4 +1,4 @@
-/** Conditions of appends: of several that exclude each other one goes in, whichever node takes them in. */
+/** Append conditions: of several conflicting appends, exactly one commits, whichever node receives them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, logIndex } from '../../src/base/index.js';
@@ -28,7 +28,7 @@ async function submitted(cluster: TestCluster, at: number, namespace: string, te
   return place(fate);
 }
 
-test('of appends at all nodes that exclude each other exactly one goes in', async () => {
+test('commits exactly one of several conflicting appends sent to different nodes', async () => {
   const cluster = await elected();
   const fates = [1, 2, 3, 1, 2, 3].map((at) => fateOf(cluster.stream(at).submit(body('/user/ann'), none('/user/ann'))));
   await cluster.commitIsKnown();
@@ -43,7 +43,7 @@ test('of appends at all nodes that exclude each other exactly one goes in', asyn
   assert.equal(await submitted(cluster, 2, '/user/bob', none('/user/bob', '/user/b*')), '2');
 });
 
-test('a condition looks behind an event, for some types, and all of several must hold', async () => {
+test('a condition can be limited to later events or to types, and all conditions must hold', async () => {
   const cluster = await elected();
   const made = fateOf(cluster.stream(1).submit(body('/course/1', 'made')));
   await cluster.commitIsKnown();
@@ -59,9 +59,9 @@ test('a condition looks behind an event, for some types, and all of several must
 });
 const failed = 'CONDITION_FAILED';
 
-test('nothing is refused for an event that is not committed; where that never is, the other goes in', async () => {
+test('does not fail a condition because of an uncommitted event', async () => {
   const cluster = await elected();
-  // The first stands in the leader's log only.
+  // The first append only reaches the isolated leader's log.
   cluster.cut(1);
   const first = fateOf(cluster.stream(1).submit(body('/once'), none('/once')));
   const second = fateOf(cluster.stream(1).submit(body('/once'), none('/once')));
@@ -75,17 +75,17 @@ test('nothing is refused for an event that is not committed; where that never is
   assert.equal(await submitted(cluster, 1, '/once', none('/once')), failed);
 });
 
-test('a batch that is in the stream has its ids again, though its own event breaks its condition now', async () => {
+test('a retried batch keeps its ids even though its own event now violates its condition', async () => {
   const cluster = await elected();
   const stamp = { producer: 5, epoch: 1, sequence: 1, bornAfter: logIndex(0) };
   for (const at of [2, 1, 3]) assert.equal(await submitted(cluster, at, '/once', { ...none('/once'), stamp }), '1');
   const next = { ...stamp, sequence: 2 };
   assert.equal(await submitted(cluster, 2, '/once', { ...none('/once'), stamp: next }), failed);
-  // Its number is still free.
+  // The rejected batch did not use up its sequence number.
   assert.equal(await submitted(cluster, 2, '/twice', { ...none('/twice'), stamp: next }), '2');
 });
 
-test('what retention took breaks nothing, and nobody can look behind an event that it took', async () => {
+test('conditions ignore removed events, and fail with POSITION_REMOVED if `after` names one', async () => {
   const cluster = new TestCluster();
   await cluster.elect(1);
   for (const namespace of ['/old', '/b', '/c', '/d']) await submitted(cluster, 1, namespace);

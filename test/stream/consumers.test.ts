@@ -1,4 +1,4 @@
-/** Consumer groups on nodes in memory: what their members are given, whatever becomes of it. */
+/** Consumer group delivery on in-memory nodes, including retries and failovers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError, LIMITS } from '../../src/base/index.js';
@@ -11,7 +11,7 @@ import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 const MiB = 2 ** 20;
 const NOTHING = { acknowledged: [], refused: [], extended: [] };
 
-/** Makes the group `a`, of which the first node leads the stream. */
+/** Returns a cluster with the consumer group `a`, whose stream is led by node 1. */
 async function withGroup(settings: Partial<GroupSettings> = {}): Promise<TestCluster> {
   const cluster = new TestCluster();
   await cluster.elect(1);
@@ -46,7 +46,7 @@ async function join(cluster: TestCluster, leader: number, credit: number, group 
   return { seat, deliveries };
 }
 
-/** Of events without data, in a thousand namespaces. */
+/** Like `withGroup`, with a backlog of `count` empty events spread over 1,000 namespaces. */
 async function withBacklog(count: number, settings: Partial<GroupSettings>): Promise<TestCluster> {
   const cluster = await withGroup(settings);
   const data = new Uint8Array(0);
@@ -56,22 +56,22 @@ async function withBacklog(count: number, settings: Partial<GroupSettings>): Pro
   return cluster;
 }
 
-test('a group reads no further while enough events wait for a member, and goes on when they are taken', async () => {
+test('a consumer group stops reading while its buffer is full and resumes as events are delivered', async () => {
   const cluster = await withBacklog(100_000, { order: 'none' });
   const { groupMemory } = cluster.stream(1).consumers['options'].budget;
   await join(cluster, 1, 0);
   assert.ok(groupMemory.bytes < LIMITS.groupBytes, `${groupMemory.bytes} bytes are held`);
-  // None of them answers: together they take more than the first read has brought.
+  // No consumer acknowledges anything, and together they take more events than the first read returned.
   for (let members = 0; members < 20; members++)
     assert.equal((await join(cluster, 1, LIMITS.groupMemberEvents)).deliveries.length, LIMITS.groupMemberEvents);
 });
 
-test('a backlog of more events than may be open comes whole, once there is room for it', async () => {
+test('delivers a whole backlog that exceeds the limit on open events', async () => {
   const count = LIMITS.groupEvents + 40_000;
-  // Most events wait for the one before them in their namespace, so that the group reads as far as it may.
+  // Most events wait for their predecessor in the same namespace, so the consumer group reads up to its limit.
   const cluster = await withBacklog(count, { order: 'namespace' });
   const total = cluster.stream(1).state.nextCounter - 1;
-  // Until it takes some, as much is read as may wait.
+  // Join without credit, so that the consumer group fills its buffer first.
   const { seat, deliveries } = await join(cluster, 1, 0);
   let answered = 0;
   while (answered < total) {
@@ -86,7 +86,7 @@ test('a backlog of more events than may be open comes whole, once there is room 
   assert.equal(new Set(deliveries.map(({ event }) => event.id.counter)).size, total);
 });
 
-test('members hold no more events than the group may have in flight, all together and each', async () => {
+test('enforces the in-flight limits per consumer group and per consumer', async () => {
   const cluster = await withGroup({ order: 'none', maxInFlight: 5, maxInFlightPerMember: 3 });
   void cluster.stream(1).submit(batch(20));
   await cluster.commitIsKnown();
@@ -101,7 +101,7 @@ test('members hold no more events than the group may have in flight, all togethe
   assert.equal(one.deliveries.length + other.deliveries.length, 6, 'another one has its place');
 });
 
-test('many groups with members that do not answer hold little, and nothing once those have left', async () => {
+test('limits the memory of many consumer groups with unresponsive consumers, and frees it when they leave', async () => {
   const cluster = await withGroup();
   const large = packBody([{ namespace: '/a', data: new Uint8Array(MiB) }]);
   for (let sent = 0; sent < 20; sent++) void cluster.stream(1).submit(large);
@@ -122,7 +122,7 @@ test('many groups with members that do not answer hold little, and nothing once 
   assert.equal(next.deliveries.length, 1);
 });
 
-test('a message that answers twice for one event is refused, and the event is still with its member', async () => {
+test('rejects a settlement that lists a delivery twice, and leaves the event with its consumer', async () => {
   const cluster = await withGroup();
   void cluster.stream(1).submit(batch(1));
   await cluster.commitIsKnown();
@@ -138,7 +138,7 @@ test('a message that answers twice for one event is refused, and the event is st
   assert.equal(cluster.stream(1).state.groups.get('a')?.acknowledged, 1);
 });
 
-test('parked events that are replayed come again as they were, once, under whichever leader', async () => {
+test('replays parked events unchanged, and redelivers only unacknowledged ones after a failover', async () => {
   const cluster = await withGroup();
   const metadata = new Map([['source', 'till']]);
   void cluster.stream(1).submit(
@@ -173,7 +173,7 @@ test('parked events that are replayed come again as they were, once, under which
     again.map(({ attempt }) => attempt),
     [1, 1, 1],
   );
-  // One of them is done; the others are with the member when its leader dies.
+  // Acknowledge one event. The other two are still in flight when the leader crashes.
   const settled = member.seat.settle({ ...NOTHING, acknowledged: [again[1]?.id ?? 0] });
   await cluster.commitIsKnown();
   await settled;
@@ -190,7 +190,7 @@ test('parked events that are replayed come again as they were, once, under which
   assert.deepEqual([state()?.replays, state()?.replaying, state()?.parked, state()?.acknowledged], [[], 0, 0, 3]);
 });
 
-test('what waits for its next attempt goes on waiting under another leader, and holds its namespace back', async () => {
+test('a retry delay survives a failover and keeps blocking its namespace', async () => {
   const cluster = await withGroup();
   void cluster
     .stream(1)
@@ -209,7 +209,7 @@ test('what waits for its next attempt goes on waiting under another leader, and 
   assert.deepEqual(data(), ['2 1', '0 2']);
 });
 
-test('a pause does not grow under another leader where the clock of the former one was ahead', async () => {
+test("a retry delay does not grow after a failover if the old leader's clock was ahead", async () => {
   const cluster = await withGroup();
   void cluster.stream(1).submit(batch(1));
   await cluster.commitIsKnown();
@@ -225,7 +225,7 @@ test('a pause does not grow under another leader where the clock of the former o
   assert.equal(next.deliveries[0]?.attempt, 2);
 });
 
-test('a group passes events that its filter leaves out, although no member has anything to answer', async () => {
+test("a consumer group's position advances past filtered events without any acknowledgement", async () => {
   const cluster = await withGroup({ filter: { ...GROUP_SETTINGS.filter, globs: ['/none'] } });
   await join(cluster, 1, 1);
   void cluster.stream(1).submit(batch(5));
@@ -237,7 +237,7 @@ test('a group passes events that its filter leaves out, although no member has a
   assert.equal(cluster.stream(1).group.commitIndex, commitIndex, 'an idle group writes nothing');
 });
 
-test('a retry and a parking are confirmed only once they are committed', async () => {
+test('confirms a retry or a park only after it is committed', async () => {
   const cluster = await withGroup({ order: 'none' });
   void cluster.stream(1).submit(batch(2));
   await cluster.commitIsKnown();
@@ -252,7 +252,7 @@ test('a retry and a parking are confirmed only once they are committed', async (
   }
 });
 
-test('a member that joins after a read of the log has failed gets the events', async (context) => {
+test('delivers events to a consumer that joins after a failed log read', async (context) => {
   const cluster = await withGroup();
   void cluster.stream(1).submit(batch(1));
   await cluster.commitIsKnown();
@@ -262,12 +262,12 @@ test('a member that joins after a read of the log has failed gets the events', a
   assert.equal((await join(cluster, 1, 1)).deliveries.length, 1);
 });
 
-test('an event whose answer waits behind a change of its group is not delivered again meanwhile', async () => {
+test('does not redeliver an event whose acknowledgement is pending during a consumer group change', async () => {
   const cluster = await withGroup();
   const { consumers } = cluster.stream(1);
   void cluster.stream(1).submit(batch(1));
   await cluster.commitIsKnown();
-  // As a condition does that has to be looked up on the disk.
+  // Delay the append, as a condition that needs a disk lookup would.
   let goOn = (): void => undefined;
   const held = new Promise<void>((resolve) => {
     goOn = resolve;
@@ -285,7 +285,7 @@ test('an event whose answer waits behind a change of its group is not delivered 
   assert.equal((await join(cluster, 1, 1)).deliveries.length, 0);
 });
 
-test('groups that are stuck with many small events leave memory to others', async () => {
+test('consumer groups that are stuck on many small events leave memory for others', async () => {
   const cluster = await withGroup();
   const data = new Uint8Array(0);
   void cluster.stream(1).submit(packBody(Array.from({ length: 50_000 }, () => ({ namespace: '/a', data }))));
@@ -295,7 +295,7 @@ test('groups that are stuck with many small events leave memory to others', asyn
   }
 });
 
-test('a pull that is given up takes no event, and one that has waited for long has a whole lease', async () => {
+test('an aborted pull takes no event, and a long-waiting pull gets a full lease', async () => {
   const cluster = await withGroup({ ackTimeoutMs: 3000 });
   const { consumers } = cluster.stream(1);
   const gone = new AbortController();

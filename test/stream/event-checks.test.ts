@@ -1,4 +1,4 @@
-/** Events are held against the schemas of their stream by its leader, whichever node takes them in. */
+/** The leader validates events against the stream's schemas, whichever node receives them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
@@ -36,7 +36,7 @@ async function submitted(cluster: TestCluster, at: number, ...event: Parameters<
   return told(fate);
 }
 
-/** The distinct ones of each batch. */
+/** Returns the distinct namespaces of each committed batch, in log order. */
 async function namespacesOf(cluster: TestCluster): Promise<string[]> {
   const records = await cluster.recordsOf(3, cluster.stream(3).group.commitIndex);
   return records
@@ -44,7 +44,7 @@ async function namespacesOf(cluster: TestCluster): Promise<string[]> {
     .flatMap((record) => batchesOf(record).flatMap((each) => [...openStoredBatch(each).namespaces]));
 }
 
-test('what breaks a schema is refused at every node, and what no schema is for goes in', async () => {
+test('rejects schema violations through every node and accepts events that have no schema', async () => {
   const cluster = await elected();
   assert.equal(await submitted(cluster, 1, '/orders/1', 'anything'), '1');
   await setSchema(cluster, '/orders/**', ORDER);
@@ -60,7 +60,7 @@ test('what breaks a schema is refused at every node, and what no schema is for g
   assert.equal(await submitted(cluster, 2, '/orders/1', 'anything'), '5');
 });
 
-test('the refusal names the event, the place and the schema, and nothing of the batch is appended', async () => {
+test('a schema error names the event, the JSON path and the schema, and the whole batch is rejected', async () => {
   const cluster = await elected();
   await setSchema(cluster, '/orders/**', ORDER);
   const good = { namespace: '/orders/1', data: Buffer.from('{"total":1}') };
@@ -78,11 +78,11 @@ test('the refusal names the event, the place and the schema, and nothing of the 
   assert.deepEqual(await cluster.eventsOf(2), []);
 });
 
-test('a change of the schemas is in force for all that stands behind it, and batches keep their order', async () => {
+test('a schema change applies only to later batches and does not reorder batches', async () => {
   const cluster = await elected();
   const stream = cluster.stream(1);
   const before = [1, 2].map((sequence) => fateOf(stream.submit(body('/orders/1', 'text'), stamped(sequence))));
-  // All of it in one turn: none of it has taken effect when the rest is looked at.
+  // Submit more batches while the change is proposed but not yet committed.
   const changed = fateOf(stream.changeSettings({}, { schemas: [{ glob: '/orders/**', schema: ORDER }] }));
   await cluster.turn();
   const behind = [3, 4, 5].map((sequence) =>
@@ -91,14 +91,14 @@ test('a change of the schemas is in force for all that stands behind it, and bat
   await cluster.commitIsKnown();
   assert.deepEqual([...before, ...behind].map(told), ['1', '2', '3', '4', '5']);
   assert.equal(changed.state, 'resolved');
-  // Sent again, it is where it was, though it would not be taken now.
+  // A retried batch keeps its position, although it would be invalid now.
   const again = fateOf(stream.submit(body('/orders/1', 'text'), stamped(2)));
   const next = fateOf(stream.submit(body('/orders/1', 'text'), stamped(6)));
   await cluster.commitIsKnown();
   assert.deepEqual([told(again), told(next)], ['2', 'SCHEMA_VIOLATION']);
 });
 
-test('a new leader asks for the same from its first event on', async () => {
+test('a new leader enforces the schemas from its first event', async () => {
   const cluster = await elected();
   await setSchema(cluster, '/orders/**', ORDER);
   cluster.crash(1);
@@ -109,7 +109,7 @@ test('a new leader asks for the same from its first event on', async () => {
   assert.equal(await submitted(cluster, 3, '/orders/1', '{"total":1}'), '1');
 });
 
-test('a schema that is none is refused, and nothing changes', async () => {
+test('rejects an invalid schema or glob without changing any setting', async () => {
   const cluster = await elected();
   const change = (glob: string, schema: string) =>
     cluster.stream(1).changeSettings({ maxEvents: 5 }, { schemas: [{ glob, schema }] });
@@ -123,7 +123,7 @@ test('a schema that is none is refused, and nothing changes', async () => {
   assert.deepEqual([cluster.stream(1).state.validation, cluster.stream(1).state.settings], [undefined, undefined]);
 });
 
-test('a dead letter stands at the place of its event, once, and the producer is told', async () => {
+test("a dead letter takes its event's position, is stored once, and is reported to the producer", async () => {
   const cluster = await elected();
   const set = (deadLetters: boolean) => cluster.stream(1).changeSettings({}, { deadLetters });
   await setSchema(cluster, '/orders/**', ORDER);
@@ -143,7 +143,7 @@ test('a dead letter stands at the place of its event, once, and the producer is 
   assert.deepEqual(await submit(2), [1, [1, 2]]);
   const inStream = ['/orders/0', '/$dead/orders/1', '/$dead/orders/2'];
   assert.deepEqual(await namespacesOf(cluster), inStream);
-  // Sent again by way of another node, also when something else is asked for.
+  // Retries through other nodes return the same result, even after the schema has changed.
   assert.deepEqual(await submit(3), [1, [1, 2]]);
   await setSchema(cluster, '/orders/**', 'false');
   assert.deepEqual(await submit(1), [1, [1, 2]]);
@@ -152,7 +152,7 @@ test('a dead letter stands at the place of its event, once, and the producer is 
   assert.deepEqual(await namespacesOf(cluster), inStream);
 });
 
-test('an event without a namespace is refused, or kept as a dead letter, whichever node takes it in', async () => {
+test('rejects or dead-letters an event without a namespace, whichever node receives it', async () => {
   const cluster = await elected();
   const set = async (changes: ValidationChanges): Promise<void> => {
     const changed = cluster.stream(1).changeSettings({}, changes);
@@ -178,7 +178,7 @@ test('an event without a namespace is refused, or kept as a dead letter, whichev
 const NO_DATA = new Uint8Array(0);
 const NAMELESS = { namespace: '', data: Buffer.from('lost') };
 
-test('a stream that has a writer takes events of the last holder of that name, and its own', async () => {
+test('a stream with a writer accepts events only from the latest producer with that name', async () => {
   const cluster = await elected();
   const stream = cluster.stream(1);
   const done = async <Value>(result: Promise<Value>): Promise<Value> => {
@@ -197,7 +197,7 @@ test('a stream that has a writer takes events of the last holder of that name, a
   assert.equal(await submitted(cluster, 2, '/a', 'x'), 'PERMISSION_DENIED');
   const holder = await done(stream.openProducer('import'));
   assert.deepEqual([await append(1, former, 2), await append(1, holder, 2)], ['PERMISSION_DENIED', '2']);
-  // It is known first, whoever may append now.
+  // Deduplication runs before the writer check, so a retried batch still succeeds.
   await done(stream.changeSettings({}, { writer: 'other' }));
   assert.deepEqual([await append(3, holder, 2), await append(3, holder, 3)], ['2', 'PERMISSION_DENIED']);
   await done(stream.changeSettings({}, { writer: '' }));
@@ -205,7 +205,7 @@ test('a stream that has a writer takes events of the last holder of that name, a
   assert.equal(stream.state.validation, undefined);
 });
 
-test('more dead letters than a batch may have are refused with it', async () => {
+test('rejects a batch that exceeds the limit on dead letters', async () => {
   const cluster = await elected();
   await setSchema(cluster, '/**/*', 'false');
   const on = cluster.stream(1).changeSettings({}, { deadLetters: true });

@@ -8,7 +8,7 @@ import { batch, SETTINGS, TestCluster, type TestClusterOptions } from '../suppor
 
 const GROUPS = 20;
 
-/** All groups have a leader, and have quiesced. */
+/** Returns a cluster in which every Raft group has a leader and has quiesced. */
 async function quiesced(streams = GROUPS, options: TestClusterOptions = { random: seededRandom(1) }) {
   const cluster = new TestCluster({ streams, quiescence: true, ...options });
   await cluster.advanceUntil('every group has a leader', 5000, () => cluster.allLed);
@@ -16,7 +16,7 @@ async function quiesced(streams = GROUPS, options: TestClusterOptions = { random
   return cluster;
 }
 
-test('each group elects, takes writes and commits by itself', async () => {
+test('each Raft group elects a leader and commits writes independently', async () => {
   const cluster = await quiesced();
   const fates = cluster.streams.map((group) => fateOf(cluster.stream(1 + (group % 3), group).submit(batch())));
   await cluster.settle();
@@ -28,7 +28,7 @@ test('each group elects, takes writes and commits by itself', async () => {
   for (const group of cluster.streams) assert.equal(cluster.stream(1, group).group.commitIndex, 2);
 });
 
-test('a message of a group that is not here is dropped and counted; a batch for one was not proposed', async () => {
+test('drops and counts messages for an unknown Raft group, and rejects its batches with NOT_LEADER', async () => {
   const cluster = await quiesced(2);
   const { groups, streams, unknownGroups } = cluster.node(1);
   groups.onMessage(actorId(2), groupId(99), { type: 'timeout-now', term: term(1) }, []);
@@ -36,7 +36,7 @@ test('a message of a group that is not here is dropped and counted; a batch for 
   await assert.rejects(streams.onForward(actorId(2), groupId(99), { body: batch() }), { code: 'NOT_LEADER' });
 });
 
-test('however many groups have quiesced, a node has one timer, and says only that it is up', async () => {
+test('a node whose Raft groups have all quiesced runs one timer and sends only node heartbeats', async () => {
   const cluster = await quiesced();
   cluster.said = [];
   await cluster.advance(10_000);
@@ -55,8 +55,8 @@ test('however many groups have quiesced, a node has one timer, and says only tha
   );
 });
 
-test('a node says that it is up only to nodes with replicas of its quiesced groups', async () => {
-  // One node leads both the stream and the group of the cluster.
+test('node heartbeats are sent only between the leaders and followers of quiesced Raft groups', async () => {
+  // One node leads both the stream and group 0.
   const cluster = await quiesced(1, {});
   const [leader] = cluster.leaders();
   cluster.said = [];
@@ -66,7 +66,7 @@ test('a node says that it is up only to nodes with replicas of its quiesced grou
     assert.ok(from === leader || to === leader, `${from} to ${to}, and ${leader} leads`);
 });
 
-test('groups that are awake send their heartbeats at the same moments', async () => {
+test('awake Raft groups send their heartbeats at the same time', async () => {
   const cluster = new TestCluster({ streams: GROUPS, random: seededRandom(1) });
   await cluster.advanceUntil('every group has a leader', 5000, () => cluster.allLed);
   await cluster.advance(200);
@@ -79,7 +79,7 @@ test('groups that are awake send their heartbeats at the same moments', async ()
   assert.equal(moments.size, 1, [...moments].join(', '));
 });
 
-test('a node with many groups awake sends their heartbeats less often, and no leader is lost by it', async () => {
+test('a node with many awake Raft groups sends heartbeats less often without triggering elections', async () => {
   const perSecondWith = async (streams: number): Promise<number> => {
     const cluster = new TestCluster({ streams, random: seededRandom(1) });
     await cluster.advanceUntil('every group has a leader', 5000, () => cluster.allLed);
@@ -88,14 +88,14 @@ test('a node with many groups awake sends their heartbeats less often, and no le
     await cluster.advance(2000);
     const types = cluster.said.map(({ message }) => message?.type);
     assert.ok(!types.includes('vote-request'));
-    // To two followers, for two seconds, of the streams and group 0.
+    // Divide by two followers, two seconds, and the number of Raft groups including group 0.
     return types.filter((type) => type === 'heartbeat').length / (2 * 2 * (streams + 1));
   };
   assert.equal(await perSecondWith(GROUPS), 1000 / SETTINGS.heartbeatIntervalMs);
   assert.equal(await perSecondWith(2 * LIMITS.awakeGroups), 1000 / SETTINGS.electionTimeoutMs);
 });
 
-test('a node with many groups awake that is cut off loses them all within about two election time-outs', async () => {
+test('an isolated node with many awake Raft groups is replaced as leader in about two election timeouts', async () => {
   const cluster = new TestCluster({ streams: 2 * LIMITS.awakeGroups, random: seededRandom(1) });
   await cluster.advanceUntil('every group has a leader', 5000, () => cluster.allLed);
   await cluster.advance(3000);
@@ -108,7 +108,7 @@ test('a node with many groups awake that is cut off loses them all within about 
   assert.ok(cluster.streams.every((group) => [1, 2, 3].some((actor) => leads(actor, group))));
 });
 
-test('all groups that a killed node led have another leader within 200 ms', async (context) => {
+test('all Raft groups led by a killed node elect a new leader within 200 ms', async (context) => {
   const cluster = await quiesced();
   await cluster.advance(60_000);
   const lost = cluster.leaders()[0] ?? 1;
@@ -118,20 +118,20 @@ test('all groups that a killed node led have another leader within 200 ms', asyn
   assert.ok(tookMs <= 200, `${tookMs} ms`);
 });
 
-test('all groups get a leader after a start of all nodes, although the disks are slow for so many votes', async () => {
+test('all Raft groups elect a leader after a cluster start, even if slow disks delay the votes', async () => {
   const cluster = new TestCluster({ streams: 200, random: seededRandom(1) });
   for (const { storage } of cluster.nodes.values()) storage.held = true;
   let passedMs = 0;
   for (; !cluster.allLed; passedMs += 10) {
     assert.ok(passedMs < 30_000, `${cluster.leaders().filter((leader) => leader !== undefined).length} groups are led`);
     await cluster.advance(10);
-    // Two writes in 10 ms.
+    // Each disk completes two writes every 10 ms.
     for (const { storage } of cluster.nodes.values())
       for (let writes = 0; writes < 2 && storage.waiting.length > 0; writes++) storage.completeNext();
   }
 });
 
-test('a node that vanishes is missed after an election time-out, and replaced within two', async (context) => {
+test('a leader that disappears silently is replaced within about two election timeouts', async (context) => {
   const cluster = await quiesced();
   await cluster.advance(60_000);
   const lost = cluster.leaders()[0] ?? 1;
@@ -141,7 +141,7 @@ test('a node that vanishes is missed after an election time-out, and replaced wi
   assert.ok(tookMs >= SETTINGS.electionTimeoutMs / 2 && tookMs <= 2.2 * SETTINGS.electionTimeoutMs, `${tookMs} ms`);
 });
 
-test('a node that is cut off leads nothing soon after an election time-out', async () => {
+test('an isolated leader of a quiesced Raft group steps down after about one election timeout', async () => {
   const cluster = await quiesced();
   const lost = cluster.leaders()[0] ?? actorId(1);
   const group = cluster.leaders().indexOf(lost) + 1;
@@ -151,7 +151,7 @@ test('a node that is cut off leads nothing soon after an election time-out', asy
   await assert.rejects(cluster.stream(lost, group).submit(batch()), { code: 'NO_LEADER' });
 });
 
-test('a node that comes back is caught up by quiesced groups, and quiesces with them; no leader changes', async () => {
+test('a restarted node catches up with quiesced Raft groups and quiesces without a leader change', async () => {
   const cluster = await quiesced();
   const leaders = cluster.leaders();
   const away = [1, 2, 3].find((actor) => leaders[0] !== actor) ?? 1;
@@ -171,7 +171,7 @@ test('a node that comes back is caught up by quiesced groups, and quiesces with 
   );
 });
 
-test('a consistent read of a quiesced group asks a majority', async () => {
+test('a confirmed read of a quiesced Raft group waits for a heartbeat round', async () => {
   const cluster = await quiesced();
   const leader = Number(cluster.leaders()[0]);
   cluster.said = [];
@@ -182,7 +182,7 @@ test('a consistent read of a quiesced group asks a majority', async () => {
   assert.ok(cluster.said.some(({ message }) => message?.type === 'heartbeat-result'));
 });
 
-test('a stopping node hands over all that it leads at once', async () => {
+test('a stopping node transfers all its leaderships concurrently', async () => {
   const cluster = await quiesced();
   const leaving = cluster.leaders()[0] ?? actorId(1);
   const over = fateOf(Promise.all([...cluster.node(leaving).groups.all].map((group) => group.handOver(1000))));
@@ -192,14 +192,14 @@ test('a stopping node hands over all that it leads at once', async () => {
   assert.ok(cluster.leaders().every((leader) => leader !== undefined && leader !== leaving));
 });
 
-test('a stopped host leaves no timer behind', async () => {
+test('stopping the host cancels all timers', async () => {
   const cluster = await quiesced(3);
   const { groups, clock } = cluster.node(1);
   groups.stop();
   assert.equal(clock.timers, 0);
 });
 
-test('a group that is added later takes part at once, over the links that stand', async () => {
+test('a Raft group added at run time elects a leader and commits over the existing links', async () => {
   const cluster = new TestCluster({ quiescence: true });
   await cluster.advanceUntil('the group has a leader', 5000, () => cluster.allLed);
   const streams = [...cluster.nodes.values()].map(({ streams, storage }) => {

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import { GroupMemory, GroupShare } from '../../src/stream/consumers/group-memory.js';
 
-test('groups that wait for memory do not all go on with what one of them gives back', async () => {
+test('wakes only as many waiting consumer groups as the released memory allows', async () => {
   const memory = new GroupMemory();
   const ends: (() => void)[] = [];
   const reads = Array.from({ length: 200 }, async () => {

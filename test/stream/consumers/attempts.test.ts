@@ -9,7 +9,7 @@ const isPoison = ({ event }: Delivery): boolean => ['/jobs/3', '/jobs/4'].includ
 const idsOf = (deliveries: readonly Delivery[]): number[] => deliveries.map(({ id }) => id);
 
 for (const kind of ['tracking', undefined] as const)
-  test(`events that crash a ${kind ?? 'plain'} consumer are parked alone, however late it restarts`, async () => {
+  test(`parks only the events that crash a ${kind ?? 'plain'} consumer, even if it restarts late`, async () => {
     const group = await TestGroup.create({ maxDeliveries: 1 });
     await group.append(jobs(50));
     for (let restarts = 0; restarts < 7; restarts++) {
@@ -22,7 +22,7 @@ for (const kind of ['tracking', undefined] as const)
     assert.deepEqual([group.state.acknowledged, group.state.parked], [48, 2]);
   });
 
-test('events that crash an HTTP worker are parked alone', async () => {
+test('parks only the events that crash an HTTP worker', async () => {
   const group = await TestGroup.create({ maxDeliveries: 1, ackTimeoutMs: 500 });
   await group.append(jobs(20));
   const { consumers } = group.stream;
@@ -34,7 +34,7 @@ test('events that crash an HTTP worker are parked alone', async () => {
   assert.deepEqual([group.state.acknowledged, group.state.parked], [18, 2]);
 });
 
-test('only started events get a new attempt number, and a silent consumer gets nothing more', async () => {
+test('only started events get a new attempt number, and an unresponsive consumer gets no more deliveries', async () => {
   const group = await TestGroup.create({ maxDeliveries: 1, ackTimeoutMs: 500 });
   await group.append(jobs(3));
   const member = await group.join(10, 'tracking');
@@ -49,7 +49,7 @@ test('only started events get a new attempt number, and a silent consumer gets n
   );
 });
 
-test('an expired answer affects no other, unless the settlement appends events', async () => {
+test('an expired delivery does not fail the rest of a settlement, unless the settlement appends events', async () => {
   const group = await TestGroup.create();
   await group.append(jobs(2));
   const member = await group.join();

@@ -5,7 +5,7 @@ import { jobs, TestGroup } from './test-group.js';
 
 const MAILS = { filter: { ...GROUP_SETTINGS.filter, globs: ['/mails/*'] } };
 
-test('the backlog leaves out settled events, and retention counts each event once', async () => {
+test('the backlog excludes settled events, and only unsettled removed events count as skipped', async () => {
   const group = await TestGroup.create();
   await group.append(jobs(1000));
   await group.work(await group.join(), ({ event }) => event.id.counter === 1);
@@ -17,7 +17,7 @@ test('the backlog leaves out settled events, and retention counts each event onc
   assert.deepEqual([backlog, backlogAgeMs, lag, skipped, group.state.acknowledged], [0, 0, 0, 1, 999]);
 });
 
-test('a group without consumers counts only matching events, also after retention and a failover', async () => {
+test('a consumer group without consumers counts only matching events, also after retention and a failover', async () => {
   const group = await TestGroup.create(MAILS);
   await group.append(jobs(1000));
   const before = await group.figures();
@@ -59,7 +59,7 @@ test('parked and replayed events are counted while their copies are retained', a
   assert.deepEqual([parked, backlog], [1, 2]);
 });
 
-test('counting again reads nothing that has not changed', async (context) => {
+test('recounting an unchanged backlog does not read the log', async (context) => {
   const group = await TestGroup.create();
   await group.append(jobs(100));
   await group.figures();

@@ -10,7 +10,7 @@ import { jobs, TestGroup } from './test-group.js';
 
 const isStuck = ({ event }: Delivery): boolean => event.namespace.startsWith('/stuck');
 
-/** Takes the node's shared budget, so that a few hundred events fill the group's memory. */
+/** Uses up the node's shared budget, so that a few hundred events fill the consumer group's memory. */
 function limitMemory({ stream }: TestGroup): void {
   stream.consumers['options'].budget.groupMemory.changed(LIMITS.groupsBytes);
 }
@@ -90,7 +90,7 @@ for (let seed = 1; seed <= scaled(3, 60); seed++)
   });
 
 for (const order of ['all', 'namespace'] as const)
-  test(`dead webhooks in order "${order}" delay neither a healthy one nor a group`, async () => {
+  test(`dead webhooks with order "${order}" delay neither a healthy webhook nor a consumer group`, async () => {
     const webhooks: WebhookTransport = {
       post: async ({ webhook }) => ({ status: webhook.url === 'healthy' ? 200 : 0, error: '', answer: '' }),
     };
@@ -112,7 +112,7 @@ for (const order of ['all', 'namespace'] as const)
     assert.deepEqual([inbox.length, group.stream.state.groups.get('healthy')?.acknowledged], [21, 21]);
   });
 
-test('a webhook keeps sending while silent targets hold all request slots', async () => {
+test('a webhook keeps sending while unresponsive targets hold all request slots', async () => {
   const slots = new RequestSlots(4);
   const silent: (() => void)[] = [];
   for (let at = 0; at < 8; at++) void slots.run('silent', () => new Promise<void>((end) => silent.push(end)));

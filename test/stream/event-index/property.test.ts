@@ -1,4 +1,4 @@
-/** Every query gives the answer of a full scan, whatever happens to the log and to the index files. */
+/** Every indexed query must return the same result as a full scan, despite faults in the log and the index files. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, LIMITS, seededRandom } from '../../../src/base/index.js';
@@ -113,7 +113,7 @@ for (let seed = 1; seed <= scaled(3, 150); seed++) {
   });
 }
 
-test('a crash at each step of a flush and a merge loses no durable run and changes no answer', async () => {
+test('a crash at any step of a flush or merge loses no durable run and changes no query result', async () => {
   const fill = async (changesMax: number) => {
     const cluster = new TestCluster({ founders: [1], cacheBytes: 1, segmentBytes: 512 });
     await cluster.elect(1);

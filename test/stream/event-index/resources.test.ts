@@ -1,4 +1,4 @@
-/** What the index reads, and what it holds. */
+/** The I/O, memory and file usage of the event index. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, LIMITS } from '../../../src/base/index.js';
@@ -55,7 +55,7 @@ test('reads, gets, conditions and listings of one aggregate read a few index blo
   }
 });
 
-test('bulk writes to a few namespaces are not copied', async () => {
+test('does not copy bulk writes to a few namespaces into the index', async () => {
   const { stream, files } = await filled((at) => ({ namespace: `/bulk/${at % 4}`, data: Buffer.alloc(100) }));
   assert.deepEqual(
     [...files.files.keys()].filter((name) => !name.endsWith('.keys')),
@@ -73,7 +73,7 @@ test('an idle index holds no memory and no file, and opens again for a query', a
   assert.deepEqual((await readWith(stream, { filter: aggregate(1) })).counters, FIRST_ACCOUNT);
 });
 
-test('retention frees the index files', async () => {
+test('retention shrinks the index files', async () => {
   const { cluster, stream, files } = await filled();
   const size = () => [...files.files.values()].reduce((sum, { content }) => sum + content.length, 0);
   const before = size();
@@ -82,7 +82,7 @@ test('retention frees the index files', async () => {
   assert.deepEqual((await readWith(stream, { filter: aggregate(1999) })).counters, [10_000]);
 });
 
-test('a missing index is built in the background, and a corrupt one when a query meets it', async () => {
+test('rebuilds a missing index in the background, and a corrupt one when a query detects it', async () => {
   const { cluster, files } = await filled();
   cluster.crash(1);
   files.files.clear();
@@ -113,7 +113,7 @@ test('the leader delays writes while the index is behind, but not forever', asyn
   ]);
 });
 
-test('thousands of children arrive in pages, in order and each once', async () => {
+test('returns thousands of children in pages, in order and without duplicates', async () => {
   const id = { counter: counter(1), actor: actorId(1) };
   const { stream } = await filled((at) => ({
     ...deposit(at),
@@ -165,7 +165,7 @@ async function traceOfFirst(stream: Stream) {
   return counters;
 }
 
-test('a trace stays complete and in order if it meets a corrupt copy halfway', async () => {
+test('a trace stays complete and in order if it hits a corrupt event copy halfway', async () => {
   const parentOf = (place: number) => (place === 2 || place > 3500 ? idOf(1) : place === 3000 ? idOf(2) : undefined);
   const event = (at: number) => ({ namespace: `/a/${at + 1}`, data: Buffer.alloc(500), parentId: parentOf(at + 1) });
   const { cluster, stream, files } = await filled(event, 64 * 1024 * 1024);
@@ -209,7 +209,7 @@ test('a latest read that retention overtakes reports the gap', async () => {
   await assert.rejects(reading, { code: 'POSITION_REMOVED' });
 });
 
-test('batches of empty events do not add up to a record with more events than a batch may have', async () => {
+test('does not merge batches of empty events into a record that exceeds the batch event limit', async () => {
   const cluster = new TestCluster({ founders: [1] });
   await cluster.elect(1);
   const body = batch(40_000, 0);

@@ -1,4 +1,4 @@
-/** Random events and queries, and the answers that a scan of the whole log gives. */
+/** Generates random events and queries, and computes the expected results from a full log scan. */
 import assert from 'node:assert/strict';
 import { actorId, counter, type Random } from '../../../src/base/index.js';
 import {
@@ -75,7 +75,7 @@ export async function scanAll(cluster: TestCluster, actor: number): Promise<Even
   return events.filter(({ id }) => id.counter >= first.firstCounter);
 }
 
-/** Runs each kind of query on a node, and compares the answers with a scan. */
+/** Runs each kind of query on a node and compares the results with a full scan. */
 export async function compareWithScan(cluster: TestCluster, actor: number, draws: Draws): Promise<void> {
   const stream = cluster.stream(actor);
   const all = await scanAll(cluster, actor);
