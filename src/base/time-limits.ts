@@ -1,4 +1,4 @@
-/** How long things take at most, and how often they happen: a part of `LIMITS`, for its readers. */
+/** Timeouts and intervals. They are part of `LIMITS`. */
 export const TIME_LIMITS = {
   electionTimeoutMsMin: 50,
   electionTimeoutMsMax: 60_000,
@@ -7,19 +7,19 @@ export const TIME_LIMITS = {
   watchdogTimeoutMsMax: 3_600_000,
   /** How long the marker of a write may wait for its fsync. */
   markerSyncMs: 50,
-  /** The journal is drained when its first record is so old. */
+  /** The journal is drained when its first record reaches this age. */
   journalAgeMs: 10_000,
-  /** A journal that fills uses its file again for so long. */
+  /** How long a busy journal keeps reusing its file. */
   journalFileAgeMs: 60_000,
-  /** So many election time-outs may pass between sparse heartbeats while their node is heard. */
+  /** Election timeouts that may pass without a sparse heartbeat, as long as the sender's node is alive. */
   missedSparseHeartbeats: 5,
-  /** How long a follower may not know of a commit that no append has told it of … */
+  /** The delay before a follower is notified of a commit that no append has carried. */
   commitNoticeMs: 5,
-  /** … and how much longer where many groups are awake. */
+  /** The period to which those notices are aligned if many Raft groups are awake. */
   commitNoticePeriodMs: 25,
-  /** How long a node waits, after it stopped leading, for the fate of what it had proposed. */
+  /** How long a former leader waits for the outcome of its proposals. */
   outcomeWaitMs: 2000,
-  /** The same where it stopped because no majority answered: it will hardly hear of that. */
+  /** The same after it stepped down for lack of a quorum, when it is unlikely to learn the outcome. */
   outcomeWaitUnheardMs: 250,
   /** A sealed segment without a reader is closed after this time. */
   sealedSegmentIdleMs: 5000,
@@ -32,125 +32,123 @@ export const TIME_LIMITS = {
   /** If appends take longer than this, nodes accept fewer and producers send fewer. */
   appendDelayMs: 2000,
   readIndexTimeoutMs: 2000,
-  /** How long a stop waits for producers to go over to the next leader … */
+  /** At shutdown, how long to wait for producers to switch to the next leader. */
   changeOverMs: 250,
-  /** … for batches under way to be answered … */
+  /** At shutdown, how long to wait for in-flight batches to be acknowledged. */
   drainMs: 3000,
-  /** … and then for calls to end. */
+  /** At shutdown, how long to wait after that for calls to end. */
   closeMs: 1000,
   shutdownMs: 8000,
-  /** How long a voter has to take leadership over that it was handed. */
+  /** The timeout of a leadership transfer. */
   transferMs: 3000,
-  /**
-   * How long a node that was removed from the cluster can still talk to the others, so that it may hear of its removal.
-   */
+  /** How long a removed node's links stay open, so that it can learn of its removal. */
   farewellMs: 1000,
-  /** How long a new stream may take to get its first settings, before its outcome counts as unknown. */
+  /** How long a new stream may take to get its initial settings before the outcome counts as unknown. */
   streamCreationMs: 10_000,
-  /** How long a new stream waits for the members to tell what they store. */
+  /** How long the creation of a stream waits for the members to report their disk usage. */
   diskUsageTimeoutMs: 100,
-  /** How long their answers serve for further streams. */
+  /** How long those reports are cached for further streams. */
   diskUsageKnownMs: 5000,
-  /** How long the deletion of a stream waits for its replicas to hear of it. */
+  /** How long the deletion of a stream waits for its replicas to be notified. */
   streamDeletionMs: 5000,
-  /** How long a change of the members may take before its outcome counts as unknown. */
+  /** How long a membership change may take before its outcome counts as unknown. */
   memberChangeMs: 10_000,
-  /** How often the leader looks, at most, whether a stream holds more than its settings allow … */
+  /** The minimum interval between a leader's retention checks of a stream. */
   retentionCheckMs: 1000,
-  /** … and how soon again where that failed … */
+  /** The delay after a failed retention check. */
   retentionRetryMs: 5000,
-  /** … and how long, at most, before what is kept has its age looked at: the clock may be set meanwhile. */
+  /** The maximum interval between checks of the events' age, in case the clock is adjusted. */
   retentionAgeMs: 600_000,
-  /** For how long a node relies on what another one has said of a stream's leader … */
+  /** How long a node caches another node's report of a stream's leader. */
   leaderKnownMs: 500,
-  /** … how often it asks the other replicas while one of them does not answer … */
+  /** How often it queries the other replicas while one of them does not respond. */
   leaderAskMs: 200,
-  /** … and when it believes them that this one leads: they would have elected another one by then. */
+  /** When it accepts their claim that the silent replica leads. By then they would have elected another. */
   leaderDoubtMs: 800,
-  /** How long a node waits for the connection on which it passes on a read, a producer or a member of a group. */
+  /** The connect timeout for relaying a read, a producer or a consumer. */
   relayConnectMs: 1000,
-  /** How long a node that shows a stream waits for its leader to tell the lag of the replicas. */
+  /** How long a request for a stream's details waits for the leader to report replica lag. */
   replicaLagMs: 300,
-  /** How often a node looks for members that are not where they were … */
+  /** How often a node searches for the addresses of unreachable members. */
   memberSearchMs: 500,
-  /** … and, while it misses none, whether it does. */
+  /** How often it checks for unreachable members while there are none. */
   memberCheckMs: 3000,
-  /** How soon a leader tries again to bring the cluster's state or a configuration in line with the members. */
+  /** The retry delay for reconciling the cluster state or a Raft configuration. */
   memberRetryMs: 100,
-  /** How often a leader looks whether the member that is to lead a stream can do so … */
+  /** How often a leader checks whether a stream's preferred leader can take over. */
   leaderReturnCheckMs: 1000,
-  /** … and how long it has led, at least, when it hands the stream over. */
+  /** The minimum time for which it leads before transferring the stream back. */
   leaderReturnMs: 5000,
-  /** How often the leader of the cluster looks which members it is linked with … */
+  /** How often the leader of group 0 checks which members are connected. */
   awayCheckMs: 1000,
-  /** … and what may be set as the time after which a member that is gone counts as away. */
+  /** The allowed range of the time after which an unreachable member counts as away. */
   replaceAfterMsMin: 1000,
   replaceAfterMsMax: 30 * 86_400_000,
-  /** How often a node looks whether there is a leader, and says why not. */
+  /** How often a node checks that there is a leader, and logs the reason if not. */
   leaderCheckMs: 3000,
-  /** How long a read that met damage waits for its repair … */
+  /** How long a read that hits corruption waits for the repair. */
   repairWaitMs: 10_000,
-  /** … one call that fetches records for it … */
+  /** The timeout of one call that fetches records for a repair. */
   repairFetchMs: 3000,
-  /** … and how soon what could not be repaired, or replicated for that reason, is tried again. */
+  /** The retry delay after a failed repair, or after replication failed because of corruption. */
   repairRetryMs: 1000,
-  /** When the first round of verifying sealed segments begins after a start, and the next one after a round. */
+  /** The delay before the first scrub of sealed segments after startup, and the pause between scrubs. */
   scrubDelayMs: 3000,
   scrubPauseMs: 600_000,
-  /** How often a node asks each peer for its time of day … */
+  /** How often a node requests each peer's wall-clock time. */
   clockAskMs: 2000,
-  /** … and how long an answer counts … */
+  /** How long a clock measurement stays valid. */
   clockReadingMs: 10_000,
-  /** … while it gets less certain by this part of its age: far more than two quartzes part by. */
+  /** A measurement's error grows by this fraction of its age, which is far above real oscillator drift. */
   clockDriftRate: 0.001,
-  /** Clocks that are further apart do not agree: far above the error of a kept clock, far below any useful age. */
+  /** Clocks further apart than this disagree. It is far above a synchronized clock's error and below any retention. */
   clockToleranceMs: 10_000,
-  /** How long, at most, a clock that nothing confirms goes steadily before it gives up events or sets log time back. */
+  /** The longest time that an unconfirmed clock must run steadily before it may expire events or reset log time. */
   clockTrustMs: 3_600_000,
-  /** Questions to one peer without an answer that are remembered. */
+  /** Pending clock requests remembered per peer. */
   clockQuestions: 8,
   /** How long a client's call may take, retries included. */
   clientTimeoutMs: 30_000,
-  /** How long a client looks for a first node that answers before it says UNREACHABLE. */
+  /** How long a client tries to reach its first node before it fails with UNREACHABLE. */
   clientConnectTimeoutMs: 5000,
   /**
-   * An answer that takes longer than this is overdue, and a client asks another node. About an election time-out: a
-   * node that is paused or cut off costs little more than one that has died …
+   * A client tries another node if a response takes longer than this. It is about one election timeout, so a paused or
+   * partitioned node costs little more than a dead one.
    */
   clientOverdueMs: 800,
-  /** … but so long at most, and for so long, where answers take longer: see AnswerTimeout. */
+  /** If responses are slow, that timeout is temporarily raised. This limits both its value and the duration. */
   clientOverdueMsMax: 10_000,
-  /** A leader that owes a producer an answer tells it so often that it still leads: well before that is overdue. */
+  /** How often a leader sends busy notices to a waiting producer. It is well below the client's timeout. */
   busyNoticeMs: 500,
-  /** Between the attempts of a client; doubles from the first to the second. */
+  /** The backoff between a client's attempts, which doubles from the minimum to the maximum. */
   clientBackoffMinMs: 25,
   clientBackoffMaxMs: 250,
-  /** How long a client waits for the answer of a leader that another one has replaced: it may never come. */
+  /** How long a client waits for a response from a deposed leader, which may never send one. */
   clientFormerLeaderMs: 100,
-  /** How long a client waits for a node that knows no leader to tell of one, before it asks the next node. */
+  /** How long a client waits for a node without a leader to report one, before it tries the next node. */
   clientListenMs: 250,
-  /** What is left of a call's time when a client makes no further attempt at it: a node that answers does so sooner. */
+  /** A client makes no further attempt if less than this is left of a call's timeout. A healthy node is faster. */
   clientAnswerMs: 200,
-  /** How long a client waits for a producer to be opened before it asks again … */
+  /** The timeout of one attempt to open a producer. */
   clientOpenAttemptMs: 3000,
-  /** … and how long, where the cluster's version is too old, for it to be raised. */
+  /** How long a client waits for the cluster version to be raised if it is too old. */
   clientUpgradeMs: 3000,
-  /** A client pings a silent connection so often, and leaves it where no answer comes: its node may be paused. */
+  /** A client's ping interval and ping timeout on a silent connection, which detect a paused node. */
   clientKeepaliveTimeMs: 3000,
   clientKeepaliveTimeoutMs: 3000,
-  /** The same for one on which a read is open, which may have nothing to tell for long. */
+  /** The same for a connection with an open read, which may be silent for a long time. */
   clientReadKeepaliveTimeMs: 300,
   clientReadKeepaliveTimeoutMs: 700,
-  /** A leader waits so long for another node to take events that are not stored. */
+  /** How long a leader waits for another node to accept ephemeral events. */
   hearingMs: 1_000,
   /** How often a node writes to its status log. */
   statusIntervalMs: 1_000,
-  /** A consumer group without members gives up what it has read after this time. */
+  /** A consumer group without consumers drops its buffered events after this time. */
   abandonedGroupMs: 5_000,
-  /** How often a consumer group commits its position while only events come that do not concern it. */
+  /** How often a consumer group commits its position while all new events fail its filter. */
   groupPositionMs: 1_000,
-  /** The first pull of a group that lags waits at least so long for its events: they have to be read first. */
+  /** The minimum wait of the first pull from a lagging consumer group, whose events must be read first. */
   firstPullMs: 2_000,
-  /** A trace takes a multiple of this for a caller that may not see all events. */
+  /** A trace's duration is rounded up to a multiple of this for a caller that may not see all events. */
   traceStepMs: 200,
 } as const;

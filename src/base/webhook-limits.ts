@@ -1,31 +1,31 @@
-/** What webhooks may take: a part of `LIMITS`, for its readers. */
+/** Limits of webhooks. They are part of `LIMITS`. */
 export const WEBHOOK_LIMITS = {
-  /** Of a stream: the last attempts of each stand in each checkpoint, with the begin of the answers. */
+  /** Per stream. Every checkpoint stores each webhook's recent attempts, with the start of each response. */
   webhooks: 32,
   webhookAttempts: 1000,
   webhookAnswerBytes: 1024,
   webhookErrorLength: 256,
-  /** Secrets that a webhook signs with at the same time. */
+  /** Signing secrets that one webhook may have active at once. */
   webhookSecrets: 5,
   webhookUrlLength: 2048,
   /** The custom headers of a webhook, and the total length of their names and values. */
   webhookHeaders: 32,
   webhookHeaderBytes: 8192,
-  /** Events that a webhook sends at the same time, where its order allows that. */
+  /** Events that a webhook sends concurrently, if its ordering allows that. */
   webhookEvents: 16,
-  /** Requests of all webhooks of a node that are under way at the same time. */
+  /** Concurrent requests across all webhooks of a node. */
   webhookRequests: 256,
-  /** A connection to a target is kept for so long: many servers close theirs after 5 s. */
+  /** The idle timeout of a connection to a target. Many servers close theirs after 5 s. */
   webhookIdleMs: 4000,
   webhookRedirects: 5,
-  /** The highest rate limit of a webhook: a request each millisecond. */
+  /** The highest rate limit of a webhook: one request per millisecond. */
   webhookPerMinuteMax: 60_000,
-  /** A client waits 30 s for what comes of a test. */
+  /** Must stay below the 30 s for which a client waits for the result of a webhook test. */
   webhookTimeoutMsMax: 25_000,
-  /** Once a target has told its status, the rest of the answer has so long to come. */
+  /** The timeout for the response body, after the target has sent its status. */
   webhookAnswerMs: 1000,
-  /** Before a webhook that has ended begins anew, and before what a target took is written down once more. */
+  /** The delay before restarting a webhook that has stopped, or retrying to record a delivery. */
   webhookRetryMs: 200,
-  /** Networks that --webhook-allow may name. */
+  /** Networks that --webhook-allow may list. */
   webhookNetworks: 64,
 } as const;

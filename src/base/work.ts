@@ -1,10 +1,7 @@
-/**
- * Work that may be long: each `yield` is a place where other work may go first. What is pure says by it where it can be
- * interrupted, and waits for nothing itself.
- */
+/** A long computation that yields wherever other work may run. It lets pure code be time-sliced without being async. */
 export type Work<Result> = Generator<void, Result, void>;
 
-/** Does it in one go. */
+/** Runs `work` to completion without pausing. */
 export function finish<Result>(work: Work<Result>): Result {
   let step = work.next();
   while (step.done !== true) step = work.next();

@@ -5,9 +5,9 @@ import { compileNamespaces } from './namespace-filter.js';
 
 /** Selects events whose presence makes an append fail. */
 export interface ConditionTerms {
-  /** Their namespace matches any of these, 1 to 16 … */
+  /** The namespace must match one of these 1 to 16 globs. */
   readonly globs: readonly string[];
-  /** … and none of these. */
+  /** The namespace must not match any of these globs. */
   readonly exclude?: readonly string[] | undefined;
   /** Event types to match. If empty, all types match. */
   readonly types?: readonly string[] | undefined;
@@ -18,20 +18,20 @@ export interface ConditionTerms {
 export interface AppendCondition {
   readonly terms: ConditionTerms;
   readonly namespaces: NamespaceFilter;
-  /** What it takes to hold one character of a name against its patterns, about. */
+  /** The approximate cost of matching one character of a namespace against all of its globs. */
   readonly steps: number;
-  /** Any of these; empty: all. */
+  /** Event types to match. If empty, all types match. */
   readonly types: readonly string[];
-  /** Counter of the event behind which they come; 0: wherever they are. */
+  /** Only events after this counter match. 0 means the whole stream. */
   readonly afterCounter: number;
 }
 
 /** The last event of a batch that has this namespace and type. */
 export interface LastEvent {
   readonly namespace: string;
-  /** Empty: it has none. */
+  /** Empty if the event has no type. */
   readonly type: string;
-  /** In the batch, from 0. */
+  /** The zero-based position in the batch. */
   readonly position: number;
 }
 

@@ -10,32 +10,32 @@ import {
 } from '../base/index.js';
 
 /**
- * A batch is a header and a body. The body is encoded once, where the events enter, and never again; the header is
- * stamped by the stream's leader. Both go over links, to disk, into the cache and out to consumers as they are.
+ * A batch consists of a header and a body. The body is encoded once, by the client or the receiving node, and the
+ * stream's leader fills in the header. The same bytes are then replicated, stored, cached and served.
  *
  * Layout, little-endian:
  *
  *     offset  size
  *          0     1  format, 1
- *          1     1  flags: 1 where the body is no events but the progress of a consumer group, 2 where it is not what
- *                   its producer has sent: some of the events are dead letters, 4 for a schedule update
- *          2     2  actor id of the node that took the events in
+ *          1     1  flags: 1 if the body is consumer group progress instead of events, 2 if some of the producer's
+ *                   events were replaced with dead letters, 4 for a schedule update
+ *          2     2  actor id of the node that accepted the events
  *          4     4  number of events
  *          8     8  counter of the first event; the others follow without gaps
- *         16     8  timestamp, UTC milliseconds, set by the leader
+ *         16     8  timestamp, Unix milliseconds, set by the leader
  *         24     8  producer id, 0 for a batch without a stamp
  *         32     4  producer epoch
- *         36     8  sequence of the batch at its producer
+ *         36     8  producer sequence number
  *         44     4  length of the body
  *         48     4  CRC-32 of the body
  *         52        body
  */
 export const BATCH_HEADER_BYTES = 52;
 export const BATCH_FORMAT = 1;
-/** The flag of a batch without events that tells what has become of those that a consumer group was given. */
+/** The flag of a batch without events that records a consumer group's progress. */
 export const PROGRESS_FLAG = 1;
 
-/** The flag of a batch of which some events stand as dead letters, because they broke a schema. */
+/** The flag of a batch in which some events were replaced with dead letters because they violated a schema. */
 export const DEAD_LETTERS_FLAG = 2;
 
 /** The flag of a batch without events that releases or cancels scheduled events. */
@@ -43,11 +43,11 @@ export const SCHEDULE_FLAG = 4;
 
 /** Identifies a batch so that the stream can deduplicate retries. */
 export interface ProducerStamp {
-  /** 1 to 2^53 - 1; 0: the batch has no stamp. */
+  /** The producer id, from 1 to 2^53 - 1, or 0 if the batch has no stamp. */
   readonly producer: number;
   /** 1 for an unnamed producer. A named producer's epoch increases each time it is opened. */
   readonly epoch: number;
-  /** The number of the batch at its producer: 1, 2, 3 … */
+  /** The producer's sequence number for the batch, starting at 1. */
   readonly sequence: number;
   /**
    * A log index that precedes all of this producer's batches, if known. It is sent to the leader with an unnamed
@@ -63,13 +63,13 @@ export interface BatchHeader extends Omit<ProducerStamp, 'bornAfter'> {
   readonly actor: ActorId;
   readonly count: number;
   readonly baseCounter: Counter;
-  /** UTC milliseconds. */
+  /** Unix milliseconds. */
   readonly timestampMs: number;
   readonly bodyLength: number;
   readonly bodyChecksum: number;
 }
 
-/** A stored batch: its header, its body, and both together as they stand in the log. */
+/** A stored batch. `bytes` is the header and body together, as stored in the log. */
 export interface StoredBatch {
   readonly header: BatchHeader;
   readonly body: Uint8Array;
@@ -91,7 +91,7 @@ export function writeBatchHeader(target: Uint8Array, offset: number, header: Bat
   view.setUint32(offset + 48, header.bodyChecksum, true);
 }
 
-/** Undefined where there is no whole batch of a known format at `offset`. */
+/** Returns undefined if there is no complete batch of a known format at `offset`. */
 export function readBatch(bytes: Uint8Array, offset: number): StoredBatch | undefined {
   if (offset + BATCH_HEADER_BYTES > bytes.byteLength) return undefined;
   const view = viewOf(bytes);
@@ -113,7 +113,7 @@ export function readBatch(bytes: Uint8Array, offset: number): StoredBatch | unde
   return { header, body: bytes.subarray(offset + BATCH_HEADER_BYTES, end), bytes: bytes.subarray(offset, end) };
 }
 
-/** The bodies of what an events record tells of consumer groups. */
+/** Returns the bodies of the consumer group progress batches in an events record. */
 export function progressIn(payload: Uint8Array): Uint8Array[] {
   const view = viewOf(payload);
   const found: Uint8Array[] = [];

@@ -14,15 +14,12 @@ const ACTOR_DIGITS = 5;
 const LONG_FORM = /^\d{25}$/;
 const SHORT_FORM = /^(\d{1,20})\.(\d{1,5})$/;
 
-/** 25 digits that sort as a string: counter 1 of actor 1 is `0000000000000000000100001`. */
+/** Formats an id as 25 digits that sort as a string. Counter 1 of actor 1 is `0000000000000000000100001`. */
 export function formatEventId(id: EventId): string {
   return String(id.counter).padStart(COUNTER_DIGITS, '0') + String(id.actor).padStart(ACTOR_DIGITS, '0');
 }
 
-/**
- * Reads the 25 digits or the short form `counter.actor`. `field` is what the caller calls this value; INVALID_ARGUMENT
- * names it.
- */
+/** Parses the 25-digit form or the short form `counter.actor`. Throws INVALID_ARGUMENT, which names `field`. */
 export function parseEventId(text: string, field: string): EventId {
   const short = SHORT_FORM.exec(text);
   if (short === null && !LONG_FORM.test(text)) {
@@ -61,25 +58,25 @@ export interface NewEvent extends EventAttributes, Schedule {
 /** An event as consumers see it. */
 export interface Event extends Required<Omit<NewEvent, keyof Schedule>> {
   readonly id: EventId;
-  /** UTC milliseconds, set by the stream's leader; not monotonic. */
+  /** Unix milliseconds, set by the stream's leader. Not monotonic. */
   readonly timestampMs: number;
   /** The delivery time of a scheduled event, in Unix milliseconds. */
   readonly deliverAt?: number | undefined;
 }
 
-/** An event that is not stored: it has no place in its stream. */
+/** An event that is not stored, and therefore has no id. */
 export type NonDurableEvent = Omit<Event, 'id'>;
 
-/** What an operator may set. */
+/** The event limits that an operator can configure. */
 export interface EventLimits {
-  /** Data of one event. */
+  /** The maximum size of one event's data. */
   readonly eventDataBytes: number;
 }
 
 /**
- * Throws unless a producer may append this event: INVALID_ARGUMENT, or MESSAGE_TOO_LARGE for its data. `field` is what
- * the caller calls the event, such as `events[3]`. A parent id is well formed by its type. What becomes of an event
- * without a namespace is for its stream to say.
+ * Validates an event. Throws INVALID_ARGUMENT, or MESSAGE_TOO_LARGE if its data is too large. `field` names the event
+ * in errors, such as `events[3]`. The parent id needs no check, and the stream decides how to handle an empty
+ * namespace.
  */
 export function checkNewEvent(event: NewEvent, limits: EventLimits, field: string): void {
   const problem = event.namespace === '' ? undefined : namespaceProblem(event.namespace);
@@ -89,7 +86,7 @@ export function checkNewEvent(event: NewEvent, limits: EventLimits, field: strin
   checkSchedule(event, field);
 }
 
-/** Throws MESSAGE_TOO_LARGE where an event's data is larger than the limit. */
+/** Throws MESSAGE_TOO_LARGE if an event's data exceeds the limit. */
 export function checkDataSize(bytes: number, limits: EventLimits, field: string): void {
   if (bytes <= limits.eventDataBytes) return;
   throw new FlotillaError(
@@ -124,7 +121,7 @@ function textLength(text: string, field: string, part: string): number {
   return bytes;
 }
 
-/** What an event's texts and data take, about. */
+/** Returns the approximate size of an event's strings and data. */
 export function sizeOf({ data, namespace, type = '', contentType = '', metadata }: NewEvent): number {
   let bytes = data.length + namespace.length + type.length + contentType.length;
   if (metadata !== undefined) for (const [key, value] of metadata) bytes += key.length + value.length;

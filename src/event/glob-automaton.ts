@@ -3,53 +3,53 @@ import { firstWhere } from '../base/index.js';
 const SLASH = 0x2f;
 const DOT = 0x2e;
 
-/** Characters whose masks are kept: more than the longest name has of different ones. */
+/** The size of the mask cache. It exceeds the number of distinct characters in the longest namespace. */
 const KEPT_MASKS = 640;
 
-/** What stands for a character of a name, or for any number of them. */
+/** A pattern element that matches one character or any number of them. */
 export type GlobToken =
   | { readonly kind: 'literal'; readonly codePoint: number }
   | { readonly kind: 'any' }
-  /** `ranges` holds pairs: first and last code point. */
+  /** `ranges` holds pairs of first and last code points. */
   | { readonly kind: 'class'; readonly negated: boolean; readonly ranges: readonly number[] }
   | { readonly kind: 'star' }
-  /** A `**` with the slash behind it: any number of components. */
+  /** A `**` and its trailing slash, which match any number of components. */
   | { readonly kind: 'recursive' };
 
 /**
- * Tells which names match a pattern, by an automaton with one bit for each state: each step takes one character and
- * moves all states of a word at once (the Shift-And of Baeza-Yates and Gonnet, with loops). So the longest pattern
- * against the longest name takes some 30,000 operations, whatever they are.
+ * Matches names against a pattern with a bit-parallel NFA (Shift-And by Baeza-Yates and Gonnet, extended with loops).
+ * Each state is one bit, and each character advances 32 states per operation. The longest pattern against the longest
+ * name therefore takes about 30,000 operations in the worst case.
  *
- * State i stands before the i-th position of the pattern, the last one behind its end. A position is a character, a
- * `?`, a class or a slash. A `*` and a `**` are none: the state in which they stand keeps itself.
+ * State i precedes position i of the pattern, and the last state follows its end. A position is a character, a `?`, a
+ * class or a slash. `*` and `**` are not positions, but self-loops on their state.
  */
 export class GlobAutomaton {
-  /** The state behind the pattern's end. */
+  /** The accepting state. */
   private readonly end: number;
-  /** States that a slash does not end: those of a `**`. */
+  /** The states with a `**`, which loop on a slash. */
   private readonly recursive: Int32Array;
   private readonly starred: Int32Array;
-  /** States that another character does not end: those of either. */
+  /** The states with a `*` or `**`, which loop on any other character. */
   private readonly kept: Int32Array;
-  /** What may be left within a component; a `**` without a `*` behind it stands for whole ones. */
+  /** The states that can advance within a component. A `**` without a following `*` matches only whole components. */
   private readonly leftWithin: Int32Array;
   private readonly none: Int32Array;
   private readonly all: Int32Array;
-  /** What a character that no class names leads to, if it is no slash. */
+  /** The states entered by a character that is not a slash and is listed in no class. */
   private readonly any: Int32Array;
-  /** What a leading dot leads to: only a literal one takes it. */
+  /** The states entered by a leading dot, which only a literal dot matches. */
   private readonly leadingDot: Int32Array;
-  /** The states that a literal leads to, by its code point. */
+  /** The states entered by each literal, keyed by code point. */
   private readonly literals = new Map<number, number[]>();
-  /** The states whose class begins or ends at a code point … */
+  /** For each code point, the states whose class has a range boundary there. */
   private readonly toggles = new Map<number, number[]>();
-  /** … these places, ascending, and what a character leads to that stands before the first, and behind each of them. */
+  /** Those boundaries in ascending order, and the mask for each interval before, between and after them. */
   private readonly edges: readonly number[];
   private readonly classMasks: Int32Array[];
-  /** The states that a code point leads to. */
+  /** A cache of the states that each code point can enter. */
   private readonly masks = new Map<number, Int32Array>();
-  /** The states so far; used again by each call. */
+  /** The active states. The array is reused by each call. */
   private readonly states: Int32Array;
 
   constructor(tokens: readonly GlobToken[]) {
@@ -93,7 +93,7 @@ export class GlobAutomaton {
     return hasBit(states, this.end) && (isComponentStart || hasBit(this.leftWithin, this.end));
   }
 
-  /** Takes one character in; false where no state is left. */
+  /** Consumes one character. Returns false if no state remains active. */
   private step(reached: Int32Array, kept: Int32Array, left: Int32Array): boolean {
     const { states } = this;
     let carry = 0;
@@ -109,7 +109,7 @@ export class GlobAutomaton {
     return alive !== 0;
   }
 
-  /** Notes what leads on from a state; returns the state of the next position. */
+  /** Adds a token's transitions from `state`, and returns the state for the next token. */
   private place(token: GlobToken, state: number): number {
     const next = state + 1;
     switch (token.kind) {
@@ -132,7 +132,7 @@ export class GlobAutomaton {
     }
   }
 
-  /** The states that a character can lead to. */
+  /** Returns the states that a character can enter. */
   private maskOf(codePoint: number): Int32Array {
     const known = this.masks.get(codePoint);
     if (known !== undefined) return known;
@@ -157,7 +157,7 @@ export class GlobAutomaton {
   }
 }
 
-/** The edges of a class's ranges, those that overlap taken together. */
+/** Returns the boundaries of a class's ranges, after merging overlapping ones. */
 function edgesOf(ranges: readonly number[]): number[] {
   const pairs: [first: number, end: number][] = [];
   for (let at = 0; at < ranges.length; at += 2) pairs.push([ranges[at] ?? 0, (ranges[at + 1] ?? 0) + 1]);

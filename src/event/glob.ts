@@ -3,11 +3,11 @@ import { GlobAutomaton, type GlobToken } from './glob-automaton.js';
 import { isSystemNamespace, SYSTEM_NAMESPACE_PREFIX } from './names.js';
 import { excerpt, utf8Length } from './text.js';
 
-/** Namespaces that are wanted. */
+/** Selects namespaces. */
 export interface NamespaceFilter {
-  /** Every namespace that matches begins with one of these; an empty string says nothing. See `NAME_END`. */
+  /** Every matching namespace starts with one of these. An empty string is no restriction. See `NAME_END`. */
   readonly prefixes: readonly string[];
-  /** Where no others can match: these can. */
+  /** If set, only these exact namespaces can match. */
   readonly names?: readonly string[] | undefined;
   matches(namespace: string): boolean;
 }
@@ -15,31 +15,32 @@ export interface NamespaceFilter {
 /** A compiled pattern over namespaces. */
 export interface Glob extends NamespaceFilter {
   readonly pattern: string;
-  /** It matches every namespace but the system's. */
+  /** Whether it matches every namespace except system namespaces. */
   readonly everything: boolean;
-  /** What every namespace that matches begins with; empty where nothing is known. */
+  /** The common prefix of all matching namespaces. May be empty. */
   readonly literalPrefix: string;
-  /** Steps: at most the pattern's length times the namespace's, of which 32 are taken at once. */
+  /** Takes at most the pattern's length times the namespace's length in steps, 32 of them at a time. */
   matches(namespace: string): boolean;
 }
 
-/** Everything but the system's. */
+/** Matches every namespace except system namespaces. */
 export const DEFAULT_GLOB = '/**/*';
 
-// What the contract's table means for the cases that it does not spell out. Pattern and name are taken apart at their
-// slashes and compared component by component, so "/foo" has two, the first of them empty, and "/foo/" has three.
+// Edge cases that the documented glob syntax leaves open. The pattern and the name are split at slashes and compared
+// component by component. "/foo" has two components, the first of them empty, and "/foo/" has three.
 //
-// - An empty component is one like any other: "*" and "**" match it, "?" does not. "/*" matches "/"; "/foo/*" matches
-// "/foo/", not "/foo"; "/foo/*/bar" and "/foo/**/bar" match "/foo//bar", "/foo/bar" does not. - "**" in front or in the
-// middle stands for zero or more components: "**/foo" matches "foo" and, with the empty one, "/foo". - "**" at the end
-// stands for one or more, that is, for "**/*": so "/foo/**" matches "/foo/" and what is below it, not "/foo"; "**"
-// alone matches every name that has no component with a leading dot. - Neighbouring "**" are one, so "/**/**/*" too is
-// the default glob. Only the default glob is everything; "**" and "/**" mind leading dots. - A component's leading dot
-// needs a literal dot that stands first, or after a star that matches nothing: "/*.x" matches "/.x"; "/*[.]x" and "/?x"
-// do not. "**" never passes over a component with a leading dot. - A "/" in a class is a member that nothing can match:
-// "[a/b]" is "[ab]".
+// - An empty component is matched by "*" and "**", but not by "?". "/*" matches "/". "/foo/*" matches "/foo/" but not
+//   "/foo". "/foo//bar" is matched by "/foo/*/bar" and "/foo/**/bar", but not by "/foo/bar".
+// - A leading or inner "**" matches zero or more components, so "**/foo" matches both "foo" and "/foo".
+// - A trailing "**" matches one or more, like "**/*". "/foo/**" matches "/foo/" and everything below it, but not
+//   "/foo". "**" alone matches every name in which no component has a leading dot.
+// - Adjacent "**" collapse into one, so "/**/**/*" is also the default glob. Only the default glob matches everything.
+//   "**" and "/**" exclude leading dots.
+// - A component's leading dot needs a literal dot, either first or after a star that matches nothing. "/*.x" matches
+//   "/.x", but "/*[.]x" and "/?x" do not. "**" never skips a component with a leading dot.
+// - A "/" in a class never matches, so "[a/b]" is the same as "[ab]".
 
-/** Compiles a pattern. INVALID_ARGUMENT names `field` and the character, counted from 1, that is wrong. */
+/** Compiles a pattern. Throws INVALID_ARGUMENT, which names `field` and the one-based position of the error. */
 export function compileGlob(pattern: string, field = 'glob'): Glob {
   checkText(pattern, field);
   const path = DOTTED_BELOW.exec(pattern)?.[1];
@@ -78,10 +79,10 @@ function compileNow(pattern: string, field: string): Glob {
     matches,
   };
 
-  /** The cheapest way to match what the pattern consists of. */
+  /** Returns the cheapest matcher for the pattern's form. */
   function matcherOf(): (name: string) => boolean {
     if (literals === -1) return (name) => name === prefix;
-    // Everything below a literal path, as most consumers ask for: only a leading dot can stand in a name's way.
+    // The common case of everything below a literal path, where only a leading dot can prevent a match.
     if (isAnythingBelow && prefix !== '')
       return (name) => name.startsWith(prefix) && !name.includes('/.', prefix.length - 1);
     const automaton = new GlobAutomaton(tokens);
@@ -96,10 +97,10 @@ function textOf(literals: readonly GlobToken[]): string {
 }
 
 /**
- * The tokens of a pattern; neighbouring `**` are one, and one at the end has a `*` behind it. A class ends at its own
- * `]`: a slash in it separates nothing and, as no character that a class may match is one, matches nothing either.
+ * Tokenizes a pattern. Adjacent `**` collapse into one, and a trailing one gets a `*` appended. A class extends to its
+ * `]`, so a slash inside it is not a separator and never matches.
  *
- * Throws INVALID_ARGUMENT with `field` and the character, counted from 1, that is wrong.
+ * Throws INVALID_ARGUMENT, which names `field` and the one-based position of the error.
  */
 function parseGlob(pattern: string, field: string): GlobToken[] {
   const characters = [...pattern];
@@ -109,7 +110,7 @@ function parseGlob(pattern: string, field: string): GlobToken[] {
     if (character === '*' && characters[at + 1] === '*') {
       checkRecursive(characters, at, pattern, field);
       if (tokens.at(-1)?.kind !== 'recursive') tokens.push({ kind: 'recursive' });
-      // Its slash goes with it.
+      // Also skip the slash that follows.
       at += 2;
       if (at >= characters.length) tokens.push({ kind: 'star' });
     } else if (character === '[') {
@@ -133,7 +134,7 @@ function checkText(pattern: string, field: string): void {
   if (pattern.includes('\0')) throw refusal(`contains a NUL character at character ${[...pattern].indexOf('\0') + 1}`);
 }
 
-/** Two stars are a whole component or an error. */
+/** Throws unless the `**` is a whole component. */
 function checkRecursive(characters: readonly string[], at: number, pattern: string, field: string): void {
   const before = characters[at - 1];
   const after = characters[at + 2];
@@ -147,14 +148,14 @@ function refused(pattern: string, field: string, at: number, why: string): Floti
   return invalidArgument(`${field}: the glob ${excerpt(pattern)} is invalid at character ${at + 1}: ${why}`);
 }
 
-/** Position of the `]` that ends the class which opens at `start`. Its first member may be a `]` itself. */
+/** Returns the position of the `]` that closes the class at `start`. The first member may itself be a `]`. */
 function classEnd(characters: readonly string[], start: number): number | undefined {
   const first = characters[start + 1] === '!' ? start + 2 : start + 1;
   const end = characters.indexOf(']', first + 1);
   return end === -1 ? undefined : end;
 }
 
-/** Reads what stands between the brackets. A `-` that is not between two members is one itself. */
+/** Parses the text between the brackets. A `-` that is not between two members is a literal. */
 function parseClass(characters: readonly string[]): GlobToken {
   const negated = characters[0] === '!';
   const members = (negated ? characters.slice(1) : characters).map(codePointOf);
@@ -177,12 +178,12 @@ function codePointOf(character: string): number {
   return character.codePointAt(0) ?? 0;
 }
 
-/** Whether no character of a pattern stands for others. */
+/** Whether a pattern contains no wildcards. */
 export function isLiteralGlob(pattern: string): boolean {
   return !/[*?[]/.test(pattern);
 }
 
-/** The pattern that matches this text alone: characters that stand for others there are put into brackets. */
+/** Escapes wildcard characters with brackets, so that the pattern matches only this text. */
 export function literalGlob(text: string): string {
   return text.replace(/[*?[]/g, '[$&]');
 }

@@ -1,3 +1,5 @@
+/** Events and their ids, batch headers, namespaces, globs and append conditions. */
+
 export * from './append-condition.js';
 export * from './batch-header.js';
 export * from './event.js';

@@ -1,7 +1,7 @@
 import { invalidArgument, LIMITS } from '../base/index.js';
 import { excerpt, utf8Length } from './text.js';
 
-/** Namespaces that begin so are the system's: clients read them and cannot write them. */
+/** The prefix of system namespaces, which clients can read but not write. */
 export const SYSTEM_NAMESPACE_PREFIX = '/$';
 
 export function isSystemNamespace(namespace: string): boolean {
@@ -14,10 +14,10 @@ export function checkNamespace(namespace: string, field: string): void {
   if (problem !== undefined) throw invalidArgument(`${field}: ${problem}`);
 }
 
-/** Why a namespace is refused; undefined where it is not. */
+/** Returns why a namespace is invalid, or undefined if it is valid. */
 export function namespaceProblem(namespace: string): string | undefined {
   if (namespace === '') return 'a namespace must not be empty';
-  // Each UTF-16 unit is at least a byte: the loops below never see a long string.
+  // Each UTF-16 unit is at least one byte, so this keeps long strings out of the loops below.
   if (namespace.length > LIMITS.namespaceBytes) return tooLong(namespace);
   if (isSystemNamespace(namespace)) {
     return (
@@ -34,7 +34,7 @@ export function namespaceProblem(namespace: string): string | undefined {
   return undefined;
 }
 
-/** Printable ASCII that begins with something visible, as nearly every namespace is: nothing else to check. */
+/** The fast path for nearly all namespaces: printable ASCII that does not start with a space is valid. */
 function isPlain(namespace: string): boolean {
   if (namespace.charCodeAt(0) === 0x20) return false;
   for (let at = 0; at < namespace.length; at++) {
@@ -49,8 +49,8 @@ function tooLong(namespace: string): string {
 }
 
 /**
- * The paths that a namespace is below, as `/a/` and `/a/b/` of `/a/b/c`: those by which it is found. Of a deep one only
- * the first, for there may be hundreds, each nearly as long as the name.
+ * Yields the ancestor paths under which a namespace is indexed, such as `/a/` and `/a/b/` for `/a/b/c`. Only the first
+ * few are used, because a deep namespace can have hundreds, each nearly as long as itself.
  */
 export function* indexedPathsOf(namespace: string): Generator<string, void, void> {
   let paths = 0;
@@ -64,7 +64,7 @@ export function* indexedPathsOf(namespace: string): Generator<string, void, void
   }
 }
 
-/** The longest of these for all namespaces that begin with a text; empty: they share none. */
+/** Returns the longest indexed path shared by all namespaces with this prefix, or an empty string. */
 export function indexedPathOf(prefix: string): string {
   return [...indexedPathsOf(prefix)].at(-1) ?? '';
 }
@@ -72,27 +72,27 @@ export function indexedPathOf(prefix: string): string {
 /** The stream that always exists. */
 export const DEFAULT_STREAM = 'default';
 
-/** Throws INVALID_ARGUMENT, which names `field`, unless `name` may name a stream. */
+/** Throws INVALID_ARGUMENT, which names `field`, unless `name` is a valid stream name. */
 export function checkStreamName(name: string, field: string): void {
   checkName(name, LIMITS.streamNameLength, 'a stream name', field);
 }
 
-/** Throws INVALID_ARGUMENT, which names `field`, unless `name` may name a producer. */
+/** Throws INVALID_ARGUMENT, which names `field`, unless `name` is a valid producer name. */
 export function checkProducerName(name: string, field: string): void {
   checkName(name, LIMITS.producerNameLength, 'a producer name', field);
 }
 
-/** Throws INVALID_ARGUMENT, which names `field`, unless `name` may name a consumer group. */
+/** Throws INVALID_ARGUMENT, which names `field`, unless `name` is a valid consumer group name. */
 export function checkGroupName(name: string, field: string): void {
   checkName(name, LIMITS.groupNameLength, 'a group name', field);
 }
 
-/** Throws INVALID_ARGUMENT, which names `field`, unless `name` may name a channel. */
+/** Throws INVALID_ARGUMENT, which names `field`, unless `name` is a valid channel name. */
 export function checkChannelName(name: string, field: string): void {
   checkName(name, LIMITS.channelNameLength, 'a channel name', field);
 }
 
-/** Throws INVALID_ARGUMENT, which names `field`, unless `name` may name an API key or a user. */
+/** Throws INVALID_ARGUMENT, which names `field`, unless `name` is a valid name for an API key or a user. */
 export function checkAccountName(name: string, field: string): void {
   checkName(name, LIMITS.accountNameLength, 'the name of an API key or a user', field);
 }

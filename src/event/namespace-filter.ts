@@ -2,8 +2,8 @@ import { LIMITS } from '../base/index.js';
 import { compileGlob, DEFAULT_GLOB, type Glob, type NamespaceFilter } from './glob.js';
 
 /**
- * A prefix of a filter that ends with this character stands for one exact name. Otherwise the filter for `/a/1` and
- * `/a/1/**` would have the single prefix `/a/1`, which also spans `/a/10`, `/a/11` and so on.
+ * A filter prefix that ends with this character matches one exact name. Otherwise the filter for `/a/1` and `/a/1/**`
+ * would have the single prefix `/a/1`, which also spans `/a/10`, `/a/11` and so on.
  */
 export const NAME_END = '\0';
 
@@ -15,12 +15,12 @@ export interface NamespaceTerms {
   readonly ignoreCase?: boolean | undefined;
 }
 
-/** Throws INVALID_ARGUMENT, which names the pattern that is wrong, such as `globs[1]`, behind `path`. */
+/** Throws INVALID_ARGUMENT, which names the invalid pattern, such as `globs[1]`, prefixed with `path`. */
 export function compileNamespaces(
   { globs = [], exclude = [], ignoreCase = false }: NamespaceTerms,
   path = '',
 ): NamespaceFilter {
-  // Most conditions are of this kind, and there is one for each append.
+  // A fast path for exact names, since most conditions use only those and each append compiles one.
   if (globs.length > 0 && exclude.length === 0 && !ignoreCase && globs.every(isPlainName)) return filterOfNames(globs);
   const compile: typeof compileWithoutCase = ignoreCase ? compileWithoutCase : compileGlob;
   const [only = DEFAULT_GLOB, ...others] = globs;
@@ -36,7 +36,7 @@ export function compileNamespaces(
   };
 }
 
-/** A pattern that matches itself alone. One that is not certainly valid is left to `compileGlob`. */
+/** Whether a pattern is a valid exact name. Doubtful cases are left to `compileGlob`. */
 function isPlainName(pattern: string): boolean {
   return pattern.length <= LIMITS.globBytes && /^[\w/.:@+-]+$/.test(pattern);
 }
@@ -54,7 +54,7 @@ function compileWithoutCase(pattern: string, field: string): Pick<Glob, 'literal
   return { literalPrefix: prefix, matches: (namespace) => matches(namespace.toLowerCase()) };
 }
 
-/** What both filters select. */
+/** Returns the intersection of two filters. */
 export function narrowed(filter: NamespaceFilter, to: NamespaceFilter): NamespaceFilter {
   return {
     prefixes: filter.prefixes.flatMap((one) =>
@@ -69,7 +69,7 @@ function shortestOf(prefixes: readonly string[]): string[] {
   return prefixes.filter((prefix, at) => !isCovered(prefix, at, prefixes));
 }
 
-/** Whether another prefix says all that this one does; of equal ones the first stays. */
+/** Whether another prefix makes this one redundant. Among duplicates, the first is kept. */
 function isCovered(prefix: string, at: number, prefixes: readonly string[]): boolean {
   return prefixes.some((other, place) =>
     other.length < prefix.length ? prefix.startsWith(other) : place < at && other === prefix,

@@ -1,8 +1,8 @@
 import { BATCH_HEADER_BYTES, type BatchHeader, readBatch, type StoredBatch } from './batch-header.js';
 
 /*
- * A compressed body starts with the length and CRC-32 of the plain body that it stands for. Their positions are fixed,
- * so that memory budgets and deduplication need no decoding. See docs/internals/formats.md.
+ * A compressed body starts with the length and CRC-32 of the uncompressed body. Their positions are fixed, so that
+ * memory budgets and deduplication need no decoding. See docs/internals/formats.md.
  */
 export const PLAIN_LENGTH_OFFSET = 4;
 export const PLAIN_CHECKSUM_OFFSET = 8;
@@ -24,7 +24,7 @@ export function plainLengthOf(body: Uint8Array): number {
   return isCompressed(body) ? uint32At(body, PLAIN_LENGTH_OFFSET) : body.byteLength;
 }
 
-/** The CRC-32 of a body after decompression. `checksum` is that of the body as it is. */
+/** The CRC-32 of a body after decompression. `checksum` is the CRC-32 of the stored body. */
 export function plainChecksumOf(body: Uint8Array, checksum: number): number {
   return isCompressed(body) ? uint32At(body, PLAIN_CHECKSUM_OFFSET) : checksum;
 }

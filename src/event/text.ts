@@ -1,4 +1,4 @@
-/** Length of `text` in UTF-8 bytes; undefined where it holds a lone surrogate, which has no UTF-8 form. */
+/** Returns the UTF-8 length of `text`, or undefined if it contains a lone surrogate, which UTF-8 cannot encode. */
 export function utf8Length(text: string): number | undefined {
   let bytes = text.length;
   for (let at = 0; at < text.length; at++) {
@@ -22,14 +22,14 @@ export function utf8Length(text: string): number | undefined {
 
 const EXCERPT_LENGTH = 64;
 
-/** Someone else's text for an error message: quoted, short, control characters and lone surrogates escaped. */
+/** Quotes and shortens untrusted text for an error message, escaping control characters and lone surrogates. */
 export function excerpt(text: string): string {
   return text.length <= EXCERPT_LENGTH
     ? JSON.stringify(text)
     : `${JSON.stringify(text.slice(0, EXCERPT_LENGTH))}… (${text.length} characters)`;
 }
 
-/** At most so many characters of it, none of them cut in two. */
+/** Truncates `text` to at most `length` characters, without splitting a surrogate pair. */
 export function shorten(text: string, length: number): string {
   return text.length <= length ? text : `${text.slice(0, length - 1).replace(/\p{Surrogate}$/u, '')}…`;
 }
