@@ -17,10 +17,7 @@ export interface RecordKindTraits {
   readonly since: number;
   /** Whether commands that arrive together share one record. By default, each command gets a separate record. */
   readonly isShared?: true;
-  /**
-   * Whether the record is stamped with its append time. With `needed`, it waits until the time is known. With `where
-   * known`, it does not wait.
-   */
+  /** Set if the record is stamped with its append time. Only a `needed` kind waits until the time is known. */
   readonly time?: 'needed' | 'where known';
   /** Whether it is accepted when disks are full, because it frees space or uses very little. */
   readonly isTakenUnderPressure?: true;
