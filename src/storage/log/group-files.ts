@@ -16,10 +16,10 @@ import { SegmentedLog } from './segmented-log.js';
 import type { Tombstones } from './tombstones.js';
 
 /*
- * What a node keeps of one group, in `groups/<id>/`:
+ * The files of one Raft group, in `groups/<id>/`:
  *
  *     hard-state   term and vote
- *     marker       what the log is known to hold
+ *     marker       the last record that the log is known to contain
  *     segments/    the log
  *     index/       the event index, which is derived from the log
  */
@@ -32,8 +32,8 @@ export interface GroupSettings extends DatabaseSettings {
 }
 
 /**
- * A replica comes from an older copy. The same copy may lack newer replicas and tombstones without a trace, so
- * quarantining this replica would not be enough.
+ * A replica's files are an outdated copy. That copy may also lack newer replicas and tombstones, which cannot be
+ * detected, so quarantining only this replica would not be enough.
  */
 export class OutdatedReplica extends FlotillaError {
   constructor(damage: FlotillaError) {
@@ -41,18 +41,21 @@ export class OutdatedReplica extends FlotillaError {
   }
 }
 
-/** Where a group is made. */
+/** Returns the temporary path at which a Raft group's directory is created. */
 export const unfinishedPathOf = (directory: string): string => `${directory}${UNFINISHED_SUFFIX}`;
 
 export const markerPath = (directory: string): string => join(directory, 'marker');
 export const segmentsPath = (directory: string): string => join(directory, 'segments');
 
-/** A group that was being made when the node ended: never used, and deleted at start. */
+/** Whether `name` is a Raft group whose creation was interrupted. It was never used, and is deleted at startup. */
 export function isUnfinished(name: string): boolean {
   return name.endsWith(UNFINISHED_SUFFIX) && name !== JOURNAL_WITNESS;
 }
 
-/** Builds a group under another name and renames it: it is there whole, or not at all. `boot`: this start's number. */
+/**
+ * Creates a Raft group's directory atomically, by building it under a temporary name. `boot` is the current boot
+ * number.
+ */
 export async function createGroupFiles(
   directory: string,
   { membership, replica: newId, ...identity }: NewGroup & { readonly replica?: number | undefined },
@@ -67,7 +70,7 @@ export async function createGroupFiles(
   await disk.remove(unfinished);
   await disk.makeDirectory(unfinished);
   await disk.makeDirectory(segmentsPath(unfinished));
-  // The next start may find the group before this one has opened it.
+  // Stamp the files now, because the node may restart before it opens this Raft group.
   await HardStateFile.create(disk, hardStatePath(unfinished), {
     ...hardState,
     boot,
@@ -82,14 +85,14 @@ export async function createGroupFiles(
     membership,
     membershipIndex: none,
   });
-  // LevelDB keeps the path that it was opened with: it must not be open while the directory gets its name.
+  // LevelDB keeps using the path that it was opened with, so it must be closed before the rename.
   await segment.retire();
   await disk.syncDirectory(unfinished);
   await disk.rename(unfinished, directory);
   await disk.syncDirectory(dirname(directory));
 }
 
-/** The names in the folder of a node's groups. What a crash left of unfinished or removed ones is deleted. */
+/** Lists `groups/`, and deletes unfinished or partly removed directories that a crash left behind. */
 export async function tidyGroupsFolder({ disk }: GroupSettings, groupsPath: string): Promise<string[]> {
   const names = await disk.list(groupsPath);
   for (const name of names) {
@@ -99,8 +102,8 @@ export async function tidyGroupsFolder({ disk }: GroupSettings, groupsPath: stri
 }
 
 /**
- * Describes a marker that predates the start recorded in its hard state. Such a marker would vouch for segments of the
- * same age, although records were acknowledged since.
+ * Returns a description of the problem if the marker predates the boot recorded in the hard state. Such a marker would
+ * validate equally old segments, although more records have been acknowledged since.
  */
 export function olderMarkerOf(
   marker: SlotsOnDisk<Marker> | undefined,
@@ -111,15 +114,19 @@ export function olderMarkerOf(
   return olderCopyOf(marker.newest.boot ?? (marker.sequence < markerSequence ? -1 : boot), boot);
 }
 
-/** Describes segment headers that predate the recovery which gave the log its current incarnation. */
+/**
+ * Returns a description of the problem if the segment headers predate the recovery that gave the log its current
+ * incarnation.
+ */
 export function otherIncarnationOf(marker: Marker, incarnation: string): string | undefined {
   if (marker.incarnation === undefined || marker.incarnation === incarnation) return undefined;
   return `an outdated copy: its incarnation is ${incarnation}, but the marker records ${marker.incarnation}`;
 }
 
 /**
- * Opens and verifies one group. Throws DATA_LOSS where it is not what this node has acknowledged. Told of this start,
- * and the last one that is known to have opened every group. What it lacks of `journaled` is appended.
+ * Opens and verifies a Raft group, and appends any `journaled` records that its segments lack. `bootCounter` is the
+ * current boot, and `stampedBoot` the last one known to have opened every Raft group. Throws DATA_LOSS if the files do
+ * not hold everything that this node has acknowledged.
  */
 export async function openGroup(
   directory: string,
@@ -136,7 +143,8 @@ export async function openGroup(
     const hardState = await HardStateFile.open(disk, hardStatePath(directory));
     opened.push(hardState);
     older = olderCopyOf(hardState.stored.boot, stampedBoot);
-    // Before the marker is opened, which advances its sequence, and before it decides which segments to delete.
+    // Check this first. Opening the marker advances its sequence, and its content determines which segments are
+    // deleted.
     const olderMarker = olderMarkerOf(await readSlots<Marker>(disk, markerPath(directory)), hardState.stored);
     if (olderMarker !== undefined) throw new FlotillaError('DATA_LOSS', `${markerPath(directory)} is ${olderMarker}`);
     const marker = await TwoSlotFile.open<Marker>(disk, markerPath(directory));
@@ -156,15 +164,15 @@ export async function openGroup(
         `group ${group}: the log has records of term ${tail.term} and the hard state only term ` +
           `${hardState.current.term}: it was rolled back, and this node may have voted since`,
       );
-    // Another vote than the one that it knows of may have left.
+    // The node may have sent a vote that this hard state does not record.
     if (older !== undefined) throw new FlotillaError('DATA_LOSS', `${hardStatePath(directory)} is ${older}`);
     const commitIndex = logIndex(Math.max(begin.index, Math.min(marker.current.commitIndex, tail.index)));
-    // What LevelDB recovered it has also made durable, so the marker may vouch for all of it before anyone relies on
-    // it.
+    // LevelDB's recovery has made all recovered records durable, so the marker can advance to the end of the log before
+    // anything relies on them.
     const boot = Math.max(bootCounter, hardState.stored.boot);
     const advanced = { ...placeOf(tail), commitIndex, beginIndex: begin.index, lastSequence, boot, incarnation };
     if (boot > hardState.stored.boot) {
-      // Both slots come first, so that neither a crash nor one corrupt slot makes the marker look outdated.
+      // Write both marker slots first, so that neither a crash nor one corrupt slot makes the marker look outdated.
       await marker.writeBoth(advanced);
       await hardState.stamp(boot, marker.sequence);
     } else await marker.writeOlder(advanced);

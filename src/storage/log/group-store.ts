@@ -15,8 +15,8 @@ import type { GroupWrite } from './write-queue.js';
 type StateFile = Pick<TwoSlotFile<unknown>, 'path' | 'isIntact' | 'restore'>;
 
 /**
- * One group on disk: its hard state, its log and the marker that watches over
- * it. One write at a time; reads go on beside it.
+ * The storage of one Raft group: its hard state, log and marker. Writes must be serialized, and reads may run
+ * concurrently with them.
  */
 export class GroupStore implements StreamLog {
   readonly recovered: RecoveredGroup;
@@ -25,7 +25,7 @@ export class GroupStore implements StreamLog {
   /** The hard state and the marker, which are open only while the replica is being written to. */
   private readonly files: PooledHandle<void>;
   private readonly stateFiles: readonly StateFile[];
-  /** Those of them that the next write restores first. */
+  /** The state files that the next write must restore first. */
   private readonly corruptFiles = new Set<StateFile>();
   private readonly settings: Pick<DatabaseSettings, 'healing' | 'wakeWriter'>;
   private isClosed = false;
@@ -33,11 +33,13 @@ export class GroupStore implements StreamLog {
   readonly log: SegmentedLog;
   readonly indexFolder: StoredIndexFolder;
   private committed: LogIndex;
-  /** The log begins after this record. */
+  /** The index of the record just before the start of the log. */
   private begin: LogIndex;
-  /** The log ends with records that only the journal has on disk, and the marker does not know of them. */
+  /** Whether the log ends with records that are durable only in the journal and not covered by the marker. */
   private isHolding = false;
-  /** Set once the replica is condemned. Its writes then do nothing, and the writer rejects them with this error. */
+  /**
+   * Set once the replica is marked corrupt. Its writes then do nothing, and the writer rejects them with this error.
+   */
   damage: FlotillaError | undefined;
   private moveAway: ((journaled: readonly LogRecord[]) => Promise<void>) | undefined;
   private readonly contain: DatabaseSettings['contain'];
@@ -70,7 +72,7 @@ export class GroupStore implements StreamLog {
     });
   }
 
-  /** Takes a slot of the budget for the hard state and the marker, and opens them if they are closed. */
+  /** Acquires a pool slot for the hard state and the marker, and opens them if they are closed. */
   enterPool(): Promise<void> {
     return this.files.use(async () => undefined);
   }
@@ -100,28 +102,28 @@ export class GroupStore implements StreamLog {
     return commitIndex !== this.marker.current.commitIndex || lastSequence !== this.marker.current.lastSequence;
   }
 
-  /** What has to outlive this replica. */
+  /** The state that must be kept after this replica is deleted. */
   get tombstone(): Tombstone {
     const lastEntry = { lastIndex: this.log.tail.index, lastTerm: this.log.tail.term };
     const { incarnation, replica } = this.recovered;
     return { incarnation, replica, hardState: this.hardState.current, lastEntry };
   }
 
-  /** Nothing was ever written to it. */
+  /** Whether nothing has ever been written to this replica. */
   get untouched(): boolean {
     return this.log.tail.index === 0 && this.hardState.current.term === 0;
   }
 
   /**
-   * Resolves when everything is durable. The order is what a crash may find:
+   * Resolves when the write is durable. The order of the steps makes it crash-safe:
    *
-   * 1. the lowered marker, before anything that it vouches for is removed;
-   * 2. the hard state, because a log with a later term than its hard state is
-   *    damage, while a term or a vote ahead of the log is harmless;
-   * 3. checkpoints, of what was committed before this write;
-   * 4. the log: a snapshot in place of it (see segment-swap.ts), then records;
-   * 5. the marker, noted before the callers hear of it;
-   * 6. the log's begin, in the marker before the segments below it go.
+   * 1. Lower the marker, before removing any record that it covers.
+   * 2. Write the hard state. A log with a later term than its hard state indicates corruption, whereas a term or vote
+   *    ahead of the log is harmless.
+   * 3. Write checkpoints of records that were committed before this write.
+   * 4. Install a snapshot, if any (see segment-swap.ts), and then write the records.
+   * 5. Update the marker, before responding to callers.
+   * 6. Write the new start of the log to the marker, and then delete the earlier segments.
    */
   write(write: GroupWrite): Promise<void> {
     return this.unlessCorrupt(() => this.withFiles(() => this.writeInOrder(write)));
@@ -132,7 +134,9 @@ export class GroupStore implements StreamLog {
     return this.unlessCorrupt(() => this.log.rollIfFull());
   }
 
-  /** The next write runs `moveAway` instead, with the records that only the journal has. */
+  /**
+   * Marks the replica corrupt. The next write runs `moveAway` instead, with the records that are only in the journal.
+   */
   condemn(damage: FlotillaError, moveAway: NonNullable<GroupStore['moveAway']>): void {
     this.damage = damage;
     this.moveAway = moveAway;
@@ -149,14 +153,16 @@ export class GroupStore implements StreamLog {
     await moveAway?.(this.log.heldRecords());
   }
 
-  /** Verifies the hard state and the marker. The writer restores them, so that no other write interferes. */
+  /**
+   * Verifies the hard state and the marker. Restoring them is left to the writer, so that no other write interferes.
+   */
   async scrubStateFiles(pace: Pace): Promise<void> {
     const { healing, wakeWriter } = this.settings;
     for (const file of this.stateFiles) {
       if (this.corruptFiles.has(file) || (await file.isIntact())) continue;
       if (this.isClosed || this.damage !== undefined) return;
       healing.observer.fileDamaged?.(file.path, 'it is corrupt, missing or outdated');
-      // A write that finds no space would stop the node.
+      // A write that fails for lack of space would stop the node.
       if (healing.disk.hasSpaceFor(TWO_SLOT_FILE_BYTES)) this.corruptFiles.add(file);
       else healing.observer.fileNotRepaired?.(file.path, 'the disk is full');
     }
@@ -196,14 +202,14 @@ export class GroupStore implements StreamLog {
     if (cutThrough !== undefined && cutThrough > this.begin) await this.cut(cutThrough);
   }
 
-  /** Whether the write appends records, and does nothing else. */
+  /** Whether the write only appends records. */
   onlyAppends({ snapshot, truncateAfter, records, hardState, cutThrough, checkpoints }: GroupWrite): boolean {
     const isPromised = hardState === undefined || this.hardState.holds(hardState);
     const removes = snapshot !== undefined || truncateAfter !== undefined || cutThrough !== undefined;
     return records.length > 0 && isPromised && !removes && checkpoints.length === 0 && this.damage === undefined;
   }
 
-  /** Asserts that these records may be appended. */
+  /** Asserts that these records continue the log and do not exceed the hard state's term. */
   requireNext(records: readonly LogRecord[]): void {
     this.requireTermKnown(records);
     this.log.requireFollowing(this.log.tail, records);
@@ -215,7 +221,7 @@ export class GroupStore implements StreamLog {
     this.isHolding = true;
   }
 
-  /** Resolves when the log needs the journal no more. */
+  /** Writes the journaled records to the segment, so that the log no longer depends on the journal. */
   async flush(): Promise<void> {
     if (this.isHolding) await this.unlessCorrupt(() => this.withFiles(() => this.writeLog(undefined, [])));
   }
@@ -254,8 +260,8 @@ export class GroupStore implements StreamLog {
     const staged = await this.log.stage(checkpoint);
     await this.marker.writeBoth({ ...this.markerAt(before), commitIndex: before.index, beginIndex: before.index });
     await this.log.swap(staged);
-    // Not before: what the old log holds behind what was committed in it may be another history, and readers would be
-    // given that.
+    // Advance these only after the swap. The old log's uncommitted suffix may conflict with the leader's log, and
+    // readers would otherwise see it as committed.
     this.committed = before.index;
     this.begin = before.index;
   }
@@ -308,7 +314,7 @@ export class GroupStore implements StreamLog {
     if (index > this.committed) this.committed = index;
   }
 
-  /** `intact`: no write has failed, so what is noted last is true. */
+  /** `intact` means that no write has failed, so the marker can be updated from the in-memory state. */
   async close(intact: boolean): Promise<void> {
     this.isClosed = true;
     this.isIntact &&= intact;

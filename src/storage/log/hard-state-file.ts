@@ -2,20 +2,19 @@ import { assert, term } from '../../base/index.js';
 import type { HardState } from '../../raft/index.js';
 import { type Disk, TwoSlotFile } from '../disk/index.js';
 
-/** What the file holds. */
+/** The contents of the `hard-state` file. */
 export interface StoredHardState extends HardState {
-  /** The start of the node that opened it last, 0 before the first: tells an older copy of the file, put back. */
+  /** The last boot that opened the file, or 0 if none has. Used to detect an outdated copy. */
   readonly boot: number;
-  /** The slot sequence at which that start stamped the marker. Releases before 0.3.0 drop it when they start. */
+  /** The marker's slot sequence when that boot stamped it. Releases before 0.3.0 drop this field at startup. */
   readonly markerSequence?: number | undefined;
   /** The replica id. It is stored with the vote, so that a replica cannot lose one and keep the other. */
   readonly replica?: number | undefined;
 }
 
 /**
- * Term and vote of one group. Both slots carry the same state before a promise
- * leaves: with only one of them, a single damaged sector would make the node
- * forget a vote and give another in the same term.
+ * Stores a Raft group's term and vote. Both slots are written before any message depends on them. Otherwise one corrupt
+ * sector could make the node forget its vote and vote again in the same term.
  */
 export class HardStateFile {
   readonly slots: TwoSlotFile<StoredHardState>;
@@ -32,12 +31,12 @@ export class HardStateFile {
     await TwoSlotFile.create<StoredHardState>(disk, path, { ...state, boot });
   }
 
-  /** Throws DATA_LOSS where the state is not there any more. */
+  /** Throws DATA_LOSS if the file is missing or both slots are corrupt. */
   static async open(disk: Disk, path: string): Promise<HardStateFile> {
     const slots = await TwoSlotFile.open<StoredHardState>(disk, path);
     try {
-      // A crash between the two writes, or damage since, left one copy: make it two again before anything depends on
-      // it.
+      // A crash between the two writes, or later corruption, left only one copy. Restore the second before anything
+      // depends on it.
       if (!slots.agreed) await slots.writeBoth(slots.current);
     } catch (error) {
       await slots.close();
@@ -58,7 +57,7 @@ export class HardStateFile {
     return this.slots.current;
   }
 
-  /** Notes the start that has opened it now. Resolves when both copies are durable. */
+  /** Records the current boot. Resolves when both slots are durable. */
   async stamp(boot: number, markerSequence: number): Promise<void> {
     await this.slots.writeBoth({ boot, markerSequence, ...this.current, replica: this.replica });
   }
@@ -67,7 +66,7 @@ export class HardStateFile {
     return ofState === this.slots.current.term && vote === this.slots.current.vote;
   }
 
-  /** Resolves when both copies are durable. */
+  /** Resolves when both slots are durable. */
   async write(state: HardState): Promise<void> {
     if (this.holds(state)) return;
     const { term: termNow, vote } = this.current;
@@ -89,7 +88,7 @@ export class HardStateFile {
   }
 }
 
-/** JSON leaves out a vote that was not given. */
+/** Extracts the term and vote. JSON omits an undefined vote, so this restores the property. */
 export function hardStateOf({ term: ofState, vote }: StoredHardState): HardState {
   return { term: ofState, vote };
 }

@@ -1,3 +1,5 @@
+/** Stores each Raft group's hard state, marker and segmented log, and the journal that they share. */
+
 export {
   createGroupFiles,
   type GroupSettings,

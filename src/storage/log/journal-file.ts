@@ -9,7 +9,7 @@ import type { DatabaseSettings } from '../segment/index.js';
 import { MarkerFile } from './marker-file.js';
 
 /*
- * A node's journal consists of three files beside its groups, which exist only while it is in use:
+ * A node's journal consists of three files in `groups/`, which exist only while it is in use:
  *
  *     journal            one frame for each write
  *     journal.marker     the journal's known length, its salt and the boot that wrote it
@@ -17,25 +17,25 @@ import { MarkerFile } from './marker-file.js';
  *
  * The marker is created first and removed last, and is reset to 0 before the frames are removed.
  *
- * A frame, little-endian:
+ * Frame layout (little-endian):
  *
  *     offset  size
  *          0     4  length of the entries
- *          4     4  their CRC-32, which begins with the salt
+ *          4     4  CRC-32 of the entries, seeded with the salt
  *          8     4  salt
- *         12        entries: a group's id (8), a length (4), and a record of that length
+ *         12        entries: a Raft group id (8), a length (4), and a record of that length
  *
- * An entry without a record says that the earlier entries of its group count no more.
+ * An entry without a record invalidates all earlier entries of its Raft group.
  *
- * A file that was rewound has older frames behind the newest. Only frames with the salt of the first one count, as in
- * SQLite's write-ahead log. The salt is random, so that no producer can make an event that passes for a frame.
+ * After a rewind, stale frames follow the newest one. As in SQLite's write-ahead log, only frames with the same salt as
+ * the first are valid. The salt is random, so a producer cannot craft an event that looks like a frame.
  */
 export const FRAME_HEADER_BYTES = 12;
 export const ENTRY_HEADER_BYTES = 12;
 
 const RECORDS_NAME = 'journal';
 const MARKER_NAME = 'journal.marker';
-/** Release ad8c9e0 deletes `*.new` files at startup, so this one never outlasts a journal that it replays. */
+/** Release ad8c9e0 deletes `*.new` files at startup, so this file never outlives a journal that it replays. */
 export const JOURNAL_WITNESS = 'uses-journal.new';
 export const JOURNAL_NAMES: readonly string[] = [RECORDS_NAME, MARKER_NAME, JOURNAL_WITNESS];
 
@@ -51,20 +51,20 @@ export interface JournalMarker {
 
 export interface JournalEntry {
   readonly group: GroupId;
-  /** Of a record; none: what the journal has of the group counts no more. */
+  /** The encoded record. An empty array invalidates the Raft group's earlier entries. */
   readonly bytes: Uint8Array;
 }
 
-/** The records of each group, ascending. There are gaps where some went straight into its segments. */
+/** Each Raft group's records in index order. Records that were written directly to segments leave gaps. */
 export type JournaledRecords = ReadonlyMap<GroupId, readonly LogRecord[]>;
 
 export interface JournalFileOptions extends Pick<DatabaseSettings, 'disk' | 'clock' | 'onFailure'> {
   readonly groupsPath: string;
-  /** The number of the node's current start. */
+  /** The current boot number. */
   readonly boot: number;
 }
 
-/** The files of a journal. One write at a time. */
+/** The journal's files. Writes must be serialized. */
 export class JournalFile {
   private readonly options: JournalFileOptions;
   private readonly marker: MarkerFile<JournalMarker>;
@@ -72,7 +72,7 @@ export class JournalFile {
   private readonly openedMs: number;
   private bytes = 0;
   private salt: number;
-  /** Serves all frames: new buffers would make V8 collect its whole heap more often. */
+  /** Reused for all frames, because allocating new buffers would trigger more full garbage collections. */
   private buffer = Buffer.alloc(0);
 
   private constructor(options: JournalFileOptions, marker: TwoSlotFile<JournalMarker>, records: DiskFile) {
@@ -83,7 +83,7 @@ export class JournalFile {
     this.openedMs = options.clock.nowMs();
   }
 
-  /** It is to be removed rather than rewound: events that were deleted must not stay in it for ever. */
+  /** Whether the file should be removed instead of rewound, so that deleted events do not stay in it forever. */
   get isOld(): boolean {
     return this.options.clock.nowMs() - this.openedMs >= LIMITS.journalFileAgeMs;
   }
@@ -98,7 +98,7 @@ export class JournalFile {
     return await JournalFile.open(options);
   }
 
-  /** One that a crash has left is opened only to be removed. */
+  /** Opens an existing journal. One that a crash left behind is opened only in order to remove it. */
   static async open(options: JournalFileOptions): Promise<JournalFile> {
     const { disk, groupsPath } = options;
     const marker = await TwoSlotFile.open<JournalMarker>(disk, journalMarkerPath(groupsPath));
@@ -112,7 +112,7 @@ export class JournalFile {
     }
   }
 
-  /** Resolves when they are durable. */
+  /** Resolves when the entries are durable. */
   async append(entries: readonly JournalEntry[]): Promise<void> {
     const length = frameBytesOf(entries);
     if (length > this.buffer.byteLength) this.buffer = Buffer.allocUnsafeSlow(length);
@@ -125,19 +125,19 @@ export class JournalFile {
   }
 
   /**
-   * Empties it and keeps its blocks: to overwrite them costs the file system less than to find new ones. All that it
-   * holds must be in the segments.
+   * Empties the journal but keeps its blocks, because overwriting them is cheaper than allocating new ones. All its
+   * records must already be in their segments.
    */
   async rewind(): Promise<void> {
     this.salt = newSalt();
     await this.marker.writeBoth({ bytes: 0, salt: this.salt, boot: this.options.boot });
-    // Durably, as in a removal.
+    // Invalidate the frames durably, for the same reason as in `removeJournalFiles`.
     this.records.write(new Uint8Array(FRAME_HEADER_BYTES), 0);
     await this.records.sync();
     this.bytes = 0;
   }
 
-  /** All that it holds must be in the segments. */
+  /** Deletes the journal. All its records must already be in their segments. */
   async remove(): Promise<void> {
     try {
       await this.marker.writeBoth({ ...this.marker.current, bytes: 0 });
@@ -152,7 +152,7 @@ export class JournalFile {
   }
 }
 
-/** The records go durably: a group may lose some of them afterwards, and they must not come back then. */
+/** Deletes the journal durably. A Raft group may truncate some of its records later, and they must not reappear. */
 export async function removeJournalFiles(disk: Disk, groupsPath: string): Promise<void> {
   await disk.remove(journalPath(groupsPath));
   await disk.remove(join(groupsPath, JOURNAL_WITNESS));
@@ -160,7 +160,7 @@ export async function removeJournalFiles(disk: Disk, groupsPath: string): Promis
   await disk.remove(journalMarkerPath(groupsPath));
 }
 
-/** Durably writes a complete journal with these records into a folder. Does nothing if there are no records. */
+/** Durably writes a complete journal with these records into a directory. Does nothing if there are no records. */
 export async function writeJournal(disk: Disk, folder: string, journaled: JournaledRecords): Promise<void> {
   const entries = [...journaled].flatMap(([group, records]) => records.map(({ bytes }) => ({ group, bytes })));
   if (entries.length === 0) return;
@@ -173,9 +173,9 @@ export async function writeJournal(disk: Disk, folder: string, journaled: Journa
 }
 
 /**
- * What a node's journal holds; it changes nothing. A frame that is not whole is where a crash came, unless the marker
- * knows better: then it throws DATA_LOSS. So it does if the journal is not the marker's, or the marker predates the
- * last start in `boots`.
+ * Reads a node's journal without changing it. An incomplete frame beyond the marker's length is a torn write and is
+ * ignored. Throws DATA_LOSS if the journal is shorter than its marker records, if it does not belong to that marker, or
+ * if the marker predates the last boot in `boots`.
  */
 export async function readJournal(disk: Disk, groupsPath: string, boots?: Boots): Promise<JournaledRecords> {
   const [path, markerPath] = [journalPath(groupsPath), journalMarkerPath(groupsPath)];
@@ -187,7 +187,7 @@ export async function readJournal(disk: Disk, groupsPath: string, boots?: Boots)
   if (marker === undefined && wasInUse)
     throw new FlotillaError('DATA_LOSS', `${path} is missing, but it was in use when the node stopped`);
   const found = new Map<GroupId, LogRecord[]>();
-  // The removal of the marker is not fsynced, so an empty one can outlast later starts.
+  // The removal of the marker is not fsynced, so a zero marker can survive later restarts.
   if (marker === undefined || (marker.bytes === 0 && content.byteLength === 0 && !wasInUse)) return found;
   const older = olderJournalOf(marker, boots);
   if (older !== undefined) throw new FlotillaError('DATA_LOSS', `${markerPath} is ${older}`);
@@ -214,7 +214,10 @@ export async function readJournal(disk: Disk, groupsPath: string, boots?: Boots)
   );
 }
 
-/** Every start removes the journal, so one from an earlier boot has been put back, possibly over a later one. */
+/**
+ * Returns a description of the problem if the journal is outdated. Every startup removes the journal, so one from an
+ * earlier boot has been restored, possibly over a newer one.
+ */
 export function olderJournalOf({ boot }: JournalMarker, boots: Boots | undefined): string | undefined {
   return boot === undefined && !areStampsRequired(boots) ? undefined : olderCopyOf(boot ?? 0, boots?.stampedBoot);
 }
@@ -223,7 +226,7 @@ export function hasSaltOf({ salt }: JournalMarker, content: Uint8Array, frameOff
   return salt === undefined || salt === viewOf(content).getUint32(frameOffset + 8, true);
 }
 
-/** Those of a group's journaled records that its segments lack. Throws DATA_LOSS where they do not continue these. */
+/** Returns a Raft group's journaled records after `tail`. Throws DATA_LOSS if they do not continue the log. */
 export function journaledAfter(tail: LogTail, group: GroupId, journaled: JournaledRecords): LogRecord[] {
   const lacking = (journaled.get(group) ?? []).filter(({ index }) => index > tail.index);
   let last = tail;
@@ -261,7 +264,7 @@ function fillFrame(frame: Buffer, salt: number, entries: readonly JournalEntry[]
   view.setUint32(8, salt, true);
 }
 
-/** The entries of a frame, or undefined unless it is intact and has the same salt as the frame at `reference`. */
+/** Returns the entries of a frame, or undefined if it is corrupt or its salt differs from the frame at `reference`. */
 export function frameAt(content: Uint8Array, offset: number, reference = 0): Uint8Array | undefined {
   const start = offset + FRAME_HEADER_BYTES;
   if (start > content.byteLength) return undefined;

@@ -16,7 +16,7 @@ import {
 
 /** The readable parts of a corrupt journal. */
 export interface JournalRemains {
-  /** In the order written. The entries of a corrupt frame are unverified: any of their bytes may be wrong. */
+  /** The frames in write order. The entries of a corrupt frame are unverified, so any of their bytes may be wrong. */
   readonly frames: readonly { readonly entries: readonly JournalEntry[]; readonly isIntact: boolean }[];
   /** True if the frames cover the journal's whole known length. */
   readonly isComplete: boolean;
@@ -54,7 +54,7 @@ export async function readJournalRemains(disk: Disk, groupsPath: string, boots?:
 function nextFrame(content: Uint8Array, after: number, limit: number, reference: number | undefined): number {
   const view = viewOf(content);
   for (let offset = after + 1; offset + FRAME_HEADER_BYTES + ENTRY_HEADER_BYTES <= limit; offset++) {
-    // Rules out most offsets without a checksum: a group id has no high bits, and the first entry fits its frame.
+    // Rule out most offsets without a checksum: a Raft group id has no high bits, and the first entry fits its frame.
     const entry = offset + FRAME_HEADER_BYTES;
     if (view.getUint32(entry + 4, true) !== 0 || view.getUint32(entry + 8, true) >= view.getUint32(offset, true))
       continue;

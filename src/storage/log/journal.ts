@@ -13,37 +13,40 @@ import {
 } from './journal-file.js';
 import { bytesOf, type GroupWrite } from './write-queue.js';
 
-/** At least so many groups share an fsync: fewer would save too little to be written twice. */
+/** The minimum number of Raft groups that share an fsync. With fewer, the saving does not justify writing twice. */
 const SHARING_GROUPS = 3;
 
 /**
- * Larger writes share it too where so many groups are busy. Each group is seldom written to then, and a write of its
- * own would cost two fsyncs: one of its log, and one of its marker.
+ * With this many busy Raft groups, larger writes use the journal too. Each Raft group is then written rarely, and a
+ * direct write would cost two fsyncs: one for its log and one for its marker.
  */
 const MANY_GROUPS = 8;
 
-/** What a record takes in memory beside its bytes while it waits for its segment. */
+/** The memory overhead of a record that is waiting to be flushed to its segment. */
 const HELD_RECORD_BYTES = 300;
 
 const NO_RECORD = new Uint8Array(0);
 
 interface Draining {
-  /** These groups have yet to write what they hold. */
+  /** Raft groups that have not flushed their journaled records yet. */
   unflushed: GroupId[];
-  /** A journal that has filled will be needed again at once. */
+  /** Whether to rewind the file instead of deleting it. A journal that filled up will be needed again immediately. */
   readonly keepsFile: boolean;
 }
 
 export interface JournalOptions extends JournalFileOptions {
-  /** Whether the disk has space for writing something twice. */
+  /** Whether the disk has enough space to write records twice. */
   readonly isDiskOk: () => boolean;
-  /** How many groups must write at once to share the fsync. The simulator, which has only two, lowers it. */
+  /**
+   * The number of Raft groups that must write together to share an fsync. The simulator has only two, so it lowers
+   * this.
+   */
   readonly sharingGroups?: number | undefined;
-  /** It has begun to drain by itself: {@link Journal.write} is to be called, also with nothing to write. */
+  /** Called when a timer starts a drain. {@link Journal.write} must then be called, even with nothing to write. */
   readonly onDraining: () => void;
 }
 
-/** What one write does to one group, and where. */
+/** A write to one Raft group, with its target store. */
 export interface StoreWrite {
   readonly group: GroupId;
   readonly store: GroupStore;
@@ -51,21 +54,21 @@ export interface StoreWrite {
 }
 
 /**
- * Lets groups share an fsync (docs/adr/0022-a-journal-shares-the-fsync.md). Where several have a little to append, it
- * goes into one file; the segments hold it in memory, and write it later with all that has come meanwhile.
+ * Lets Raft groups share an fsync (ADR 22). Small appends to several Raft groups are written to one file. Each segment
+ * holds its records in memory, and writes them later in one batch.
  *
- * Every record that counts in the journal is in its group's log, or continues it. So a start has only to append what
- * the segments lack; and before a group loses records, the journal is told that its entries count no more.
+ * Every valid record in the journal is either in its Raft group's log or continues it, so startup only has to append
+ * the records that the segments lack. Before a Raft group discards records, its journal entries are invalidated.
  */
 export class Journal {
   private readonly options: JournalOptions;
-  /** Undefined while it is not in use. */
+  /** Undefined while the journal is not in use. */
   private file: JournalFile | undefined;
-  /** The groups that have records in it. */
+  /** The Raft groups that have records in the journal. */
   private readonly mentioned = new Map<GroupId, GroupStore>();
-  /** What these take in memory at most. */
+  /** An upper bound for the memory that the journaled records use. */
   private heldBytes = 0;
-  /** While it drains, it takes nothing. */
+  /** Set during a drain, when the journal accepts no new records. */
   private draining: Draining | undefined;
   private timer: Timer | undefined;
 
@@ -74,8 +77,8 @@ export class Journal {
   }
 
   /**
-   * Has `replay` append to the groups what their segments lack, and begins empty then. `names`: of the folder of the
-   * groups. Throws DATA_LOSS where the journal has lost something.
+   * Calls `replay` to append the journaled records that the segments lack, and then removes the journal. `names` is the
+   * listing of `groups/`. Throws DATA_LOSS if the journal has lost records.
    */
   async recover(
     names: readonly string[],
@@ -85,7 +88,7 @@ export class Journal {
     const { disk, groupsPath } = this.options;
     if (!names.some((name) => JOURNAL_NAMES.includes(name))) return await replay(new Map());
     const journaled = await readJournal(disk, groupsPath, boots);
-    // Opening it makes the ballast free the disk space that the replay takes.
+    // Opening the journal makes the ballast release the disk space that the replay needs.
     if (journaled.size > 0) this.file = await JournalFile.open(this.options);
     await replay(journaled);
     await (this.file === undefined ? removeJournalFiles(disk, groupsPath) : this.removeFile());
@@ -95,19 +98,19 @@ export class Journal {
     return this.draining !== undefined;
   }
 
-  /** So many groups write that all of them had better share the fsync. */
+  /** Whether enough Raft groups are writing that all of them should use the journal. */
   get areManyBusy(): boolean {
     return this.mentioned.size >= MANY_GROUPS;
   }
 
-  /** The next writes bring all that it has into the segments, and empty it. */
+  /** Starts a drain. The next writes flush all journaled records to their segments, and the journal is then emptied. */
   drain({ keepsFile = false } = {}): void {
     this.timer?.cancel();
     this.timer = undefined;
     if (this.isInUse) this.draining = { unflushed: this.draining?.unflushed ?? [...this.mentioned.keys()], keepsFile };
   }
 
-  /** Resolves when all is durable. One at a time. */
+  /** Resolves when all writes are durable. Calls must not overlap. */
   async write(writes: readonly StoreWrite[]): Promise<void> {
     if (this.isInUse) {
       if (!this.options.isDiskOk()) this.drain();
@@ -121,7 +124,7 @@ export class Journal {
     await Promise.all(own);
   }
 
-  /** Empties it where it has drained. The last write was answered before; the next one waits for this. */
+  /** Empties the journal if a drain has finished. Runs after one write is acknowledged and before the next starts. */
   async emptyIfDrained(): Promise<void> {
     if (this.draining?.unflushed.length !== 0) return;
     await (this.draining.keepsFile ? this.file?.rewind() : this.removeFile());
@@ -140,14 +143,14 @@ export class Journal {
     return this.heldBytes > 0 || this.file !== undefined;
   }
 
-  /** A drain costs each group two fsyncs, so each should have gathered several batches by then. */
+  /** A drain costs each Raft group two fsyncs, so each should have accumulated several batches by then. */
   private get isFull(): boolean {
     const { journalBytes, journalBytesPerGroup, journalBytesMax } = LIMITS;
     const wantedBytes = Math.max(journalBytes, this.mentioned.size * journalBytesPerGroup);
     return this.heldBytes >= Math.min(wantedBytes, journalBytesMax);
   }
 
-  /** A large write has enough to fill an fsync of its own, and would be written twice. */
+  /** Selects the writes to journal. A large write justifies its own fsync, and journaling would write it twice. */
   private sharing(writes: readonly StoreWrite[]): ReadonlySet<StoreWrite> {
     const { areManyBusy } = this;
     const { sharingGroups = SHARING_GROUPS } = this.options;
@@ -162,7 +165,7 @@ export class Journal {
   }
 
   private async append(writes: readonly StoreWrite[]): Promise<void> {
-    // Before anything is on the disk: what does not continue its log must not be found there.
+    // Check before writing, because the journal must never contain a record that does not continue its log.
     for (const { store, write } of writes) store.requireNext(write.records);
     const entries = writes.flatMap(({ group, write }) => write.records.map(({ bytes }) => ({ group, bytes })));
     for (const { group, store } of writes) this.mentioned.set(group, store);
@@ -179,7 +182,10 @@ export class Journal {
     });
   }
 
-  /** A few beside each write, so that none waits for all. A group that is written to flushes by itself. */
+  /**
+   * Flushes a few Raft groups with each write, so that no write waits for all of them. A Raft group that is part of the
+   * write flushes anyway.
+   */
   private flushSome(draining: Draining, writes: readonly StoreWrite[]): Promise<void>[] {
     const written = new Set(writes.map(({ group }) => group));
     const others = draining.unflushed.filter((group) => !written.has(group));
@@ -188,7 +194,7 @@ export class Journal {
     return flushed.flatMap((group) => this.mentioned.get(group)?.flush() ?? []);
   }
 
-  /** The records of these groups go into their segments, and count no more here. Not beside a write. */
+  /** Flushes these Raft groups and invalidates their journal entries. Must not run concurrently with a write. */
   async forget(groups: readonly GroupId[]): Promise<void> {
     const mentioned = groups.filter((group) => this.mentioned.has(group));
     if (mentioned.length === 0) return;

@@ -12,18 +12,18 @@ import {
 } from '../segment/index.js';
 import { givenUp, type LogParts } from './segment-list.js';
 
-/** The checkpoints of one log's segments, and where it may be cut for that reason. */
+/** Manages the checkpoints of a log's segments, which determine where its prefix can be deleted. */
 export class LogCheckpoints {
   private readonly parts: LogParts;
   private readonly machine: StoredMachine;
   private readonly read: GroupLog['read'];
-  /** Every segment that begins up to here has its checkpoint. */
+  /** Every segment that starts at or before this index has a checkpoint. */
   private through = logIndex(0);
   /** A cut point inside a segment. It is kept in memory until the log starts there or later. */
   private inner: Checkpoint | undefined;
   /** The checkpoint at the start of a truncated log, which cannot be rebuilt from records. */
   private first: IndexedState | undefined;
-  /** The positions whose checkpoint was written or read. Others may have none yet. */
+  /** The indexes whose checkpoint has been written or read. Others may not exist yet. */
   private readonly stored = new Set<LogIndex>();
   private lastWrite: Promise<void> = Promise.resolve();
 
@@ -40,14 +40,14 @@ export class LogCheckpoints {
     return start < inner && inner <= index ? inner : start;
   }
 
-  /** The last index at or below `index` after which a segment with a checkpoint starts. */
+  /** Returns the last index at or below `index` after which a segment with a checkpoint starts. */
   segmentStart(index: LogIndex): LogIndex {
     const { segments } = this.parts;
     const limit = Math.min(index, this.through);
     return (segments.lastWhere(({ before }) => before.index <= limit) ?? segments.oldest).before.index;
   }
 
-  /** Makes a committed record inside a segment a cut point, in place of the previous one. */
+  /** Makes a committed record inside a segment a cut point, replacing the previous inner cut point. */
   async addInner(origin: Omit<Checkpoint, 'state'>): Promise<void> {
     const { segments, removals } = this.parts;
     const { index } = origin.before;
@@ -62,7 +62,7 @@ export class LogCheckpoints {
     return this.inner?.before.index === index ? this.inner : undefined;
   }
 
-  /** The log now starts after this record. */
+  /** Drops the in-memory state that is obsolete now that the log starts after `through`. */
   cut(through: LogIndex): void {
     if (this.inner !== undefined && this.inner.before.index <= through) this.inner = undefined;
     for (const index of this.stored) if (index < through) this.stored.delete(index);
@@ -118,7 +118,7 @@ export class LogCheckpoints {
       if (inner !== undefined) return inner;
       const segment = segments.lastWhere(({ before }) => before.index <= index);
       if (segment?.before.index !== index) throw givenUp(index, (this.inner ?? segments.oldest).before);
-      // As it stands there: to make it again from those before it takes long where the state is large.
+      // Prefer the stored checkpoint, because rebuilding a large state from earlier ones is slow.
       const found = await unlessDamaged(readCheckpoint(settings.disk, segment));
       const state = found === undefined ? (await this.stateAt(index)).encode() : Uint8Array.from(found);
       return { ...originOf(segment.header), state };
@@ -126,15 +126,15 @@ export class LogCheckpoints {
   }
 
   /**
-   * Makes sure of the checkpoints up to a committed record, after a start, and returns the state as of it. Looks at
-   * every one there is to be: damage is to be mended before it is one of two. Throws DATA_LOSS without the first.
+   * Verifies the checkpoints up to a committed index at startup, and returns the state at that index. Checks all of
+   * them, so that a corrupt one is repaired before a second one fails. Throws DATA_LOSS if the first is lost.
    */
   async recover(index: LogIndex): Promise<StateMachine> {
     const { segments } = this.parts;
     await this.decodedAt(segments.oldest);
     await this.keepFirst();
     for (const { before } of [...segments.all]) {
-      // Where records that it takes are damaged, too, it is made again once these are whole and it is needed.
+      // If the records needed to rebuild it are corrupt too, it is rebuilt on demand after they have been repaired.
       if (before.index < index) await unlessDamaged(this.stateAt(before.index));
     }
     const state = await this.stateAt(index);
@@ -151,7 +151,7 @@ export class LogCheckpoints {
     return (last === undefined ? segments.oldest : segments.following(last))?.before.index;
   }
 
-  /** Writes the checkpoint of the segment that begins after this record. */
+  /** Writes the checkpoint of the segment that starts after `index`. */
   async add({ index, state }: IndexedState): Promise<void> {
     const segment = this.parts.segments.lastWhere(({ before }) => before.index <= index);
     // A rewrite may have merged the segment while its checkpoint was being encoded.
@@ -160,17 +160,16 @@ export class LogCheckpoints {
     this.through = index;
   }
 
-  /** The log was replaced by one that begins with a checkpoint. */
+  /** Resets the state after the log was replaced by one that starts with a checkpoint at `index`. */
   beginsAnew(index: LogIndex): void {
     this.cut(index);
     this.through = index;
   }
 
   /**
-   * The group's state when the record of this index, which is committed, was the
-   * last to be applied: the newest sound checkpoint below it, and what the records
-   * after that make of it. Checkpoints on the way that are missing or damaged are
-   * made again. That of the log's begin can't be: without it, DATA_LOSS.
+   * Returns the machine state at a committed index, by loading the newest valid checkpoint at or before it and
+   * replaying the later records. Rebuilds missing or corrupt checkpoints along the way. Throws DATA_LOSS if it needs
+   * the checkpoint at the start of the log and that is lost, because it cannot be rebuilt.
    */
   private async stateAt(index: LogIndex): Promise<StateMachine> {
     const [first, ...later] = this.parts.segments.all.filter(({ before }) => before.index <= index);
@@ -191,7 +190,7 @@ export class LogCheckpoints {
   }
 
   private async decodedAt(place: CheckpointPlace): Promise<StateMachine> {
-    // Before the first record of all there is only one.
+    // The state before record 1 is always the initial state.
     if (place.before.index === 0) return this.machine.initial();
     const state = await readCheckpoint(this.parts.settings.disk, place);
     this.stored.add(place.before.index);
@@ -207,11 +206,11 @@ export class LogCheckpoints {
     }
   }
 
-  /** One at a time, because two of one place would be made under one temporary name. */
+  /** Writes are serialized, because two writes of the same checkpoint would share a temporary file. */
   private async write(place: CheckpointPlace, state: Uint8Array): Promise<void> {
     const { removals, settings } = this.parts;
     const write = this.lastWrite.then(() => removals.undisturbed(() => writeCheckpoint(settings.disk, place, state)));
-    // The next caller only waits for its end.
+    // The next write only waits for this one, and ignores its failure.
     this.lastWrite = write.catch(() => undefined);
     await write;
     this.stored.add(place.before.index);

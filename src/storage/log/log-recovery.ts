@@ -19,34 +19,34 @@ import {
 import { type JournaledRecords, journaledAfter } from './journal-file.js';
 
 /**
- * A record that the log is known to hold, noted outside of the log: LevelDB may open
- * cleanly with fewer records than were acknowledged, and only this tells. It is
- * never ahead of the log. It is handed to the operating system with every write,
- * so it is exact however the process ends; a power cut may take it back by what
- * was written since its last fsync. Records that are only in the node's journal
- * are watched over by the marker of that.
+ * Identifies a record that the log is known to contain. It is stored outside the log, because LevelDB may open cleanly
+ * with fewer records than were acknowledged, and nothing else would reveal that.
+ *
+ * The marker is never ahead of the log. It is written without fsync after every log write, so it is exact after a
+ * process crash. A power failure may roll it back to its last fsync. Records that are only in the journal are covered
+ * by the journal's marker.
  */
 export interface Marker extends LogPlace {
-  /** Known to be committed; not above `index`. */
+  /** The highest index known to be committed. At most `index`. */
   readonly commitIndex: LogIndex;
-  /** The log begins after this index: 0 until something is dropped from its front. */
+  /** The log starts after this index. It is 0 until a prefix is deleted. */
   readonly beginIndex: LogIndex;
-  /** The greatest segment sequence ever used, so that none is used again. */
+  /** The highest segment sequence ever used, so that none is reused. */
   readonly lastSequence: number;
-  /** The last start that opened the log. Releases before 0.3.0 drop this field and the next. */
+  /** The last boot that opened the log. Releases before 0.3.0 drop this field and the next. */
   readonly boot?: number | undefined;
-  /** Of the log. It reveals segment headers from before a recovery. */
+  /** The log's incarnation, which reveals segment headers from before a recovery. */
   readonly incarnation?: string | undefined;
 }
 
-/** A log as it was found: verified as far as a start needs it. */
+/** A log that has been opened and has passed the startup checks. */
 export interface RecoveredLog extends Omit<RecoveredGroup, 'hardState' | 'commitIndex' | 'state'> {
-  /** Oldest first; the youngest is open. */
+  /** Oldest first. The last one is the open segment. */
   readonly segments: readonly Segment[];
   readonly lastSequence: number;
 }
 
-/** What is kept outside of a group's segments, and tells of their end. */
+/** Information about the end of a log that is stored outside its segments. */
 export interface KnownEnd {
   readonly marker: Marker;
   readonly journaled: JournaledRecords;
@@ -58,10 +58,9 @@ interface FoundSegment {
 }
 
 /**
- * Opens a group's segments. The open one is read whole; of the sealed ones only
- * headers and footers are read, each of which must continue the one before it.
- * Throws DATA_LOSS where anything is missing or is not what was written: a log
- * with a hole or a forgotten end must not vote.
+ * Opens a Raft group's segments. Reads the open segment completely, but only the headers and footers of sealed ones,
+ * each of which must continue the previous segment. Throws DATA_LOSS if anything is missing or corrupt, because a
+ * replica whose log has a gap or has lost its end must not vote.
  */
 export async function recoverLog(
   segmentsPath: string,
@@ -73,7 +72,7 @@ export async function recoverLog(
   const { marker } = known;
   const found = await findSegments(disk, segmentsPath, group, marker.beginIndex);
   const oldest = present(found.segments[0], 'a log must have at least one segment');
-  // Nothing is open yet.
+  // Reject an unknown machine kind before anything is opened.
   machineOf(settings.machines, oldest.header);
   const { before: begin, incarnation, machine, membership, membershipIndex } = oldest.header;
   if (begin.index !== marker.beginIndex) {
@@ -127,14 +126,14 @@ async function findSegments(
     const directory = join(segmentsPath, segmentName(sequence));
     const header = await readHeader(disk, directory, group, sequence);
     if (header !== undefined) found.push({ directory, header });
-    // A segment is opened ahead without a header and gets it before its first record.
+    // A segment that is opened in advance has no header until just before its first record.
     else if (position === sequences.length - 1 && (await disk.databaseIsEmpty(databasePath(directory))))
       await removeDirectories(disk, directory);
     else throw new FlotillaError('DATA_LOSS', `group ${group}: ${directory} holds records and its header is missing`);
   }
   if (found.length === 0)
     throw new FlotillaError('DATA_LOSS', `group ${group}: ${segmentsPath} holds no segment of its log`);
-  // Those before the one that the log begins with by the marker were given up, and a crash came before they went.
+  // Segments before the marker's log start remain if a crash interrupted their deletion.
   const first = Math.max(
     0,
     found.findIndex(({ header }) => header.before.index === beginIndex),
@@ -164,12 +163,11 @@ function requireContinuation(tail: LogTail, { directory, header }: FoundSegment,
 }
 
 /**
- * Of a sealed segment only the footer is read, unless a crash came before that, or it was damaged: everything in it can
- * be had from the records.
+ * Opens a segment. For a sealed one, reads only the footer, unless that is missing after a crash or corrupt. It is then
+ * rebuilt from the records.
  *
- * A footer on the youngest segment is left by a crash between sealing it and
- * beginning the next, or by one in the middle of a truncation. It goes, because
- * the segment is about to be written to; but first what it says must be there.
+ * The last segment has a footer after a crash between sealing it and starting the next, or during a truncation. The
+ * record that the footer names must exist. The footer is then removed, because the segment is about to be written to.
  */
 async function openSegment(
   { directory, header }: FoundSegment,
@@ -210,7 +208,10 @@ async function openSegment(
   }
 }
 
-/** A marker inside a sealed segment, after a crash in a truncation or with a damaged newer slot: the record is read. */
+/**
+ * Verifies the marked record if it is in a sealed segment. That happens after a crash during a truncation, or if the
+ * marker's newer slot is corrupt.
+ */
 async function requireMarked(
   marker: Marker,
   begin: LogTail,
@@ -239,7 +240,7 @@ function lost(group: GroupId, directory: string, tail: LogTail, place: LogPlace,
   );
 }
 
-/** Throws UPGRADE_NEEDED where this version does not know the kind of state machine that a group runs. */
+/** Returns a Raft group's state machine. Throws UPGRADE_NEEDED if this release does not know its kind. */
 export function machineOf(
   machines: MachineKinds,
   { group, machine }: Pick<SegmentHeader, 'group' | 'machine'>,

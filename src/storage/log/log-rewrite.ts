@@ -23,8 +23,8 @@ export async function isWorthRewriting({ segments, settings }: LogParts, index: 
 }
 
 /**
- * The records that a rewrite must copy. Returns undefined if it is no longer worthwhile, or if a record is corrupt:
- * all writes of the node would have to wait for its repair.
+ * Returns the records that a rewrite must copy. Returns undefined if the rewrite is no longer worthwhile, or if a
+ * record is corrupt, because all of the node's writes would have to wait for its repair.
  */
 export async function recordsToKeep(parts: LogParts, index: LogIndex): Promise<LogRecord[] | undefined> {
   const { segments } = parts;

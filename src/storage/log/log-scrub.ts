@@ -18,14 +18,14 @@ import type { SegmentRepairs } from './segment-repairs.js';
 export interface ScrubbedLog extends LogParts {
   readonly repairs: SegmentRepairs;
   readonly checkpoints: LogCheckpoints;
-  /** Runs an action, and again after a concurrent removal or after repairing the corruption that it reports. */
+  /** Runs an action, and retries it after a concurrent removal or after repairing the corruption that it reports. */
   readonly mending: <Result>(action: () => Promise<Result>) => Promise<Result>;
 }
 
 /** A header or footer is charged to the rate limit as one page. */
 const PAGE_BYTES = 4096;
 
-/** The scrub's checks of one log. */
+/** Provides the scrub steps for one log. */
 export class LogScrub {
   private readonly log: ScrubbedLog;
 
@@ -33,7 +33,7 @@ export class LogScrub {
     this.log = log;
   }
 
-  /** Covers the files that a running node rarely reads, but needs at its next start. */
+  /** Checks the files that a running node rarely reads but needs at its next start. */
   *metadata(): Generator<ScrubStep> {
     const { segments, checkpoints } = this.log;
     for (const segment of [...segments.all]) {
@@ -72,7 +72,7 @@ export class LogScrub {
     });
   }
 
-  /** A footer is not kept in memory, so the segment is rebuilt from its records. */
+  /** Footers are not kept in memory, so a corrupt one is repaired by rebuilding the segment from its records. */
   private checkFooter(segment: Segment): Promise<void> {
     return this.log.mending(async () => {
       if (!segment.isSealed || !this.isCurrent(segment)) return;
@@ -83,7 +83,7 @@ export class LogScrub {
     });
   }
 
-  /** LevelDB would answer a read from memory, so the files are checked directly. */
+  /** LevelDB would serve a read from memory, so the files are checked directly. */
   private async checkOpen(segment: Segment, pace: Pace): Promise<void> {
     await this.checkDatabase(segment);
     await pace(segment.bytes);

@@ -4,13 +4,13 @@ import type { TwoSlotFile } from '../disk/index.js';
 import type { DatabaseSettings } from '../segment/index.js';
 
 /**
- * Says how far a log reaches. An fsync of its own for each write of the log would double their number, and the disk is
- * what producers wait for: so it is noted at once, and has one fsync soon after, for all notes since the last.
+ * Records how far a log extends. An fsync per update would double the fsyncs that producers wait for. Updates are
+ * therefore written immediately, and share one fsync shortly afterwards.
  */
 export class MarkerFile<Content> {
   private readonly slots: TwoSlotFile<Content>;
   private readonly settings: Pick<DatabaseSettings, 'clock' | 'onFailure'>;
-  /** Set while notes wait for their fsync. */
+  /** Set while updates are waiting for their fsync. */
   private timer: Timer | undefined;
   private syncing: Promise<void> = Promise.resolve();
   private isClosing = false;
@@ -20,24 +20,27 @@ export class MarkerFile<Content> {
     this.settings = settings;
   }
 
-  /** The log has grown. */
+  /** Records that the log has grown, and schedules an fsync. */
   note(content: Content): void {
     this.slots.note(content);
     this.planSync();
   }
 
-  /** Before the log loses records. Both slots: with only one, damage to it would make the log look too short. */
+  /**
+   * Call this before removing records from the log. Writes both slots, because otherwise one corrupt slot could make
+   * the log look too short.
+   */
   async writeBoth(content: Content): Promise<void> {
     await this.syncing;
     await this.slots.writeBoth(content);
   }
 
-  /** The content that was noted or written last. */
+  /** The content of the latest update. */
   get current(): Content {
     return this.slots.current;
   }
 
-  /** `syncs`: makes pending notes durable first. */
+  /** If `syncs` is set, fsyncs pending updates first. */
   async close(syncs = false): Promise<void> {
     this.isClosing = true;
     this.timer?.cancel();
@@ -63,7 +66,7 @@ export class MarkerFile<Content> {
     });
   }
 
-  /** Never rejects: a failed fsync stops the node. */
+  /** Never rejects, because a failed fsync stops the node. */
   private async sync(): Promise<void> {
     try {
       await this.slots.sync();

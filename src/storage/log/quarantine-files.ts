@@ -34,7 +34,7 @@ export async function readQuarantineNotes(
 
 export interface CorruptReplica extends Omit<QuarantineNote, 'path'> {
   readonly group: GroupId;
-  /** Its records in the node's journal, which is about to drop them. */
+  /** The replica's records in the node's journal, which is about to drop them. */
   readonly journaled: readonly LogRecord[];
 }
 
@@ -55,7 +55,7 @@ export async function moveToQuarantine(
   if (journaled.length > 0) await writeJournal(disk, path, new Map([[group, [...journaled]]]));
   for (const folder of [path, groupsPath]) await replaceCheckedFile(disk, quarantineNotePath(folder, group), note);
   const names = await disk.list(groupsPath);
-  // The tombstone goes last: without it, the replica could vote against an earlier promise.
+  // Move the tombstone last. Without it, the replica could cast a vote that contradicts an earlier one.
   for (const name of [String(group), tombstoneName(group)].filter((each) => names.includes(each))) {
     await disk.rename(join(groupsPath, name), join(path, name));
     await disk.syncDirectory(path);

@@ -5,13 +5,13 @@ import type { Disk } from '../disk/index.js';
 
 const SUFFIX = '.held';
 
-/** Groups 0 and 1 need no note: every member has them. */
+/** Raft groups 0 and 1 need no `.held` file, because every member has them. */
 const FIRST_NOTED = 2;
 
 /**
- * An empty file, `groups/<id>.held`, stands beside the folder of a replica. Without it a node that has lost the folder
- * would make the replica anew, and vote as if it had never acknowledged anything. A note is made after its folder and
- * removed before it, so no crash leaves one alone.
+ * Maintains an empty file, `groups/<id>.held`, next to each replica's directory. Without it, a node that lost the
+ * directory would recreate the replica and vote as if it had never acknowledged anything. The file is created after the
+ * directory and removed before it, so a crash never leaves the file alone.
  */
 export class ReplicaNotes {
   private readonly disk: Disk;
@@ -22,7 +22,7 @@ export class ReplicaNotes {
     this.groupsPath = groupsPath;
   }
 
-  /** Makes the notes that a crash has prevented. */
+  /** Creates any `.held` files that are missing because of a crash. */
   async complete(names: readonly string[], stored: readonly GroupId[]): Promise<void> {
     const noted = new Set(notedAmong(names));
     for (const group of stored) if (!noted.has(group)) await this.add(group);
@@ -45,7 +45,7 @@ export class ReplicaNotes {
   }
 }
 
-/** The groups that have a note and no folder. `names`: of the folder of the groups. */
+/** Returns the Raft groups that have a `.held` file but no directory. `names` is the listing of `groups/`. */
 export function lostReplicas(names: readonly string[]): GroupId[] {
   const stored = new Set(groupIdsAmong(names));
   return notedAmong(names).filter((group) => !stored.has(group));

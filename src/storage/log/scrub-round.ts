@@ -3,7 +3,7 @@ import type { DatabaseSettings } from '../segment/index.js';
 import type { GroupStore } from './group-store.js';
 import type { ScrubStep } from './scrubber.js';
 
-/** The steps of one round of the scrub. The files that a node needs to start come first. */
+/** Yields the steps of one scrub round. The files that a node needs in order to start come first. */
 export function* scrubRound(
   directory: Partial<Pick<NodeDirectory, 'scrub'>>,
   stores: readonly GroupStore[],

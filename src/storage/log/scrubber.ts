@@ -9,7 +9,7 @@ export type ScrubStep = (pace: Pace) => Promise<void>;
 export interface ScrubberOptions {
   readonly clock: Clock;
   readonly observer: HealingObserver;
-  /** The steps of one round. */
+  /** Returns the steps of one round. */
   readonly steps: () => Iterable<ScrubStep>;
 }
 
@@ -32,7 +32,7 @@ export class Scrubber {
     this.planRound(LIMITS.scrubDelayMs);
   }
 
-  /** Resolves when the read in flight has ended. */
+  /** Resolves when the read in flight has finished. */
   stop(): Promise<void> {
     this.stopped = true;
     this.timer?.cancel();

@@ -2,7 +2,7 @@ import { assert, FlotillaError, firstWhere, type LogIndex, present } from '../..
 import type { LogTail } from '../../wire/index.js';
 import type { DatabaseSettings, Segment } from '../segment/index.js';
 
-/** The segments of one log, oldest first: there is always one, and they continue one another. */
+/** The contiguous segments of one log, oldest first. The list is never empty. */
 export class SegmentList {
   private segments: Segment[];
 
@@ -23,7 +23,7 @@ export class SegmentList {
     return present(this.segments.at(-1), 'a log must have at least one segment');
   }
 
-  /** The segment in which a record stands, or will. */
+  /** Returns the segment that contains, or will contain, a record. */
   holding(index: LogIndex): Segment {
     return present(
       this.lastWhere(({ before }) => before.index < index),
@@ -37,12 +37,14 @@ export class SegmentList {
     return segment;
   }
 
-  /** The last segment for which `holds`, which is true for the first ones and false from some on. */
+  /**
+   * Returns the last segment that satisfies `holds`, which must be true for a prefix of the list and false after it.
+   */
   lastWhere(holds: (segment: Segment) => boolean): Segment | undefined {
     return this.segments[firstWhere(this.segments, (segment) => !holds(segment)) - 1];
   }
 
-  /** Undefined behind the youngest, and for one that is not in this list any more. */
+  /** Returns the next segment, or undefined if `segment` is the last or is no longer in the list. */
   following(segment: Segment): Segment | undefined {
     const position = this.segments.indexOf(segment);
     return position === -1 ? undefined : this.segments[position + 1];
@@ -56,13 +58,13 @@ export class SegmentList {
     this.segments.push(segment);
   }
 
-  /** Takes the youngest out, which is not the only one. */
+  /** Removes and returns the last segment, which must not be the only one. */
   pop(): Segment {
     assert(this.segments.length > 1, 'a log must have at least one segment');
     return present(this.segments.pop(), 'no segment to remove');
   }
 
-  /** Takes those before the one that begins after record `through` out, and returns them, oldest first. */
+  /** Removes and returns the segments before the one that starts after record `through`, oldest first. */
   cut(through: LogIndex): Segment[] {
     return this.segments.splice(0, this.segments.indexOf(this.beginningAfter(through)));
   }
@@ -76,7 +78,7 @@ export class SegmentList {
   }
 }
 
-/** What is asked for stands before the log's begin. */
+/** Returns the error for a record before the start of the log. */
 export function givenUp(index: LogIndex, before: LogTail): FlotillaError {
   return new FlotillaError(
     'POSITION_REMOVED',
@@ -84,27 +86,24 @@ export function givenUp(index: LogIndex, before: LogTail): FlotillaError {
   );
 }
 
-/**
- * Keeps apart the actions on a log's segments: reading them, writing beside their records, and removing or replacing
- * them.
- */
+/** Coordinates the removal and replacement of segments with concurrent reads and metadata writes. */
 export class RemovalBarrier {
-  /** Removals so far: a read that one of them overtook is done again. */
+  /** The number of removals so far. A failed read is retried if this changed while it ran. */
   private count = 0;
   private last: Promise<void> = Promise.resolve();
 
-  /** Removes segments: one such call at a time. */
+  /** Runs a removal. Removals are serialized. */
   async run(remove: () => Promise<void>): Promise<void> {
     const removal = this.last.then(() => {
       this.count++;
       return remove();
     });
-    // Readers only wait for its end; the failure is the writer's.
+    // Readers only wait for the removal. Its failure is reported to the writer.
     this.last = removal.catch(() => undefined);
     await removal;
   }
 
-  /** Reads, beside other reads. */
+  /** Runs a read, concurrently with other reads. Retries it if it fails during a removal. */
   async beside<Result>(read: () => Promise<Result>): Promise<Result> {
     for (;;) {
       await this.last;
@@ -118,7 +117,7 @@ export class RemovalBarrier {
   }
 
   /**
-   * Writes into segments' directories. What a removal overtook is written again: it may have gone into one that was
+   * Runs a write into a segment's directory. Repeats it if a removal overlapped it, because the directory may have been
    * replaced.
    */
   async undisturbed(write: () => Promise<void>): Promise<void> {
@@ -131,9 +130,9 @@ export class RemovalBarrier {
   }
 }
 
-/** What the parts of one log share. */
+/** State shared by the components of one log. */
 export interface LogParts {
-  /** Where the log's segments are. */
+  /** The directory that contains the segments. */
   readonly path: string;
   readonly segments: SegmentList;
   readonly removals: RemovalBarrier;
