@@ -1,7 +1,6 @@
 /**
- * The packed package where its users are: installed into empty projects by each package manager, on the oldest Node
- * that it is for and on later ones, and in the hands of other tools. All of them come from the registry that npm is set
- * to.
+ * Tests the packed package as users consume it: installed into empty projects by each package manager, on the oldest
+ * supported Node.js and later ones, and with other tools. All tools come from npm's configured registry.
  */
 import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -12,11 +11,11 @@ import { Cluster } from '../support/processes/cluster.js';
 import { COMMON_JS, compilerSettings, ES_MODULE, MODULE_SETTINGS, TYPESCRIPT } from './client-use.js';
 import { packedPackage, run } from './packed-package.js';
 
-/** The first is the floor of package.json's `engines`; on 22.11 `require` takes no ES module. */
+/** The minimum version in package.json's `engines`. NODES also has 22.11, where `require` cannot load ES modules. */
 const FLOOR = '20.19.0';
 const NODES = [FLOOR, '22.11.0', '24.24.0'];
 
-/** How each adds a package, and refuses one that does not fit the Node that runs. */
+/** Each package manager's arguments to add a package and reject it if it does not support the running Node.js. */
 const MANAGERS = {
   npm: ['install', '--engine-strict', '--no-audit', '--no-fund'],
   pnpm: ['add', '--config.engine-strict=true'],
@@ -70,7 +69,7 @@ after(async () => {
   rmSync(work, { recursive: true, force: true });
 });
 
-/** Runs a command in a project, which is made where it is not there, with this version of Node before all others. */
+/** Runs a command in a project, creating the project if needed, with this Node.js version first on the PATH. */
 async function inProject(project: string, command: string, args: readonly string[], node = FLOOR): Promise<string> {
   const cwd = join(work, project);
   mkdirSync(cwd, { recursive: true });
@@ -85,7 +84,7 @@ function write(project: string, files: Readonly<Record<string, string>>): void {
 }
 
 for (const [manager, add] of Object.entries(MANAGERS)) {
-  test(`${manager} installs the package on the oldest Node that it is for, and the client works`, async () => {
+  test(`${manager} installs the package on the oldest supported Node.js, and the client works`, async () => {
     write(manager, { 'package.json': '{"private":true}', 'import.mjs': ES_MODULE, 'require.cjs': COMMON_JS });
     await inProject(manager, manager, [...add, tarball]);
     assert.equal(await inProject(manager, 'node', ['--version']), `v${FLOOR}\n`);
@@ -94,14 +93,14 @@ for (const [manager, add] of Object.entries(MANAGERS)) {
   });
 }
 
-test('the client works on every version of Node that is looked after', async () => {
+test('the client works on every supported version of Node.js', async () => {
   write('npm', { 'import.mjs': ES_MODULE, 'require.cjs': COMMON_JS });
   for (const node of NODES)
     for (const program of ['import.mjs', 'require.cjs'])
       assert.equal(await inProject('npm', 'node', [program], node), 'hello\n', `${program} on ${node}`);
 });
 
-test('Jest, webpack and Vite take the client as it is', async () => {
+test('the client works unmodified with Jest, webpack and Vite', async () => {
   write('bundlers', {
     'package.json': '{"private":true}',
     'import.mjs': ES_MODULE,
@@ -114,29 +113,29 @@ test('Jest, webpack and Vite take the client as it is', async () => {
   await inProject('bundlers', 'npx', ['jest']);
   await inProject('bundlers', 'node', ['webpack.cjs']);
   await inProject('bundlers', 'npx', ['vite', 'build']);
-  // What they made holds all it needs.
+  // The bundles must be self-contained.
   rmSync(join(work, 'bundlers', 'node_modules'), { recursive: true });
   for (const program of ['webpack/main.cjs', 'vite/main.mjs'])
     assert.equal(await inProject('bundlers', 'node', [program]), 'hello\n', program);
 });
 
-test('publint and "are the types wrong" find nothing to say of the package', async () => {
+test('publint and "are the types wrong" report no problems with the package', async () => {
   write('linted', { 'package.json': '{"private":true}' });
   const linters = ['publint@0.3.25', '@arethetypeswrong/cli@0.18.5'];
   await inProject('linted', 'npm', ['install', '--no-audit', '--no-fund', ...linters]);
   await inProject('linted', 'npx', ['publint', tarball, '--strict']);
   await inProject('linted', 'npx', ['attw', tarball, '--entrypoints', 'client', 'testing']);
-  // What runs a node, or opens its files, is for ES modules.
+  // The entry points that run a node or open its files are ESM only.
   await inProject('linted', 'npx', ['attw', tarball, '--entrypoints', '.', 'offline', '--profile', 'esm-only']);
 });
 
-test('every TypeScript from 5.4 on takes the client with each of its module settings', async () => {
+test('the client compiles with every module setting on TypeScript 5.4 and later', async () => {
   write('typescript', { 'package.json': '{"private":true}' });
   const compilers = COMPILERS.map((version) => `typescript-${version}@npm:typescript@${version}`);
   await inProject('typescript', 'npm', ['install', '--no-audit', '--no-fund', tarball, ...compilers]);
   for (const compiler of COMPILERS) {
     for (const setting of MODULE_SETTINGS) {
-      // TypeScript 7 has forgotten it.
+      // TypeScript 7 removed node10 resolution.
       if (setting.moduleResolution === 'node10' && compiler.startsWith('7.')) continue;
       write('typescript', { [setting.file]: TYPESCRIPT, 'tsconfig.json': compilerSettings(setting, compiler) });
       await inProject('typescript', 'node', [`node_modules/typescript-${compiler}/bin/tsc`]);

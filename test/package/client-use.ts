@@ -1,4 +1,4 @@
-/** What a program does with the client, in the forms that programs have. Each says `hello`, once. */
+/** Sample client programs in each module format. Each prints `hello` once. */
 
 const MAIN = `
 async function main() {
@@ -64,7 +64,7 @@ async function greet(client: FlotillaClient): Promise<void> {
 void main();
 `;
 
-/** The module settings of TypeScript, and what a file of them is called. */
+/** TypeScript's module settings, each with a matching source file name. */
 export const MODULE_SETTINGS = [
   { file: 'main.mts', module: 'node16', moduleResolution: 'node16' },
   { file: 'main.cts', module: 'node16', moduleResolution: 'node16' },
@@ -74,12 +74,12 @@ export const MODULE_SETTINGS = [
   { file: 'main.ts', module: 'commonjs', moduleResolution: 'node10' },
 ] as const;
 
-/** A tsconfig.json that is as strict as can be: none of Node's types, and the types of packages are checked, too. */
+/** Returns a maximally strict tsconfig.json, without Node's types and with library declarations checked. */
 export function compilerSettings(setting: (typeof MODULE_SETTINGS)[number], compiler: string): string {
   const { file, ...modules } = setting;
   const compilerOptions = {
     ...modules,
-    // The last version that knows it.
+    // TypeScript 6 is the last version that supports node10 resolution.
     ...(setting.moduleResolution === 'node10' && compiler.startsWith('6.') ? { ignoreDeprecations: '6.0' } : {}),
     strict: true,
     target: 'es2022',

@@ -1,4 +1,4 @@
-/** The client of the packed package in the programs that use it. Other tools and versions are in anywhere.test.ts. */
+/** Tests the packed package's client in sample programs. anywhere.test.ts covers other tools and versions. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -16,7 +16,7 @@ const tool = (name: string): string => join(ROOT, 'node_modules', '.bin', name);
 before(() => cluster.start());
 after(() => cluster.close());
 
-/** Runs a program that is to say hello. */
+/** Runs a program and asserts that it prints `hello`. */
 async function saysHello(path: string): Promise<void> {
   const env = { ...process.env, FLOTILLA_HOSTS: cluster.node(1).address };
   const { stdout, stderr } = await run(process.execPath, [path], { env });
@@ -32,7 +32,7 @@ function write(name: string, text: string): string {
 test('a program that imports the client produces and reads', () => saysHello(write('import.mjs', ES_MODULE)));
 test('a program that requires the client produces and reads', () => saysHello(write('require.cjs', COMMON_JS)));
 
-test('a program that imports and requires it has one client, and so one FlotillaError', async () => {
+test('import and require share the same client and FlotillaError classes', async () => {
   const path = write(
     'both.mjs',
     `import * as imported from 'flotilla/client';
@@ -67,8 +67,8 @@ test('the client loads gRPC and little else: no server, no native code', async (
   });
 });
 
-test('of our own modules the client has those of few folders', () => {
-  // The bundler names each module above its code.
+test('the client bundle includes only the expected source directories', () => {
+  // The bundler writes each module's path in a comment above its code.
   const modules = readFileSync(join(installed, 'dist/client.cjs'), 'utf8').matchAll(/^\/\/ src\/(\S+)/gm);
   const paths = [...modules].map(([, path = '']) => path);
   const folders = new Set(paths.map((path) => path.split('/')[0]));
@@ -79,7 +79,7 @@ test('of our own modules the client has those of few folders', () => {
   );
 });
 
-test('a bundle of a program and the client runs where no package is installed', async (context) => {
+test('a program bundled with the client runs without any installed package', async (context) => {
   const elsewhere = mkdtempSync(join(tmpdir(), 'flotilla-bundle-'));
   context.after(() => rmSync(elsewhere, { recursive: true, force: true }));
   const bundle = join(elsewhere, 'bundle.cjs');
@@ -89,13 +89,13 @@ test('a bundle of a program and the client runs where no package is installed', 
   await saysHello(bundle);
 });
 
-test('TypeScript takes the client with each of its module settings', async () => {
-  // To this program nodenext is what node16 is.
+test('the client compiles with each TypeScript module setting', async () => {
+  // For this program, nodenext is equivalent to node16.
   for (const setting of MODULE_SETTINGS.filter(({ module }) => module !== 'nodenext')) {
     write(setting.file, TYPESCRIPT);
     write('tsconfig.json', compilerSettings(setting, VERSION));
     await run(tool('tsc'), ['-p', folder]);
-    // What is left of the others is for a bundler.
+    // The esnext output needs a bundler, so it is only compiled.
     if (setting.module !== 'esnext') await saysHello(join(folder, 'compiled', setting.file.replace('ts', 'js')));
   }
 });

@@ -26,7 +26,7 @@ test('the installed package runs a demo cluster and traces an application', asyn
   await until('three orders are parked', async () => (await client.group('demo-billing').info()).parked === 3);
 
   for (const page of ['guides/local-cluster.md', 'guides/opentelemetry.md'])
-    await context.test(`the commands in ${page} print what it shows`, () =>
+    await context.test(`the commands in ${page} print the documented output`, () =>
       followPage(page, node, { folder, command }),
     );
 

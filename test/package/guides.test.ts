@@ -1,4 +1,4 @@
-/** A reader of the guides, with the packed package and nothing else: what is entered prints what stands there. */
+/** Follows the guides with only the packed package, and checks that each command prints the documented output. */
 import { mkdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -18,7 +18,7 @@ for (const guide of [
   'guides/snapshots',
 ])
   test(
-    `the programs and commands of docs/${guide}.md print what it says`,
+    `the programs and commands in docs/${guide}.md print the documented output`,
     withReadyCluster({ nodes: 1 }, async (cluster) => {
       const cwd = join(folder, guide);
       mkdirSync(cwd, { recursive: true });

@@ -101,7 +101,7 @@ test('a client generated from the OpenAPI document compiles and works', async ()
   assert.equal(await run('client.js'), 'one CONDITION_FAILED /a é 200\n');
 });
 
-test('events of the CloudEvents SDK come back unchanged from binary, structured and batch mode', async () => {
+test('CloudEvents SDK events round-trip unchanged in binary, structured and batch mode', async () => {
   write('cloud-events.js', CLOUD_EVENTS);
   assert.equal(await run('cloud-events.js'), '18\n');
 });

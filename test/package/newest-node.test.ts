@@ -10,7 +10,7 @@ import { run } from './packed-package.js';
 import { projectWith } from './tools.js';
 
 const NEWEST = '26.15.1';
-/** Its zstd decoder stops after one frame and accepts truncated input. */
+/** This version's zstd decoder stops after one frame and accepts truncated input. */
 const EARLY_ZSTD = '22.24.0';
 
 let folder = '';
@@ -76,7 +76,7 @@ zlib.zstdCompressSync(Array.from({ length: 500 }, line).join('')).toString('base
 
 for (const version of [EARLY_ZSTD, NEWEST])
   test(
-    `a zstd body is taken whole or refused whole on Node.js ${version}`,
+    `a zstd body is accepted or rejected as a whole on Node.js ${version}`,
     withCluster({ nodes: 1 }, async (cluster) => {
       await startOn(version, cluster);
       const node = cluster.node(1);

@@ -9,7 +9,7 @@ import { promisify } from 'node:util';
 
 const ROOT = resolve(fileURLToPath(new URL('../..', import.meta.url)));
 
-test('npx finds the command although its cache links to where an older version had it', async (context) => {
+test('npx finds the command even if its cache has a stale link from an older version', async (context) => {
   const cache = mkdtempSync(join(tmpdir(), 'flotilla-npx-'));
   context.after(() => rmSync(cache, { recursive: true, force: true }));
   const npx = async (): Promise<string> => {

@@ -1,4 +1,4 @@
-/** What `npm pack` makes runs elsewhere, with the packages of `dependencies` and nothing else of this checkout. */
+/** Tests that the output of `npm pack` runs outside this checkout with only its `dependencies`. */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,7 +11,7 @@ const manifest = v.parse(
   JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')),
 );
 
-test('the command of the installed package runs and tells its version', async () => {
+test("the installed package's command runs and prints its version", async () => {
   const { folder, installed } = await packedPackage();
   const command = join(installed, manifest.bin.flotilla);
   assert.equal(statSync(command).mode & 0o111, 0o111, 'not executable');
@@ -30,7 +30,7 @@ test('the exports of the installed package load', async () => {
   assert.equal(stdout, 'function function function\n');
 });
 
-test('the package holds what runs, and nothing else', async () => {
+test('the package contains only the expected files', async () => {
   const { installed } = await packedPackage();
   assert.deepEqual(readdirSync(installed).sort(), [
     'CHANGELOG.md',

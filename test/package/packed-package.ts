@@ -10,16 +10,16 @@ export const ROOT = resolve(fileURLToPath(new URL('../..', import.meta.url)));
 export const run = promisify(execFile);
 
 export interface PackedPackage {
-  /** A folder outside this checkout; gone when the tests end. */
+  /** A directory outside this checkout, which is removed when the tests end. */
   readonly folder: string;
   readonly tarball: string;
-  /** The package, unpacked. */
+  /** The path of the unpacked package. */
   readonly installed: string;
 }
 
 let made: Promise<PackedPackage> | undefined;
 
-/** What `npm pack` makes, in a folder elsewhere, with its dependencies and nothing else of this checkout. */
+/** Unpacks the output of `npm pack` outside this checkout, with only its dependencies. */
 export function packedPackage(): Promise<PackedPackage> {
   made ??= pack();
   return made;
@@ -29,12 +29,12 @@ async function pack(): Promise<PackedPackage> {
   const folder = mkdtempSync(join(tmpdir(), 'flotilla-elsewhere-'));
   process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
   const installed = join(folder, 'node_modules', 'flotilla');
-  // Builds first, by `prepack`. npm prints what that is called, and the tarball's name last.
+  // `prepack` builds first. npm prints the script's output, and the tarball's name on the last line.
   const { stdout } = await run('npm', ['pack', '--pack-destination', folder], { cwd: ROOT });
   const tarball = join(folder, stdout.trim().split('\n').at(-1) ?? '');
   mkdirSync(installed, { recursive: true });
   await run('tar', ['-xzf', tarball, '-C', installed, '--strip-components=1']);
-  // As npm would place them, without asking a registry: whatever is not for development only.
+  // Links the production dependencies where npm would install them, without using a registry.
   const { packages } = v.parse(
     v.object({ packages: v.record(v.string(), v.object({ dev: v.optional(v.boolean()) })) }),
     JSON.parse(readFileSync(join(ROOT, 'node_modules/.package-lock.json'), 'utf8')),

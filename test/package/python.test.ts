@@ -1,4 +1,4 @@
-/** The protocol's files in the hands of an old generator for another language: that of Debian 12. */
+/** Tests the proto files with an old code generator for another language: the Python one in Debian 12. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -8,10 +8,10 @@ import { blocksOf } from '../support/docs.js';
 import { type Cluster, withReadyCluster } from '../support/processes/cluster.js';
 import { ROOT, run } from './packed-package.js';
 
-/** One that has grpcio and grpcio-tools; on Debian the packages python3-grpcio and python3-grpc-tools. */
+/** A Python with grpcio and grpcio-tools. On Debian, install python3-grpcio and python3-grpc-tools. */
 const PYTHON = process.env['PYTHON'] ?? '/usr/bin/python3';
 
-/** A folder with the generated modules and the programs of the page. */
+/** Creates a directory with the generated modules and the guide's programs. */
 async function prepare(cluster: Cluster, context: TestContext) {
   const folder = mkdtempSync(join(tmpdir(), 'flotilla-python-'));
   context.after(() => rmSync(folder, { recursive: true, force: true }));
@@ -25,7 +25,7 @@ async function prepare(cluster: Cluster, context: TestContext) {
 }
 
 test(
-  'the program of docs/guides/other-languages.md appends, reads and is a member of a group',
+  'the Python example in docs/guides/other-languages.md appends, reads and joins a consumer group',
   withReadyCluster({ nodes: 1 }, async (cluster, context) => {
     const { blocks, enter } = await prepare(cluster, context);
     const [command, ...lines] = blocks.find(({ language }) => language === 'console')?.text.split('\n') ?? [];
@@ -34,7 +34,7 @@ test(
 );
 
 test(
-  'its other program appends and reads over TLS, with an API key',
+  'the secured Python example appends and reads over TLS with an API key',
   withReadyCluster({ nodes: 1, isSecure: true }, async (cluster, context) => {
     const { folder, enter } = await prepare(cluster, context);
     const { ca, identity } = cluster.key;

@@ -1,6 +1,6 @@
 /**
- * scripts/setup.mjs in a small checkout whose npm and compiler are stand-ins
- * that note how they were called. The real ones are in pack.test.ts.
+ * Tests scripts/setup.mjs in a small checkout with a fake npm and compiler that log their calls. pack.test.ts uses the
+ * real ones.
  */
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
@@ -25,8 +25,8 @@ const LOCKFILE = {
 };
 
 /**
- * Notes its arguments, waits while `hold` exists, then "installs": every package that is not optional, a compiler and
- * bundlers.
+ * A fake npm. Logs its arguments, waits while `hold` exists, then "installs" every non-optional package, a compiler and
+ * the bundlers.
  */
 const NPM = `
 import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -45,7 +45,7 @@ writeFileSync('node_modules/dts-bundle-generator/dist/types-usage-evaluator.js',
 writeFileSync('node_modules/.package-lock.json', JSON.stringify({ packages: Object.fromEntries(installed) }));
 `;
 
-/** "Compiles" each source to a file of its name; one that holds \`wrong\` is an error. */
+/** A fake compiler. Copies each source file, and fails on one that contains `wrong`. */
 const COMPILER = `
 const { appendFileSync, mkdirSync, readdirSync, readFileSync, writeFileSync } = require('node:fs');
 appendFileSync('tsc.log', 'compiled\\n');
@@ -65,7 +65,7 @@ for (const file of ['node/embedded/client-entry.js', 'node/embedded/client-entry
 }
 `;
 
-/** "Bundles" by copying, into a folder, and nothing else. */
+/** A fake bundler. Copies the entry point if there is an output directory, and otherwise does nothing. */
 const BUNDLER = `
 const { cpSync } = require('node:fs');
 exports.build = async ({ entryPoints: [entry] = [], outdir }) => outdir && cpSync(entry, outdir + '/main.js');
@@ -73,7 +73,7 @@ exports.build = async ({ entryPoints: [entry] = [], outdir }) => outdir && cpSyn
 
 const TYPES = "exports.generateDtsBundle = () => ['']; exports.TypesUsageEvaluator = class {};";
 
-test('a fresh checkout is installed, built and executable; the next start has nothing to do', async (context) => {
+test('installs and builds a fresh checkout, and does nothing on the next run', async (context) => {
   const checkout = new Checkout(context);
   const first = await checkout.setup();
   assert.equal(first.code, 0, first.output);
@@ -87,7 +87,7 @@ test('a fresh checkout is installed, built and executable; the next start has no
   assert.ok(!existsSync(checkout.path('.setup/lock')));
 });
 
-test('nothing is fetched where everything is installed: it works without a network', async (context) => {
+test('works offline if all dependencies are installed', async (context) => {
   const checkout = await Checkout.ready(context);
   checkout.write('offline', '');
   checkout.write('src/new.ts', 'new');
@@ -95,7 +95,7 @@ test('nothing is fetched where everything is installed: it works without a netwo
   assert.equal(checkout.calls('npm').length, 1);
 });
 
-test('a changed, a new and a removed source are each built, and what has no source is gone', async (context) => {
+test('rebuilds when a source is changed, added or removed, and deletes stale output', async (context) => {
   const checkout = await Checkout.ready(context);
   for (const [change, builds] of [
     [() => checkout.write('src/index.ts', 'changed'), 2],
@@ -111,7 +111,7 @@ test('a changed, a new and a removed source are each built, and what has no sour
   assert.equal(checkout.calls('npm').length, 1);
 });
 
-test('what is not as the lockfile says is installed again', async (context) => {
+test('reinstalls if node_modules does not match the lockfile', async (context) => {
   const checkout = await Checkout.ready(context);
   const installed = { ...LOCKFILE.packages };
   const { 'node_modules/typescript': _compiler, ...withoutDevelopment } = installed;
@@ -129,7 +129,7 @@ test('what is not as the lockfile says is installed again', async (context) => {
   }
 });
 
-test('a failed installation says so, and the next start tries again', async (context) => {
+test('reports a failed installation and retries it on the next run', async (context) => {
   const checkout = new Checkout(context);
   checkout.write('offline', '');
   const failed = await checkout.setup();
@@ -140,7 +140,7 @@ test('a failed installation says so, and the next start tries again', async (con
   assert.equal((await checkout.setup()).code, 0);
 });
 
-test('a failed build leaves the last one standing', async (context) => {
+test('a failed build keeps the previous build', async (context) => {
   const checkout = await Checkout.ready(context);
   checkout.write('src/index.ts', 'wrong');
   const failed = await checkout.setup();
@@ -150,7 +150,7 @@ test('a failed build leaves the last one standing', async (context) => {
   assert.ok(!existsSync(checkout.path('.setup/lock')));
 });
 
-test('two starts at once install once; the second waits and finds the work done', async (context) => {
+test('two concurrent runs install once, with the second waiting for the first', async (context) => {
   const checkout = new Checkout(context);
   checkout.write('hold', '');
   const first = checkout.start();
@@ -170,14 +170,14 @@ test('the lock of a dead process is taken over', async (context) => {
   await until(() => checkout.calls('npm').length === 1);
   killed.process.kill('SIGKILL');
   await killed.ended;
-  // Its npm lives on, and what it does to node_modules must not be done twice at once.
+  // The orphaned npm is still running, and two installations must not modify node_modules at once.
   const next = checkout.start();
   await until(() => next.output().includes('waiting for another setup'));
   rmSync(checkout.path('hold'));
   assert.equal(await next.ended, 0, next.output());
 });
 
-test("the number of a dead owner's process may have been given to another", async (context) => {
+test('takes over a stale lock whose pid has been reused by another process', async (context) => {
   const checkout = new Checkout(context);
   checkout.write(
     '.setup/lock',
@@ -186,7 +186,7 @@ test("the number of a dead owner's process may have been given to another", asyn
   assert.equal((await checkout.setup()).code, 0);
 });
 
-test('a signal ends the installation under way and gives the lock back', async (context) => {
+test('a signal stops a running installation and releases the lock', async (context) => {
   const checkout = new Checkout(context);
   checkout.write('hold', '');
   const setup = checkout.start();
@@ -201,7 +201,7 @@ test('a signal ends the installation under way and gives the lock back', async (
 
 interface Started {
   readonly process: ChildProcess;
-  /** Everything said so far. */
+  /** Returns the output so far. */
   readonly output: () => string;
   /** Exit code or signal. */
   readonly ended: Promise<number | NodeJS.Signals>;
@@ -241,7 +241,7 @@ class Checkout {
     writeFileSync(this.path(relative), content);
   }
 
-  /** How a stand-in was called, one line a call. */
+  /** Returns the logged calls of a fake tool, one line per call. */
   calls(tool: 'npm' | 'tsc'): string[] {
     const log = this.path(`${tool}.log`);
     return existsSync(log) ? readFileSync(log, 'utf8').trimEnd().split('\n') : [];

@@ -90,18 +90,18 @@ test('a store and a test cluster print nothing, and leave no port, listener, tim
   assert.equal(await nodeIn('plain', { 'main.mjs': program }, ['main.mjs']), '');
 });
 
-test('node:test runs them in parallel', async () => {
+test('node:test runs stores and test clusters in parallel', async () => {
   const files = suite('mjs', `import { test } from 'node:test';${IMPORTS}`);
   assert.match(await nodeIn('node', files, ['--test', '--test-concurrency=2', '--test-reporter=tap']), /# pass 2/);
 });
 
-test('Vitest runs them in parallel', async () => {
+test('Vitest runs stores and test clusters in parallel', async () => {
   const args = [join(tools, 'vitest/vitest.mjs'), 'run', '--globals', '--maxWorkers=2', '--testTimeout=120000'];
   assert.match(await nodeIn('vitest', suite('mjs', IMPORTS), args), /Tests +2 passed/);
 });
 
 for (const option of ['--maxWorkers=2', '--detectOpenHandles']) {
-  test(`Jest runs them as CommonJS with ${option}`, async () => {
+  test(`Jest runs stores and test clusters as CommonJS with ${option}`, async () => {
     const faked = `test('fake timers are reported', async () => {
       jest.useFakeTimers();
       await expect(createTestCluster()).rejects.toThrow('needs real timers');
@@ -128,7 +128,7 @@ test('TypeScript accepts both clients as the FlotillaClient of flotilla/client',
 });
 
 for (const guide of ['embedding', 'testing']) {
-  test(`the programs of the ${guide} guide print what it shows`, async () => {
+  test(`the programs in the ${guide} guide print the documented output`, async () => {
     const cwd = join(folder, guide);
     mkdirSync(cwd);
     const command = join(installed, 'cli/flotilla.cjs');

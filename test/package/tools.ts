@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { run } from './packed-package.js';
 
-/** Installs packages into an empty project, which is removed when the tests end. Returns its folder. */
+/** Installs packages into an empty project, which is removed when the tests end. Returns its directory. */
 export async function projectWith(packages: readonly string[]): Promise<string> {
   const folder = mkdtempSync(join(tmpdir(), 'flotilla-tools-'));
   process.once('exit', () => rmSync(folder, { recursive: true, force: true }));

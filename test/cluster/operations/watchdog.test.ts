@@ -24,7 +24,7 @@ const lastLine = v.object({
   msg: v.pipe(v.string(), v.regex(/^the main thread has hung for [\d.]+ s; the watchdog is terminating the node$/)),
 });
 
-/** A node whose main thread stands still in that way at SIGUSR2; ready. */
+/** Runs `body` with a ready node whose main thread hangs in the given way on SIGUSR2. */
 async function withNode(
   way: string,
   args: readonly string[],
@@ -43,7 +43,7 @@ async function withNode(
   }
 }
 
-/** What its log and its standard error, which are one file, say last. */
+/** Returns the last log line and the last error message. The log and stderr share one file. */
 function lastWords(node: ClusterNode): { readonly line: v.InferOutput<typeof lastLine>; readonly error: string } {
   const lines = readFileSync(node.logPath, 'utf8').trimEnd().split('\n');
   const line = lines.findLast((text) => text.startsWith('{')) ?? '';
@@ -61,7 +61,7 @@ for (const [way, place] of [
   ['waiting', /^waiting \(file:.*stand-still\.cjs:\d+:\d+\)$/],
   ['native', undefined],
 ] as const) {
-  test(`a node whose main thread stands still is ended, and its log says where: ${way}`, async () => {
+  test(`the watchdog terminates a node whose main thread hangs, and logs the location: ${way}`, async () => {
     await withNode(way, args, async (node) => {
       process.kill(node.pid, 'SIGUSR2');
       assert.deepEqual(await node.end(), { code: null, signal: 'SIGABRT' });
@@ -81,7 +81,7 @@ for (const [role, init] of [
   ['as process 1', []],
   ['under tini', ['tini', '--']],
 ] as const) {
-  test(`the watchdog ends a node that runs in a container ${role}`, { skip }, async (t) => {
+  test(`the watchdog terminates a node that runs in a container ${role}`, { skip }, async (t) => {
     const serve = [COMMAND, '-p', '0', '--http-port', '0', '-d', await scratchDirectory(t), ...args];
     const command = [...NEW_PID_NAMESPACE, ...init, process.execPath, '--require', STAND_STILL, ...serve];
     const container = new CommandProcess('unshare', command, { env: { STAND_STILL: 'waiting' } });
@@ -96,14 +96,14 @@ for (const [role, init] of [
   });
 }
 
-test('a node that was paused for longer than its watchdog waits goes on', async () => {
+test('a node survives a process pause that is longer than the watchdog timeout', async () => {
   await withNode('briefly', args, async (node) => {
     process.kill(node.pid, 'SIGUSR2');
     await until('its main thread has work for a second', () =>
       readFileSync(node.logPath, 'utf8').includes('stands still'),
     );
     node.pause();
-    // The pause itself is what is asked about: nothing can be awaited of a process that does not run.
+    // The pause duration is what is being tested, and a paused process offers nothing to wait for.
     await sleep(2.5 * TIMEOUT_MS);
     node.resume();
     await until('the node is ready', async () => (await node.readiness())?.status === 200);
@@ -111,7 +111,7 @@ test('a node that was paused for longer than its watchdog waits goes on', async 
   });
 });
 
-test('a node without a watchdog stands still until it is killed', async () => {
+test('a node without a watchdog hangs until it is killed', async () => {
   await withNode('JavaScript', ['--watchdog-timeout', '0'], async (node) => {
     process.kill(node.pid, 'SIGUSR2');
     await until('it does not answer', async () => (await node.readiness()) === undefined);

@@ -1,11 +1,11 @@
-/** State that is made of events, and changed by many at once. */
+/** Tests event-sourced aggregates under concurrent commands. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { shop } from '../../client/typed/shop.js';
 import { withTestCluster } from '../../support/in-memory.js';
 
 test(
-  'of many changes at once each rests on the state that the others have made',
+  'each concurrent command decides on the state left by the others',
   withTestCluster({ nodes: 3 }, async (cluster) => {
     const seats = (name: string) =>
       cluster
@@ -13,7 +13,7 @@ test(
         .aggregate<readonly string[]>(`/courses/${name}`, [], (taken, { namespace }) => [...taken, namespace]);
     const take = (course: string, student: number) =>
       seats(course).change((taken) => (taken.length < 5 ? [{ namespace: `/courses/${course}/seats/${student}` }] : []));
-    // Its characters would select the other course, too, if they stood for others.
+    // This name would also match the other course if it were treated as a glob.
     await take('typescrip?', 0);
     const results = await Promise.all(Array.from({ length: 12 }, (_, student) => take('typescript', student)));
     assert.equal(results.filter((receipt) => receipt !== undefined).length, 5);
@@ -23,7 +23,7 @@ test(
 );
 
 test(
-  'a typed order is paid once, by a member of a group that is given typed events',
+  'a consumer that receives typed events pays a typed order once',
   withTestCluster({ nodes: 1 }, async (cluster) => {
     const client = cluster.connect().typed(shop);
     const order = client.aggregate('/orders/7', { total: 0, isPaid: false }, (state, event) =>

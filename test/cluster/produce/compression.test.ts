@@ -63,7 +63,7 @@ before(async () => {
 });
 after(() => cluster.close());
 
-test('every replica serves the first batch of a client compressed', async () => {
+test("every replica serves a client's first batch in compressed form", async () => {
   for (const node of cluster.nodes) assert.deepEqual(await areCompressed('default', node), [true]);
 });
 
@@ -83,7 +83,7 @@ test('plain gRPC and HTTP readers get plain events', async () => {
   assert.deepEqual(dataOf(JSON.parse(page?.text ?? '').events), ALL);
 });
 
-test('consumer groups and webhooks receive compressed events, also scheduled ones', async (t) => {
+test('consumer groups and webhooks receive compressed events, including scheduled ones', async (t) => {
   const jobs = await newStream('jobs');
   const receiver = await Receiver.start();
   t.after(() => receiver.stop());
@@ -124,7 +124,7 @@ test('a retry is deduplicated whether or not it is compressed', async () => {
   assert.deepEqual(await areCompressed('retried'), [false, false, true]);
 });
 
-test('a corrupt block is refused in small and large batches, and nothing is appended', async () => {
+test('a corrupt block is rejected in small and large batches, and nothing is appended', async () => {
   const reader = await newStream('refused');
   await reader.produce({ namespace: '/first' });
   for (const count of [3, 500]) {

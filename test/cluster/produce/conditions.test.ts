@@ -1,4 +1,4 @@
-/** Conditional appends on real nodes: through a killed leader, and by way of every door. */
+/** Tests conditional appends on real nodes, across a leader failure and through the client and the CLI. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { FlotillaClient } from '../../../src/client/index.js';
@@ -9,7 +9,7 @@ import { flotilla } from '../../support/processes/command-process.js';
 const NAMES = 200;
 const RIVALS = 4;
 
-/** Of several who want one name exactly one gets it, whatever has to be sent again. */
+/** Tries to claim a name and returns whether it won. Exactly one rival must win, regardless of retries. */
 async function claim(client: FlotillaClient, name: string, rival: number): Promise<boolean> {
   const namespace = `/users/${name}`;
   try {
@@ -22,7 +22,7 @@ async function claim(client: FlotillaClient, name: string, rival: number): Promi
 }
 
 test(
-  'of rivals for a name exactly one wins, through the death of a leader, and hears so',
+  'exactly one rival wins each name and gets the receipt, even if the leader dies',
   withReadyCluster({}, async (cluster) => {
     const clients = Array.from({ length: RIVALS }, () => cluster.client());
     const leader = await cluster.leader();
@@ -48,7 +48,7 @@ test(
 );
 
 test(
-  'an aggregate grows by what expects its last event, and the command line has conditions, too',
+  'expectLast and expectNone guard appends, and the CLI supports conditions',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const client = cluster.client();
     const namespace = '/orders/7';
@@ -73,7 +73,7 @@ test(
 );
 
 test(
-  'of many conditional appends at once each gets its own answer',
+  'each of many concurrent conditional appends gets its own result',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const client = cluster.client();
     const taken = await client.append([{ namespace: '/users/7' }, { namespace: '/users/150' }]);
@@ -96,7 +96,7 @@ test(
 );
 
 test(
-  'a name that is taken does not use up the rate limit of the calls that travel with it',
+  'a failed condition does not consume the rate limit of the other calls in its batch',
   withReadyCluster({ nodes: 1, isSecure: true }, async (cluster) => {
     const { ca, identity } = cluster.key;
     const admin = cluster.client({ ca, identity });
@@ -111,7 +111,7 @@ test(
 );
 
 test(
-  'the example of docs/guides/conditional-appends.md does what it says',
+  'the example in docs/guides/conditional-appends.md runs as documented',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const output = await outputOf('guides/conditional-appends.md', 'expectNone', cluster.node(1));
     assert.equal(output, "[ 'fulfilled', 'rejected' ]\n");

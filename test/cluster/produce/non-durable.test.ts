@@ -9,13 +9,13 @@ import { until } from '../../support/until.js';
 
 interface Listening {
   readonly heard: string[];
-  /** It had to go on at another node, and may have missed what came meanwhile. */
+  /** Whether the tail had to reconnect to another node, and so may have missed events. */
   hasMoved: boolean;
-  /** It is on its way there. */
+  /** Whether the tail is currently reconnecting. */
   isMoving: boolean;
 }
 
-/** Follows a stream for what is not stored; resolves when it hears all that comes. */
+/** Tails a stream, including non-durable events. Resolves once the tail has caught up. */
 async function listen(client: FlotillaClient, options: ReadOptions = {}): Promise<Listening> {
   const listening: Listening = { heard: [], hasMoved: false, isMoving: false };
   const onReconnect = (): void => {
@@ -31,13 +31,13 @@ async function listen(client: FlotillaClient, options: ReadOptions = {}): Promis
       const tail = client.tail({ fromNow: true, nonDurable: true, onCaughtUp, onReconnect, ...options });
       for await (const event of tail) listening.heard.push(`${event.durable ? event.id : ''}${event.text()}`);
     };
-    // It ends with the client.
+    // The tail ends when the client is closed.
     follow().catch(reject);
   });
   return listening;
 }
 
-/** It has heard these, each once and in their order. */
+/** Asserts that the tail received these events once and in order. Allows gaps if it has reconnected. */
 async function hears(listening: Listening, texts: readonly string[]): Promise<void> {
   const last = texts.at(-1) ?? '';
   await until(`${last} is heard`, () => listening.hasMoved || listening.heard.includes(last));
@@ -45,7 +45,7 @@ async function hears(listening: Listening, texts: readonly string[]): Promise<vo
   assert.deepEqual(heard, listening.hasMoved ? texts.filter((text) => heard.includes(text)) : texts);
 }
 
-test('events that are not stored reach those who listen at any node, in order, and nobody else', async (context) => {
+test('non-durable events reach only their subscribers, in order and on any node', async (context) => {
   const cluster = await Cluster.plan({ isSecure: true });
   context.after(() => cluster.close());
   await cluster.start();
@@ -85,7 +85,7 @@ test('events that are not stored reach those who listen at any node, in order, a
   const listeners = [...all, part, some];
   await until('all listen under another leader', async () => {
     await publisher.publish(namespaces.map((namespace) => ({ namespace, type: 'moved', data: 'again' })));
-    // One may have heard it, and then have lost its node, which had not heard of the new leader in time.
+    // A tail may receive the event and then lose its node, if that node learned of the new leader too late.
     return listeners.every(({ heard, isMoving }) => heard.includes('again') && !isMoving);
   });
   for (const each of listeners) each.hasMoved = false;
@@ -98,7 +98,7 @@ test('events that are not stored reach those who listen at any node, in order, a
 
   const leader = await cluster.leader();
   const silent = cluster.nodes.find((node) => node !== follower && node !== leader);
-  // The first listeners may have left a node that was slow for a second.
+  // The earlier tails may have left a node that was briefly slow.
   for (const { actor } of cluster.nodes) await listen(cluster.client({ ...at(actor), identity }));
   silent?.pause();
   assert.equal(await publisher.publish([{ namespace: '/a/1' }]), 2, 'a node that does not answer holds nobody up');
@@ -115,7 +115,7 @@ test('events that are not stored reach those who listen at any node, in order, a
 });
 
 test(
-  'one that listens too slowly gets the newest, and is told how many it has missed',
+  'a slow subscriber receives the newest events and the number of dropped ones',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const reader = cluster.node(1).connect();
     const heard: string[] = [];
@@ -153,7 +153,7 @@ test(
 );
 
 test(
-  'the command line, event streams and websockets publish and hear them',
+  'the CLI, SSE and WebSockets publish and receive non-durable events',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const node = cluster.node(1);
     const url = `127.0.0.1:${node.port + 1000}/v1/streams/default`;
@@ -212,7 +212,7 @@ test(
 );
 
 test(
-  'the example of docs/guides/non-durable-events.md prints what it hears',
+  'the example in docs/guides/non-durable-events.md runs as documented',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const output = await outputOf('guides/non-durable-events.md', 'nonDurable', cluster.node(1));
     assert.deepEqual(output.split('\n').sort(), ['', 'false /cursors/ann { x: 3 }', 'nodes with subscribers: 1']);

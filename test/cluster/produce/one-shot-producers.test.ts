@@ -1,4 +1,4 @@
-/** Programs that come, produce one batch and go: far more of them than a stream remembers. */
+/** The number of producers that append one batch and exit. Far more than a stream's producer table holds. */
 import assert from 'node:assert/strict';
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,14 +11,14 @@ import { type ClusterNode, newEvent } from '../../support/processes/cluster-node
 import { until } from '../../support/until.js';
 
 const ONE_SHOTS = 70_000;
-/** So many share a produce stream: each has a stamp of its own, which is all that the stream knows of a program. */
+/** The number of producers that share one gRPC stream. The node identifies a producer only by its stamp. */
 const ONE_SHOTS_PER_CALL = 5000;
-/** These are programs in full, each with a client and a connection of its own. */
+/** The number of one-shot producers that use a real client and a separate connection. */
 const CLIENTS = 100;
 const STATE_BYTES_MAX = 8 * 1024 * 1024;
-/** A full table takes at least so much: a checkpoint of less was written before there were enough. */
+/** The minimum size per producer. A smaller checkpoint was written before the table was full. */
 const PRODUCER_BYTES_MIN = 20;
-/** Of random ids, as clients make them up. */
+/** The base for ids that resemble the random ones that clients generate. */
 const FIRST_ID = 2 ** 52;
 
 interface OneShot {
@@ -34,7 +34,7 @@ function oneShot(number: number, firstSentMsAgo = 0): OneShot {
   };
 }
 
-/** The id of a one-shot's event; rejects where it is refused. */
+/** Appends a one-shot producer's event and returns its id. Throws if it is rejected. */
 async function append(node: ClusterNode, { stamp, events }: OneShot): Promise<string> {
   const client = node.connect();
   try {
@@ -51,7 +51,7 @@ async function append(node: ClusterNode, { stamp, events }: OneShot): Promise<st
   }
 }
 
-/** Appends the one-shots from one number on; all of them are taken. */
+/** Appends `count` one-shot batches, numbered from `from`, and asserts that all are accepted. */
 async function appendMany(node: ClusterNode, from: number, count: number): Promise<void> {
   const client = node.connect();
   const call = client.duplex('produce');
@@ -78,7 +78,7 @@ async function appendMany(node: ClusterNode, from: number, count: number): Promi
   assert.equal(receipts, count);
 }
 
-/** What the encoded state of the stream takes, by the largest checkpoint of each node. */
+/** Returns the size of the stream's encoded state, measured as the node's largest checkpoint. */
 function stateBytes(cluster: Cluster, node: ClusterNode): number {
   const files = readdirSync(join(cluster.dataDir, `node-${node.actor}`), { recursive: true, encoding: 'utf8' });
   const checkpoints = files.filter((file) => file.endsWith('checkpoint'));
@@ -100,7 +100,7 @@ async function leads(cluster: Cluster, node: ClusterNode): Promise<void> {
 }
 
 test(
-  'seventy thousand programs of one batch later the state is small, all nodes have it, and each batch stays there once',
+  'after 70,000 one-shot producers, the state is small, replicated, and still prevents duplicates',
   withReadyCluster({ args: ['--segment-bytes', '1MiB', '--max-events', '1000'] }, async (cluster, context) => {
     const [away] = await cluster.followers();
     const leader = await cluster.leader();
@@ -115,7 +115,7 @@ test(
     const lastId = await append(leader, last);
     let events = ONE_SHOTS + 1;
 
-    /** It counts by the ids, for retention takes events away. */
+    /** Counts events by their ids, because retention deletes old ones. */
     const requireEachOnce = async (node: ClusterNode): Promise<void> => {
       assert.equal(await append(node, last), lastId, 'one that is known has its first id');
       const forgotten = oneShot(0, Math.ceil(performance.now() - beginMs));

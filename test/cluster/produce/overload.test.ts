@@ -14,7 +14,7 @@ const LOAD_MS = scaled(14_000, 75_000);
 const STREAMS = scaled(8, 100);
 const DISK_BYTES_PER_SECOND = 4 * 2 ** 20;
 const EVENT = { namespace: '/load', data: Buffer.alloc(130 * 1024) };
-/** Four times what the disks can write. */
+/** The interval that produces four times the disks' write throughput. */
 const INTERVAL_MS = (1000 * STREAMS * EVENT.data.length) / (4 * DISK_BYTES_PER_SECOND);
 
 /** Produces at a fixed rate without waiting for receipts, and returns the outcomes. */
@@ -33,7 +33,7 @@ async function overload(client: FlotillaClient): Promise<string[]> {
 }
 
 test(
-  'overload that outlasts the client timeout causes refusals instead of unknown outcomes',
+  'overload that outlasts the client timeout causes rejections instead of unknown outcomes',
   withCluster({ nodes: scaled(1, 3) }, async (cluster, t) => {
     for (const node of cluster.nodes) {
       node.program = ['--require', join(ROOT, 'test/support/faults/slow-appends.cjs'), ...node.program];

@@ -11,7 +11,7 @@ import { startFlotilla } from '../../support/processes/command-process.js';
 import { until } from '../../support/until.js';
 
 const WORKERS = 4;
-/** How often the leader is killed; PRODUCER_KILLS=10 is for longer runs. */
+/** The number of leader kills. Set PRODUCER_KILLS=10 for a longer run. */
 const KILLS = Number(process.env['PRODUCER_KILLS'] ?? 2);
 const DIAL_THROUGH = fileURLToPath(new URL('../../support/faults/dial-through.cjs', import.meta.url));
 
@@ -35,7 +35,7 @@ test(
       until(`${sent} ids are printed`, () => printed().length === sent, {
         state: () => `${printed().length}; ${command.stderr}`,
       });
-    // What is written while a batch is under way travels as one: a few at a time make many batches.
+    // Lines written while a batch is in flight are combined, so write a few at a time to create many batches.
     const send = async (lines: number): Promise<void> => {
       for (const end = sent + lines; sent < end; await progress()) write(10);
     };
@@ -94,7 +94,7 @@ test(
 );
 
 test(
-  'who opens a name goes on where the last left off, through any node, and the last may append no more',
+  'reopening a producer name on any node resumes its sequence and fences the previous instance',
   withReadyCluster({}, async (cluster) => {
     const [one, other] = [clientOf(cluster, 1), clientOf(cluster, 2)];
     const before = await one.openProducer('import-2026');
@@ -149,7 +149,7 @@ test(
 );
 
 test(
-  'the example of docs/guides/producing.md may be run again and again',
+  'the example in docs/guides/producing.md can be rerun without creating duplicates',
   withReadyCluster({}, async (cluster) => {
     for (let run = 1; run <= 2; run++)
       assert.equal(
@@ -171,7 +171,7 @@ interface Stamp {
   readonly sequence: number;
 }
 
-/** Produces by a producer that has nothing under way; there is one for each worker. */
+/** Appends through an idle producer. There is one producer per worker. */
 async function appendBy(
   idle: Producer[],
   event: Parameters<FlotillaClient['produce']>[0],

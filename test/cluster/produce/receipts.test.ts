@@ -18,7 +18,7 @@ test(
       node.environment = { HELD_SYNCS_MS: String(HELD_MS) };
     }
     await cluster.start();
-    // Whoever leads, and whichever node is asked.
+    // This must hold regardless of which node leads and which one receives the call.
     for (const node of cluster.nodes) {
       const client = cluster.client({ hosts: [node.address], followLeader: false });
       const tookMs: number[] = [];

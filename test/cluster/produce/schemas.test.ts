@@ -1,4 +1,4 @@
-/** Schemas on real nodes: one verdict through the death of a leader, and by way of every door. */
+/** Tests schema validation on real nodes, across a leader failure and through the client and the CLI. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -14,12 +14,12 @@ const ORDER = { type: 'object', required: ['total'], properties: { total: { type
 const EVENTS = 2000;
 
 test(
-  'through the death of a leader each event that breaks the schema is refused, and each other one there once',
+  'invalid events are rejected and valid ones are stored once, even if the leader dies',
   withReadyCluster({}, async (cluster) => {
     const client = cluster.client();
     await client.setStream({ schemas: { '/orders/**': ORDER } });
     const leader = await cluster.leader();
-    // Calls that travel together: one that is refused takes no other with it.
+    // These calls share batches, and a rejected call must not fail the others.
     const calls = Array.from({ length: EVENTS }, async (_, n) => {
       const total = n % 100 === 0 ? -n - 1 : n;
       try {
@@ -45,7 +45,7 @@ test(
 );
 
 test(
-  'the command line sets, shows and removes schemas, and says what is wrong with them',
+  'the CLI sets, shows and removes schemas, and reports invalid ones',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const file = join(folder, 'order.json');
     writeFileSync(file, JSON.stringify(ORDER));
@@ -83,7 +83,7 @@ test(
 );
 
 test(
-  'an answer that breaks a schema acknowledges nothing',
+  'a response that violates a schema does not acknowledge its event',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const client = cluster.client();
     await client.setStream({ schemas: { '/answers/*': ORDER } });
@@ -109,7 +109,7 @@ test(
 );
 
 test(
-  'events that break a schema are kept as dead letters, once, through the death of a leader',
+  'events that violate a schema are stored once as dead letters, even if the leader dies',
   withReadyCluster({}, async (cluster) => {
     const client = cluster.client();
     await client.setStream({ schemas: { '/orders/**': ORDER }, deadLetters: true });

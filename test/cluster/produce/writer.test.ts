@@ -1,4 +1,4 @@
-/** A stream for one producer, on real nodes. */
+/** Tests a stream with an exclusive writer on real nodes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { withReadyCluster } from '../../support/processes/cluster.js';
@@ -10,7 +10,7 @@ const DENIED = {
 };
 
 test(
-  'only the last holder of a name appends to a stream that has it as its writer',
+  'only the latest instance of the exclusive writer can append to its stream',
   withReadyCluster({}, async (cluster) => {
     const run = (...args: string[]) => cluster.command(cluster.node(2), ['stream', ...args]);
     assert.equal((await run('create', 'ledger', '--writer', 'books')).code, 0);
@@ -22,7 +22,7 @@ test(
     await holder.append([{ namespace: '/b' }]);
     await assert.rejects(former.append([{ namespace: '/c' }]), DENIED);
 
-    // A group works, and parks; what its members append is what others append.
+    // Consumers can still consume and park events, but their responses are denied like any other append.
     for await (const delivery of client.group('readers')) {
       if (delivery.event.namespace === '/b') break;
       await assert.rejects(delivery.respond([{ namespace: '/c' }]), DENIED);
@@ -33,7 +33,7 @@ test(
       for await (const { namespace } of client.read({ glob: ['/*', '/$parked/**'] })) namespaces.push(namespace);
       return namespaces;
     };
-    // The copy is on its way when the member goes on.
+    // The parked copy is appended asynchronously.
     await until('the parked copy is there', async () => (await found()).length === 3);
     assert.deepEqual(await found(), ['/a', '/b', '/$parked/readers/a']);
 

@@ -18,7 +18,7 @@ async function figuresOf(node: ClusterNode) {
   };
 }
 
-/** Waits until each running node has so many streams and group 0, all of them led and quiesced. */
+/** Waits until every running node has `streams` streams plus Raft group 0, all quiesced and with a leader. */
 async function allQuiesced(cluster: Cluster, streams: number): Promise<number[]> {
   let figures: Awaited<ReturnType<typeof figuresOf>>[] = [];
   await until(
@@ -40,7 +40,7 @@ async function textsOf(client: FlotillaClient, consistency: 'local' | 'confirmed
 }
 
 test(
-  `${STREAMS} streams on three nodes elect, take writes, quiesce, and replace lost leaders`,
+  `${STREAMS} streams on three nodes elect leaders, accept writes, quiesce, and replace lost leaders`,
   withReadyCluster({}, async (cluster) => {
     const admin = cluster.client();
     const names = Array.from({ length: STREAMS }, (_, at) => `s${at}`);
@@ -56,7 +56,7 @@ test(
     const led = await allQuiesced(cluster, STREAMS + 1);
     const lost = cluster.node(led.indexOf(Math.max(...led)) + 1);
     await lost.kill('SIGKILL');
-    // Nothing is written meanwhile: the followers miss their leader by themselves.
+    // No writes happen here, so the followers must detect the lost leader without any traffic.
     await allQuiesced(cluster, STREAMS + 1);
     const [survivor] = cluster.running;
     assert.ok(survivor !== undefined);
@@ -72,7 +72,7 @@ test(
 );
 
 test(
-  'a quiesced leader that stands still for an election time-out loses its stream, and serves no stale read',
+  'a quiesced leader that hangs for an election timeout is replaced and serves no stale read',
   withReadyCluster({}, async (cluster) => {
     await cluster.client().produce({ namespace: '/a', data: 'before' });
     await allQuiesced(cluster, 1);

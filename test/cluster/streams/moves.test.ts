@@ -8,7 +8,7 @@ import { readThrough } from '../../support/processes/cluster-node.js';
 import { until } from '../../support/until.js';
 
 test(
-  'streams move to nodes that join and away from one that leaves, under producers and kills, and lose nothing',
+  'streams move to joining nodes and off a leaving one without loss, under load and node kills',
   withCluster({ nodes: 5 }, async (cluster, context) => {
     const [one, two, three, ...joining] = cluster.nodes;
     assert.ok(one !== undefined && two !== undefined && three !== undefined);

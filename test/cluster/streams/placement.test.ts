@@ -1,4 +1,4 @@
-/** Where real nodes put streams. */
+/** Tests stream placement on real nodes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { FlotillaClient } from '../../../src/client/index.js';
@@ -8,7 +8,7 @@ import { type Cluster, withReadyCluster } from '../../support/processes/cluster.
 import { until } from '../../support/until.js';
 
 test(
-  'among members with equally many replicas a new stream goes to the one that stores least',
+  'if replica counts are equal, a new stream goes to the member that stores the fewest bytes',
   withTestCluster({ nodes: 3 }, async ({ client, connect }) => {
     const event = { namespace: '/large', data: Buffer.alloc(2 ** 18, 'x') };
     for (const stream of ['a', 'b', 'c']) {
@@ -27,10 +27,10 @@ test(
 );
 
 test(
-  'a member that does not tell what it stores holds up no new stream, and comes last among its equals',
+  'a member that does not report its size does not block stream creation, and loses ties',
   withReadyCluster({}, async (cluster) => {
     const client = cluster.client({ hosts: cluster.node(2).address });
-    // Node 1 would be the first among equals. It must not lead the cluster when it stands still.
+    // Node 1 would normally win the tie. It must not be the cluster leader when it is paused.
     await client.drainMember(1);
     await client.endDrain(1);
     cluster.node(1).pause();
@@ -39,7 +39,7 @@ test(
   }),
 );
 
-/** Makes three streams of one replica on nodes 1 and 2. Node 3 leads nothing, and `balance` would give it one. */
+/** Creates three single-replica streams on nodes 1 and 2. Node 3 leads none, so `balance` would move one to it. */
 async function withoutShareOfThree(cluster: Cluster): Promise<FlotillaClient> {
   const client = cluster.client({ hosts: cluster.node(1).address });
   await client.drainMember(3);
@@ -54,7 +54,7 @@ async function killThree(cluster: Cluster, client: FlotillaClient): Promise<void
 }
 
 test(
-  'a member that died before a stream had moved to it can be removed',
+  'a member that died before a stream moved to it can be removed',
   withReadyCluster({}, async (cluster) => {
     const client = await withoutShareOfThree(cluster);
     cluster.node(3).pause();
@@ -66,7 +66,7 @@ test(
 );
 
 test(
-  'a member that died after the only replica of a stream had moved to it is not removed',
+  "a member that died after a stream's only replica moved to it cannot be removed",
   withReadyCluster({}, async (cluster) => {
     const client = await withoutShareOfThree(cluster);
     await client.balanceStreams();

@@ -66,7 +66,7 @@ test(
     assert.equal(events[0]?.id, firstId);
     await refusesBelow(cluster, firstId);
 
-    // The options do not bring the first settings back.
+    // The command-line flags must not restore the initial settings.
     for (const node of cluster.nodes) await node.kill('SIGTERM');
     await cluster.start();
     const again = await settled();
@@ -76,7 +76,7 @@ test(
 );
 
 test(
-  'a tail goes on after a restart although retention has removed the last event that it selected',
+  'a tail resumes after a restart even if retention has removed its last matching event',
   withCluster({ nodes: 1, args: ['--max-events', '10'] }, async (cluster) => {
     await cluster.start();
     const [client, node] = [cluster.client(), cluster.node(1)];
@@ -94,7 +94,7 @@ test(
   }),
 );
 
-/** As this very node knows it. */
+/** Returns the stream info from this specific node. */
 async function show(cluster: Cluster, node: ClusterNode): Promise<StreamInfo> {
   const client = cluster.client({ hosts: node.address });
   return await client.stream();

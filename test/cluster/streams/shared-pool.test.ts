@@ -41,7 +41,7 @@ async function keepAppending(
 }
 
 test(
-  'forbidden, missing and deleted streams fail alone',
+  'a forbidden, missing or deleted stream does not affect others on the same connections',
   withReadyCluster({ nodes: 1, isSecure: true }, async (cluster) => {
     const { ca, identity } = cluster.key;
     const admin = cluster.client({ ca, identity });

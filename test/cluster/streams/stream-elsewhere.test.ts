@@ -1,4 +1,4 @@
-/** A node that has no replica of a stream takes every call about it: by plain gRPC, to that node alone. */
+/** Tests that a node without a replica of a stream serves every call for it, using plain gRPC to that node only. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import type { ErrorCode } from '../../../src/base/index.js';
@@ -12,7 +12,7 @@ import { until } from '../../support/until.js';
 
 const STREAM = 'orders';
 
-/** A message of which only some fields are given. */
+/** Builds a message from some of its fields, with defaults for the rest. */
 function message<Message>(type: { decode(bytes: Uint8Array): Message }, given: Partial<Message>): Message {
   return { ...type.decode(new Uint8Array(0)), ...given };
 }
@@ -25,7 +25,7 @@ const appended = (stream: string, ...data: readonly string[]): proto.AppendReque
 
 interface Outside {
   readonly cluster: Cluster;
-  /** It has no replica of the stream. */
+  /** The node that has no replica of the stream. */
   readonly node: ClusterNode;
   readonly holders: readonly ClusterNode[];
   readonly events: RpcClient<typeof proto.EventServiceDefinition>;
@@ -46,7 +46,7 @@ async function outside(cluster: Cluster, context: TestContext): Promise<Outside>
 }
 
 test(
-  'events are appended, read, found, traced and listed at a node that does not have the stream',
+  'a node without a replica serves appends, reads, gets, traces and listings',
   withReadyCluster({ nodes: 5 }, async (cluster, context) => {
     const { node, events, streams } = await outside(cluster, context);
     const { receipt } = await events.unary('append', appended(STREAM, 'one', 'two'));
@@ -126,7 +126,7 @@ test(
 );
 
 test(
-  'a tail, a member of a group and a producer at a node without the stream live through the death of its leader',
+  "a tail, a consumer and a producer on a node without a replica survive the leader's death",
   withReadyCluster({ nodes: 5 }, async (cluster, context) => {
     const { node, holders, events, groups } = await outside(cluster, context);
     await groups.unary('createGroup', { stream: STREAM, name: 'billing', settings: undefined, start: undefined });
@@ -165,7 +165,7 @@ test(
 );
 
 test(
-  'what a slow reader at a node without the stream leaves unread stays with the leader, and others go on',
+  'a node without a replica does not buffer events for a slow reader or delay other readers',
   withReadyCluster({ nodes: 5 }, async (cluster, context) => {
     const { node, events } = await outside(cluster, context);
     const data = 'x'.repeat(64 * 1024);
@@ -183,7 +183,7 @@ test(
   }),
 );
 
-/** The holder that says that it leads: the first to take a member that joins nowhere else. */
+/** Finds the leader, which is the only replica that accepts a leader-only join. */
 async function leaderOf(stream: string, holders: readonly ClusterNode[]): Promise<ClusterNode> {
   return await until(`${stream} has a leader`, async () => {
     for (const holder of holders) {
@@ -211,7 +211,7 @@ async function leaderOf(stream: string, holders: readonly ClusterNode[]): Promis
 }
 
 test(
-  'a new producer soon hears that nothing was proposed where the leader does not hear the node without the stream',
+  'a new producer quickly gets NO_LEADER if its node has no replica and cannot reach the leader',
   withReadyCluster({ nodes: 4, proxies: true }, async (cluster, context) => {
     const { node, events } = await outside(cluster, context);
     const { replicas } = await cluster.client({ stream: STREAM }).stream();

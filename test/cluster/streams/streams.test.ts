@@ -1,4 +1,4 @@
-/** Streams on real nodes: made, written, read and deleted at any of them, also where one was away. */
+/** Tests creating, writing, reading and deleting streams through any real node, including one that was down. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
@@ -16,7 +16,7 @@ async function textsIn(client: FlotillaClient): Promise<string[]> {
 }
 
 test(
-  'a stream has events and ids of its own at every node, outlives its leader and a restart, and goes from all disks',
+  'a stream has separate events and ids, survives failover and restart, and is deleted from all disks',
   withReadyCluster({}, async (cluster) => {
     const client = cluster.client();
     const created = await client.createStream('Orders', { maxEvents: 1000 });
@@ -66,7 +66,7 @@ test(
 );
 
 test(
-  'a node that was away while streams came and went makes up for it, and a name used again is another stream',
+  'a restarted node catches up on created and deleted streams, and a reused name is a new stream',
   withReadyCluster({}, async (cluster) => {
     const client = cluster.client();
     const first = await client.createStream('twice');
@@ -94,7 +94,7 @@ test(
 );
 
 test(
-  'a stream that was made anew refuses the ids and the members that are of the one before it',
+  'a recreated stream rejects ids and consumers from its previous incarnation',
   withReadyCluster({ nodes: 1 }, async (cluster, context) => {
     const [owner, reader, writer] = [1, 2, 3].map(() => cluster.client({ stream: 'twice' }));
     assert.ok(owner !== undefined && reader !== undefined && writer !== undefined);
@@ -138,7 +138,7 @@ test(
 );
 
 test(
-  'a deletion is not confirmed while the replica that could still take events has not heard of it',
+  'a deletion is not confirmed while a replica that could still accept writes is unreachable',
   withReadyCluster({}, async (cluster) => {
     const { actorIds } = await cluster.client().createStream('alone', { replicas: 1 });
     await cluster.node(actorIds[0] ?? 0).kill('SIGKILL');
@@ -151,7 +151,7 @@ test(
 );
 
 test(
-  'the deletion of a stream that got further replicas is confirmed only where a majority says that these vote',
+  'deleting a stream that gained replicas is confirmed only if a majority reports them as voters',
   withCluster({}, async (cluster) => {
     const first = cluster.node(1);
     for (const node of cluster.nodes) node.peers = node === first ? [] : [first.address];
@@ -183,7 +183,7 @@ test(
 );
 
 test(
-  'in a cluster of five each stream is on some nodes, any node takes its events, and a member that leaves is replaced',
+  "in a five-node cluster, any node accepts a stream's events and a removed replica is replaced",
   withReadyCluster({ nodes: 5 }, async (cluster) => {
     const client = cluster.client();
     const names = ['a', 'b', 'c'];
@@ -208,7 +208,7 @@ test(
 );
 
 test(
-  'the command line makes, lists, shows and deletes streams, and says what is wrong',
+  'the CLI creates, lists, shows and deletes streams, and reports errors',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const run = async (...args: string[]): Promise<readonly [number | null, string]> => {
       const { code, stdout, stderr } = await cluster.command(cluster.node(1), ['stream', ...args]);
@@ -239,7 +239,7 @@ test(
 );
 
 test(
-  'every node shows where a stream is, which node leads it and how far the others lag, also without its leader',
+  "a stream's info shows its replicas, leader and lag, even if the leader is unavailable",
   withReadyCluster({}, async (cluster) => {
     const leader = await cluster.leader();
     const [follower, lost] = cluster.nodes.filter((node) => node !== leader);
@@ -271,7 +271,7 @@ test(
 );
 
 test(
-  'on a terminal the command line asks before it deletes a stream, and takes nothing but a yes for one',
+  'on a terminal, stream delete asks for confirmation and accepts only yes',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const asTerminal = fileURLToPath(new URL('../../support/processes/as-terminal.cjs', import.meta.url));
     const args = ['--require', asTerminal, COMMAND, 'stream', 'delete', 'orders', '-p', String(cluster.node(1).port)];
@@ -292,7 +292,7 @@ test(
     for (const keys of ['y\r', ' YES \r']) {
       const { code, stdout, stderr } = await answered(keys);
       assert.deepEqual([code, stdout], [0, 'Deleted stream orders\n'], stderr);
-      // The name is free.
+      // Succeeds only if the stream was deleted.
       await client.createStream('orders');
     }
   }),

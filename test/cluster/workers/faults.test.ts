@@ -35,7 +35,7 @@ test(
     spawnWorker(context, cluster, 'default');
     await reaches(blocked, { inFlight: 1 });
 
-    await context.test('an event that crashes its worker is parked alone', async () => {
+    await context.test('only the event that crashes its worker is parked', async () => {
       const client = await newStream(cluster, 'crashing');
       const group = client.group('g', { maxDeliveries: 2 });
       await group.create();
@@ -59,7 +59,7 @@ test(
       await stop();
     });
 
-    await context.test('an event that blocks its worker beyond the timeout is parked alone', async () => {
+    await context.test('only the event that blocks its worker beyond the timeout is parked', async () => {
       const client = await newStream(cluster, 'blocking');
       await appendJobs(client, 4);
       const group = client.group('g', { ackTimeoutMs: 600, maxDeliveries: 1 });
@@ -69,7 +69,7 @@ test(
       await stop();
     });
 
-    await context.test('a worker that answers no pings keeps its job until the timeout', async () => {
+    await context.test('a worker that does not respond to pings keeps its job until the timeout', async () => {
       assert.equal((await reaches(blocked, { acknowledged: 1 })).redelivered, 0);
     });
 
@@ -128,7 +128,7 @@ test(
       assert.deepEqual(seen, ['/jobs/0', '/jobs/later']);
     });
 
-    await context.test('a worker leaves a frozen leader once there is another', async () => {
+    await context.test('a worker leaves a hung leader once a new one is elected', async () => {
       const group = client.group('frozen', { glob: '/f/*' });
       const runs: Delivery[] = [];
       const stop = startWorker(group, (delivery) => runs.push(delivery) === 1 && aborted(delivery.signal));

@@ -22,7 +22,7 @@ export function startWorker(
   };
 }
 
-/** Waits until a group exists and has these figures. */
+/** Waits until the consumer group exists and its info has these values. */
 export function reaches(group: ConsumerGroup, figures: Partial<GroupInfo>): Promise<GroupInfo> {
   let info: GroupInfo | undefined;
   const matches = async (): Promise<GroupInfo | undefined> => {

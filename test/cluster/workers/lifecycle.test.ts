@@ -102,7 +102,7 @@ test(
 );
 
 test(
-  'at the deadline of a stop, handlers are aborted and their events returned',
+  'when stopTimeoutMs expires, handlers are aborted and their events released',
   withStream(async (client) => {
     await appendJobs(client, 1);
     const group = client.group('g', { maxDeliveries: 1 });
@@ -156,7 +156,7 @@ test(
 );
 
 test(
-  'fractional delays are rounded, and unusable numbers are refused by name',
+  "fractional delays are rounded, and invalid numbers are rejected with the option's name",
   withStream(async (client) => {
     for (const ackTimeoutMs of [Number.NaN, Number.POSITIVE_INFINITY, -1, 1e30])
       await assert.rejects(client.group('g', { ackTimeoutMs }).create(), /ackTimeoutMs: /);

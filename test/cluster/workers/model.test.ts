@@ -24,7 +24,7 @@ interface Plan {
   isDone: boolean;
 }
 
-/** One life of a worker process. */
+/** One run of a worker process, from start to exit. */
 interface Life {
   readonly concurrency: number;
   readonly running: Set<string>;
@@ -65,7 +65,7 @@ class Model {
     });
   }
 
-  /** Restarts a worker whenever it ends. Worker 0 uses the loop. */
+  /** Restarts a worker whenever it exits. Worker 0 iterates over `deliveries()` instead of calling `run()`. */
   async supervise(worker: number): Promise<void> {
     while (!this.isOver) {
       const life = { concurrency: 1 + 4 * worker, running: new Set<string>(), stop: new AbortController() };
@@ -112,11 +112,11 @@ async function work(plan: Plan, delivery: Delivery, life: Life): Promise<void> {
   await sleep(plan.takesMs);
   plan.isDone ||= fault === undefined;
   if (fault === undefined) return;
-  // To the node, a crash is a connection that closes without a word.
+  // The node sees a crash as a connection that closes abruptly.
   if (fault === 'crashes') (delivery['answers'] as Job).membership['call'].cancel();
   if (fault !== 'throws') await aborted(delivery.signal);
   if (fault === 'crashes') life.stop.abort();
-  // Cleaning up takes long enough for the event to come back.
+  // The cleanup takes long enough for the event to be redelivered.
   if (fault === 'hangs') await sleep(50);
   throw new Error(fault);
 }

@@ -13,14 +13,14 @@ interface Message {
   readonly deliveries?: readonly { readonly deliveryId: number }[];
 }
 
-/** Answers three deliveries in different ways, along with one that has expired. */
+/** Acknowledges, retries and releases one delivery each, and also acknowledges an expired one. */
 function answersTo({ deliveries = [] }: Message): object {
   const [done, failed, released] = deliveries.map(({ deliveryId }) => deliveryId);
   return { acknowledge: [7, done], retry: [{ deliveryId: failed, error: 'declined' }], release: [released] };
 }
 
 test(
-  'each answer over HTTP and WebSockets has its own result, also through a follower',
+  'each settlement over HTTP and WebSockets has its own result, even through a follower',
   withReadyCluster({}, async (cluster, context) => {
     const client = cluster.client();
     await appendJobs(client, 3);
