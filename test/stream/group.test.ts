@@ -11,7 +11,7 @@ async function elected(leader = 1, actors = [1, 2, 3]): Promise<TestCluster> {
   return cluster;
 }
 
-test('what is produced is committed on all nodes, as the same records', async () => {
+test('commits produced batches as identical records on all nodes', async () => {
   const cluster = await elected();
   const receipts = [1, 2, 3].map((count) => fateOf(cluster.stream(1).submit(batch(count))));
   await cluster.commitIsKnown();
@@ -28,7 +28,7 @@ test('what is produced is committed on all nodes, as the same records', async ()
   assert.equal(cluster.node(1).observed.commits, 3);
 });
 
-test('batches of one turn share an entry, and what comes during a write shares the next one', async () => {
+test('batches submitted in one event loop iteration share a log entry', async () => {
   const cluster = await elected();
   const before = cluster.stream(1).group.tail.index;
   for (let position = 0; position < 50; position++) fateOf(cluster.stream(1).submit(batch()));
@@ -36,7 +36,7 @@ test('batches of one turn share an entry, and what comes during a write shares t
   assert.equal(cluster.stream(1).group.tail.index, before + 1);
 });
 
-test('entries are bounded: batches that do not fit go into the next one', async () => {
+test('batches that exceed the entry size limit go into the next entry', async () => {
   const cluster = await elected();
   const before = cluster.stream(1).group.tail.index;
   const half = Math.ceil(LIMITS.entryBytes / 2);
@@ -47,7 +47,7 @@ test('entries are bounded: batches that do not fit go into the next one', async 
   assert.equal(cluster.stream(3).group.commitIndex, before + 4);
 });
 
-test('a forwarded batch carries the actor that took it in, and is answered when that node can serve it', async () => {
+test("a forwarded batch gets the receiving node's actor id and is acknowledged once readable there", async () => {
   const cluster = await elected();
   const receipt = fateOf(cluster.stream(3).submit(batch(2)));
   await cluster.settle();
@@ -59,7 +59,7 @@ test('a forwarded batch carries the actor that took it in, and is answered when 
   assert.deepEqual(await cluster.eventsOf(2), ['1.3', '2.3', '3.1']);
 });
 
-test('a forwarded batch is not answered before the commit is known here', async () => {
+test('a forwarded batch is not acknowledged until the receiving node learns of the commit', async () => {
   const cluster = await elected();
   const receipt = fateOf(cluster.stream(3).submit(batch()));
   await cluster.settle();
@@ -76,7 +76,7 @@ test('a forwarded batch is not answered before the commit is known here', async 
   assert.equal(second.state, 'resolved');
 });
 
-test('ids have no gaps, across changes of the leader', async () => {
+test('ids have no gaps across leader changes', async () => {
   const cluster = await elected();
   for (const leader of [1, 2, 3, 1]) {
     if (cluster.stream(leader).group.role !== 'leader') {
@@ -116,7 +116,7 @@ test('nothing is acknowledged before it is durable on a majority', async () => {
   assert.equal(receipt.state, 'resolved');
 });
 
-test('the first failed write ends the replica, once, and with nothing acknowledged', async () => {
+test('a failed write stops the replica, reports one fatal error and acknowledges nothing', async () => {
   const cluster = await elected();
   for (const actor of [1, 2, 3]) cluster.node(actor).storage.held = true;
   const proposed = fateOf(cluster.stream(1).submit(batch()));
@@ -159,7 +159,7 @@ test('a follower with a failed write acknowledges nothing', async () => {
   assert.equal(receipt.state, 'pending');
 });
 
-test('a node that was away catches up from storage, when it is no longer in memory', async () => {
+test("a restarted follower catches up from the leader's storage if the records are no longer cached", async () => {
   const cluster = new TestCluster({ cacheBytes: 2000 });
   await cluster.elect(1);
   cluster.crash(3);
@@ -175,7 +175,7 @@ test('a node that was away catches up from storage, when it is no longer in memo
   assert.deepEqual(await cluster.eventsOf(3), await cluster.eventsOf(1));
 });
 
-test('a link that drops what it is given does not make the leader read its disk over and over', async () => {
+test('the leader does not keep rereading its disk for an unreachable follower', async () => {
   const cluster = new TestCluster({ cacheBytes: 2000 });
   await cluster.elect(1);
   cluster.crash(3);
@@ -190,7 +190,7 @@ test('a link that drops what it is given does not make the leader read its disk 
   assert.ok(cluster.node(1).storage.readRequests - before <= 3);
 });
 
-test('a deposed leader takes over what the next one committed, also while its own write is under way', async () => {
+test("a deposed leader adopts the new leader's log while its own write is still in flight", async () => {
   const cluster = await elected();
   const { storage, fatal } = cluster.node(1);
   storage.held = true;
@@ -203,8 +203,7 @@ test('a deposed leader takes over what the next one committed, also while its ow
   await cluster.settle();
   cluster.heal();
   await cluster.advance(200);
-  // The entries of both histories are on their way to the disk one after the other, and the second is committed
-  // already.
+  // The old and the new leader's entries are queued for the disk in that order, and the new ones are already committed.
   while (storage.waiting.length > 0) {
     storage.completeNext();
     await cluster.settle();
@@ -216,7 +215,7 @@ test('a deposed leader takes over what the next one committed, also while its ow
   assert.deepEqual(storage.disks.get(GROUP)?.records, cluster.node(2).storage.disks.get(GROUP)?.records);
 });
 
-test('all nodes, killed at once, have everything that was acknowledged', async () => {
+test('acknowledged events survive a simultaneous crash of all nodes', async () => {
   const cluster = await elected();
   const receipt = fateOf(cluster.stream(2).submit(batch(5)));
   await cluster.settle();
@@ -232,7 +231,7 @@ test('all nodes, killed at once, have everything that was acknowledged', async (
   for (const actor of [1, 2, 3]) assert.deepEqual(await cluster.eventsOf(actor), ['1.2', '2.2', '3.2', '4.2', '5.2']);
 });
 
-test('a single node commits by itself', async () => {
+test('a single-node cluster commits without peers', async () => {
   const cluster = await elected(1, [1]);
   const receipt = fateOf(cluster.stream(1).submit(batch(3)));
   await cluster.settle();
@@ -240,7 +239,7 @@ test('a single node commits by itself', async () => {
   assert.deepEqual(await cluster.eventsOf(1), ['1.1', '2.1', '3.1']);
 });
 
-test('handOver moves leadership to another node, and resolves when that is done', async () => {
+test('a leadership transfer resolves once another node is leader', async () => {
   const cluster = await elected();
   const done = fateOf(cluster.stream(1).group.handOver(5000));
   await cluster.settle();
@@ -248,7 +247,7 @@ test('handOver moves leadership to another node, and resolves when that is done'
   assert.equal([2, 3].filter((actor) => cluster.stream(actor).group.role === 'leader').length, 1);
 });
 
-test('handOver ends when its time is up, and at once where there is no other node', async () => {
+test('a leadership transfer resolves at its timeout, or immediately if there is no other node', async () => {
   const cluster = await elected();
   cluster.cut(1);
   const done = fateOf(cluster.stream(1).group.handOver(50));
@@ -261,7 +260,7 @@ test('handOver ends when its time is up, and at once where there is no other nod
   assert.equal(alone.stream(1).group.role, 'leader');
 });
 
-/** Node 2 stands still for three seconds, and what the others say piles up unread. */
+/** Stalls node 2 for three seconds while messages to it pile up. */
 async function stoodStill(): Promise<TestCluster> {
   const cluster = await elected();
   await cluster.advance(300);
@@ -270,7 +269,7 @@ async function stoodStill(): Promise<TestCluster> {
   return cluster;
 }
 
-test('a late tick takes in the heartbeats that wait, before the time counts', async () => {
+test('after a stall, a follower processes queued heartbeats before it checks its election timeout', async () => {
   const cluster = await stoodStill();
   const { clock, observed } = cluster.node(2);
   const { campaigns } = observed;
@@ -281,7 +280,7 @@ test('a late tick takes in the heartbeats that wait, before the time counts', as
   assert.equal(cluster.stream(2).group.leader, 1);
 });
 
-test('a late tick with nothing unread campaigns', async () => {
+test('after a stall, a follower with no queued heartbeats campaigns', async () => {
   const cluster = await stoodStill();
   const { clock, observed } = cluster.node(2);
   const { campaigns } = observed;
@@ -290,7 +289,7 @@ test('a late tick with nothing unread campaigns', async () => {
   assert.equal(observed.campaigns, campaigns + 1);
 });
 
-test('a read gives out committed records only', async () => {
+test('a read returns only committed records', async () => {
   const cluster = await elected();
   fateOf(cluster.stream(1).submit(batch()));
   await cluster.settle();
@@ -303,7 +302,7 @@ test('a read gives out committed records only', async () => {
   assert.equal(records.at(-1)?.index, stream.group.commitIndex);
 });
 
-test('a node that stops tells all that wait', async () => {
+test('stopping a node settles all pending calls and rejects new ones', async () => {
   const cluster = await elected();
   for (const actor of [2, 3]) cluster.node(actor).storage.held = true;
   const { groups, storage } = cluster.node(1);

@@ -10,7 +10,7 @@ import { fc } from '../support/fast-check.js';
 const FIRST_ID = 2 ** 40;
 const STEPS = fc.array(fc.tuple(fc.constantFrom('give', 'give', 'extend', 'end'), fc.nat()), { size: 'large' });
 
-test('leases are found by their ids and end on time, however they are given, extended and ended', () => {
+test('leases are found by id and expire on time after any sequence of grants, extensions and ends', () => {
   const port = { address: '', deliver: () => undefined, ended: () => undefined };
   const member = new Member(port);
   fc.assert(
@@ -41,7 +41,7 @@ test('leases are found by their ids and end on time, however they are given, ext
   );
 });
 
-test('lanes without events are forgotten, and one with an event keeps its order meanwhile', () => {
+test('empty lanes are discarded, while a lane with an open event keeps its order', () => {
   const lanes = new Lanes('namespace');
   const first = openEvent(1, '/slow');
   lanes.add(first);

@@ -6,7 +6,7 @@ import { compileFilter, packBody } from '../../src/wire/index.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
 const DATA = Buffer.alloc(LIMITS.publishedBytes / 2);
-/** So many batches of two such events are kept. */
+/** The number of two-event batches that fit in the listener buffer. */
 const KEPT = Math.floor(LIMITS.unheardBytes / LIMITS.publishedBytes) - 1;
 
 function hand({ listeners }: Stream, name: number): Promise<boolean> {
@@ -14,7 +14,7 @@ function hand({ listeners }: Stream, name: number): Promise<boolean> {
   return listeners.hand({ body: packBody(events), timestampMs: name });
 }
 
-/** All that waits for it. */
+/** Drains a listener, and returns the namespaces that it received and the number of dropped events. */
 async function takeAll(listener: Listener): Promise<readonly [names: string[], dropped: number]> {
   let end = (): void => undefined;
   const stored = new Promise<void>((resolve) => {
@@ -34,7 +34,7 @@ async function takeAll(listener: Listener): Promise<readonly [names: string[], d
 const namesFrom = (folder: string, first: number, last: number): string[] =>
   Array.from({ length: last - first + 1 }, (_, position) => `/${folder}/${first + position}`);
 
-test('the oldest gives way to the newest, and each is told how many of its own it has missed', async () => {
+test("a full buffer drops the oldest batches and reports each listener's number of missed events", async () => {
   const stream = new TestCluster({ founders: [1] }).stream(1);
   assert.equal(await hand(stream, 0), false, 'nobody listens');
   const [all, some] = [compileFilter({}), compileFilter({ globs: ['/b/*'] })];
@@ -58,7 +58,7 @@ test('the oldest gives way to the newest, and each is told how many of its own i
   assert.equal(await hand(stream, 0), false, 'nobody listens any more');
 });
 
-test('what nobody waits for any more leaves its place to others', async () => {
+test('batches that no listener still needs are released from the buffer', async () => {
   const stream = new TestCluster({ founders: [1] }).stream(1);
   const everything = compileFilter({});
   await stream.listeners.with(everything, async (slow) => {

@@ -4,7 +4,7 @@ import { LIMITS, logIndex } from '../../src/base/index.js';
 import { LogPositions } from '../../src/stream/log-positions.js';
 import { fc } from '../support/fast-check.js';
 
-test('it never says more than what stood in the log at that time, whatever it has left out', () => {
+test('never overestimates the log index at a past time, even after discarding samples', () => {
   const step = fc.record({ afterMs: fc.oneof(fc.nat(50), fc.nat(1000), fc.nat(100_000)), records: fc.nat(5) });
   fc.assert(
     fc.property(fc.array(step, { maxLength: 300 }), fc.nat(), (steps, asked) => {
@@ -26,7 +26,7 @@ test('it never says more than what stood in the log at that time, whatever it ha
   );
 });
 
-test('what it remembers of a busy log is exact to a tenth of a second lately, and to a part of its age before', () => {
+test('the error for a busy log is at most 100 ms plus half the age of the queried time', () => {
   const positions = new LogPositions(0, logIndex(0));
   const nowMs = 3_600_000;
   for (let atMs = 1; atMs <= nowMs; atMs += 7) positions.note(atMs, logIndex(atMs));

@@ -17,7 +17,7 @@ async function elected(spares: readonly number[] = [4]): Promise<TestCluster> {
   return cluster;
 }
 
-test('a learner is brought in, is told which the others are, and votes once it has caught up', async () => {
+test('a new learner receives the membership and is promoted once it has caught up', async () => {
   const cluster = await elected();
   const change = fateOf(cluster.stream(1).group.members.change([learner(4)], [memberOf(actorId(4))]));
   await cluster.settle();
@@ -33,7 +33,7 @@ test('a learner is brought in, is told which the others are, and votes once it h
   }
 });
 
-test('every node counts the replicas at a commit by the voters of that time', async () => {
+test('every node counts the replicas of a commit using the voters at that index', async () => {
   const cluster = await elected([4, 5]);
   const { group } = cluster.stream(1);
   const indexes = [group.commitIndex];
@@ -50,7 +50,7 @@ test('every node counts the replicas at a commit by the voters of that time', as
   assert.deepEqual(countsAt(1), [1, 1, 1]);
 });
 
-test('the members are the same after a restart', async () => {
+test('a changed membership survives a restart', async () => {
   const cluster = await elected();
   const change = fateOf(cluster.stream(1).group.members.change([voter(4), removed(3)], [memberOf(actorId(4))]));
   await cluster.settle();
@@ -65,7 +65,7 @@ test('the members are the same after a restart', async () => {
   );
 });
 
-test('a change that makes no sense, or comes at the wrong time, is refused and changes nothing', async () => {
+test('rejects a membership change that is invalid, sent to a follower or concurrent with another', async () => {
   const cluster = await elected();
   const before = cluster.stream(1).group.membership;
   await assert.rejects(cluster.stream(1).group.members.change([removed(9)]), code('INVALID_ARGUMENT'));
@@ -77,7 +77,7 @@ test('a change that makes no sense, or comes at the wrong time, is refused and c
   assert.equal(change.state, 'resolved');
 });
 
-test('a change that another leader cuts off was not made', async () => {
+test('a membership change that the next leader truncates fails with NOT_LEADER', async () => {
   const cluster = await elected();
   cluster.cut(1);
   const change = fateOf(cluster.stream(1).group.members.change([removed(3)]));
@@ -89,7 +89,7 @@ test('a change that another leader cuts off was not made', async () => {
   assert.deepEqual(cluster.stream(1).group.membership.voters, [1, 2, 3]);
 });
 
-test('a change without a majority has an unknown outcome', async () => {
+test('a membership change without a majority has an unknown outcome', async () => {
   const cluster = await elected();
   for (const actor of [2, 3]) cluster.cut(actor);
   const change = fateOf(cluster.stream(1).group.members.change([removed(3)]));
@@ -97,10 +97,10 @@ test('a change without a majority has an unknown outcome', async () => {
   assert.equal(change.code, 'OUTCOME_UNKNOWN');
 });
 
-test('a node that has the name of an earlier member does not stand for election in its place', async () => {
+test("a node that reuses an earlier member's actor id neither campaigns nor votes in its place", async () => {
   const cluster = new TestCluster();
-  // Two new directories under old names, which have not caught up to where they were taken in: alone they would be a
-  // majority of the old members.
+  // Two new instances reuse old actor ids and have not yet replicated the entries that added them. Together they would
+  // be a majority of the old configuration.
   for (const actor of [1, 2]) {
     cluster.crash(actor);
     cluster.start(actor, { instance: 'f'.repeat(32) });
@@ -114,7 +114,7 @@ test('a node that has the name of an earlier member does not stand for election 
   assert.notEqual(cluster.stream(3).group.role, 'leader', 'their votes do not count for the members before them');
 });
 
-test('a change of a stopped node is refused, and is not waited for for ever', async () => {
+test('a membership change on a stopped node fails with SHUTTING_DOWN instead of hanging', async () => {
   const cluster = await elected();
   const { group } = cluster.stream(1);
   group.stop();

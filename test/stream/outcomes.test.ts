@@ -1,5 +1,6 @@
 /**
- * What a producer is told: certainly not proposed, committed, or unknown; never a failure that may have been a success.
+ * A batch is reported as committed, definitely not appended, or unknown. One that may have been committed is never
+ * reported as failed.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -14,7 +15,7 @@ async function elected(leader = 1): Promise<TestCluster> {
   return cluster;
 }
 
-/** Cuts the leader off, lets another be elected, and lets the old one notice. */
+/** Isolates the leader, elects another, and heals the network so that the old leader steps down. */
 async function replaceLeader(cluster: TestCluster, old: number, next: number): Promise<void> {
   cluster.cut(old);
   await cluster.elect(next);
@@ -22,7 +23,7 @@ async function replaceLeader(cluster: TestCluster, old: number, next: number): P
   await cluster.advance(200);
 }
 
-/** Node 1 hears of a later term: it no longer leads, and knows no leader. */
+/** Sends node 1 a higher term, so that it steps down without knowing a leader. */
 function depose(cluster: TestCluster): void {
   const { term: current, tail } = cluster.stream(1).group;
   const vote = {
@@ -35,24 +36,24 @@ function depose(cluster: TestCluster): void {
   cluster.stream(1).group.onMessage(cluster.node(2).actor, { ...vote, term: term(current + 1) }, []);
 }
 
-test('a leadership that is lost before the proposal is NOT_LEADER', async () => {
+test('a batch fails with NOT_LEADER if leadership is lost before it is proposed', async () => {
   const cluster = await elected();
   cluster.node(1).storage.held = true;
-  // Taken in, and leadership is lost in the same turn, before it enters the log.
+  // Leadership is lost in the same iteration in which the batch is accepted, before it enters the log.
   const fate = fateOf(cluster.stream(1).submit(batch()));
   depose(cluster);
   await cluster.settle();
   assert.equal(fate.code, 'NOT_LEADER');
 });
 
-/** Node 1 is handing over to node 2, and does not yet know that this one leads. */
+/** Returns a cluster in which node 1 has started to transfer leadership to node 2. */
 async function handingOver(): Promise<TestCluster> {
   const cluster = await elected();
   void cluster.stream(1).group.handOver(1000, cluster.node(2).actor);
   return cluster;
 }
 
-test('while the successor is not known a producer waits, but not for others', async () => {
+test('until the new leader is known, local batches wait and forwarded ones are rejected', async () => {
   const cluster = await handingOver();
   const before = fateOf(cluster.stream(1).submit(batch(1)));
   const forOther = fateOf(cluster.stream(1).proposeFor(cluster.node(3).actor, batch()));
@@ -66,7 +67,7 @@ test('while the successor is not known a producer waits, but not for others', as
   assert.deepEqual(await cluster.eventsOf(2), ['1.1', '2.1', '3.1']);
 });
 
-test('what waits is refused where no successor shows in time, and what comes then at once', async () => {
+test('if no new leader appears in time, waiting batches are rejected and later ones fail immediately', async () => {
   const cluster = await handingOver();
   const fate = fateOf(cluster.stream(1).submit(batch()));
   depose(cluster);
@@ -80,7 +81,7 @@ test('what waits is refused where no successor shows in time, and what comes the
   assert.equal(late.code, 'NO_LEADER');
 });
 
-test('what waits behind an open batch is refused, because it would overtake that', async () => {
+test('a batch behind an unresolved one is rejected instead of forwarded, to preserve order', async () => {
   const cluster = await elected();
   cluster.cut(1);
   const first = fateOf(cluster.stream(1).submit(batch()));
@@ -99,7 +100,7 @@ test('what waits behind an open batch is refused, because it would overtake that
   assert.deepEqual(await cluster.eventsOf(1), ['1.2']);
 });
 
-test('a node that stops puts nothing into its log because no other took leadership over', async () => {
+test('a stopping leader does not propose waiting batches after a failed leadership transfer', async () => {
   const cluster = await elected();
   cluster.cut(2);
   cluster.stream(1).group.leave();
@@ -111,7 +112,7 @@ test('a node that stops puts nothing into its log because no other took leadersh
   assert.equal(cluster.stream(1).group.tail.index, tail.index);
 });
 
-test('while leadership is handed over batches wait, and go to the successor in their order', async () => {
+test('batches wait during a leadership transfer and are forwarded to the new leader in order', async () => {
   const cluster = await elected();
   const before = fateOf(cluster.stream(1).submit(batch(1)));
   await cluster.turn();
@@ -129,7 +130,7 @@ test('while leadership is handed over batches wait, and go to the successor in t
   );
 });
 
-test('a leader that is removed leaves no caller waiting for a successor that it never hears of', async () => {
+test('a leader that is removed from the Raft group leaves no batch pending', async () => {
   const cluster = await elected();
   const fates: Fate<Proposed>[] = [];
   const removed = fateOf(cluster.stream(1).group.members.change([{ actor: cluster.node(1).actor, to: 'removed' }]));
@@ -142,7 +143,7 @@ test('a leader that is removed leaves no caller waiting for a successor that it 
   assert.deepEqual(new Set(fates.map(({ state, code }) => code ?? state)), new Set(['resolved', 'NOT_LEADER']));
 });
 
-test('where no node takes leadership over, what waited goes into the log after all', async () => {
+test('waiting batches are proposed if a leadership transfer fails', async () => {
   const cluster = await elected();
   cluster.cut(2);
   void cluster.stream(1).group.handOver(5000, cluster.node(2).actor);
@@ -154,7 +155,7 @@ test('where no node takes leadership over, what waited goes into the log after a
   assert.equal(fate.state, 'resolved');
 });
 
-test('a node that knows no leader says so, and a follower passes nothing on twice', async () => {
+test('fails with NO_LEADER if no leader is known, and never forwards a batch twice', async () => {
   const cluster = new TestCluster();
   const early = fateOf(cluster.stream(1).submit(batch()));
   await cluster.elect(1);
@@ -164,10 +165,10 @@ test('a node that knows no leader says so, and a follower passes nothing on twic
   assert.equal(misled.code, 'NOT_LEADER');
 });
 
-test('after the proposal a batch resolves when the next leader commits it', async () => {
+test('a proposed batch succeeds if the next leader commits it', async () => {
   const cluster = await elected();
   const fate = fateOf(cluster.stream(1).submit(batch()));
-  // It reaches the followers, but their answers do not come back.
+  // The batch reaches the followers, but their responses are lost.
   cluster.loses = ({ to }) => to === 1;
   await cluster.settle();
   cluster.loses = () => false;
@@ -180,7 +181,7 @@ test('after the proposal a batch resolves when the next leader commits it', asyn
   assert.deepEqual(await cluster.eventsOf(3), ['1.1']);
 });
 
-test('after the proposal a batch is NOT_LEADER when another entry took its place', async () => {
+test('a proposed batch fails with NOT_LEADER if another entry is committed at its index', async () => {
   const cluster = await elected();
   cluster.cut(1);
   const fate = fateOf(cluster.stream(1).submit(batch()));
@@ -196,7 +197,7 @@ test('after the proposal a batch is NOT_LEADER when another entry took its place
   assert.deepEqual(await cluster.eventsOf(1), ['1.2']);
 });
 
-test('after the proposal the outcome is unknown when its fate does not show in time', async () => {
+test('a proposed batch fails with OUTCOME_UNKNOWN if its outcome is not learned in time', async () => {
   const cluster = await elected();
   cluster.cut(1);
   const fate = fateOf(cluster.stream(1).submit(batch()));
@@ -208,7 +209,7 @@ test('after the proposal the outcome is unknown when its fate does not show in t
   assert.equal(cluster.node(1).observed.unknown, 1);
 });
 
-test('a minority refuses writes that come later than an election time-out after the loss', async () => {
+test('rejects writes with NO_LEADER one election timeout after losing the majority', async () => {
   const cluster = await elected();
   cluster.crash(2);
   cluster.crash(3);
@@ -218,7 +219,7 @@ test('a minority refuses writes that come later than an election time-out after 
   assert.equal(fate.code, 'NO_LEADER');
 });
 
-test('a forwarded batch that is committed but not yet served here is unknown when this node stops', async () => {
+test('a forwarded batch fails with OUTCOME_UNKNOWN if the node stops before learning of the commit', async () => {
   const cluster = await elected();
   const fate = fateOf(cluster.stream(3).submit(batch()));
   cluster.loses = ({ to }) => to === 3;
@@ -230,7 +231,7 @@ test('a forwarded batch that is committed but not yet served here is unknown whe
   assert.equal(fate.code, 'OUTCOME_UNKNOWN', 'to say that it was not proposed would invite a duplicate');
 });
 
-test('the queue is bounded in batches', async () => {
+test('the proposal queue limits the number of batches', async () => {
   const cluster = await elected();
   const body = batch();
   const fates = Array.from({ length: LIMITS.pendingProposals + 1 }, () => fateOf(cluster.stream(1).submit(body)));
@@ -242,9 +243,9 @@ test('the queue is bounded in batches', async () => {
   assert.equal(next.state, 'resolved', 'what is settled frees capacity');
 });
 
-test('the queue is bounded in bytes, and what is in the log but not committed counts', async () => {
+test('the proposal queue limits bytes, including appended but uncommitted batches', async () => {
   const cluster = await elected();
-  // The leader's own disk keeps up, and no other node's does.
+  // Only the leader's disk completes writes.
   for (const actor of [2, 3]) cluster.node(actor).storage.held = true;
   const body = batch(1, 1024 * 1024);
   const fates = [];
@@ -265,7 +266,7 @@ test('the queue is bounded in bytes, and what is in the log but not committed co
   assert.equal(next.state, 'resolved');
 });
 
-test('a lost leadership gives the capacity back', async () => {
+test('losing leadership releases the capacity of the proposal queue', async () => {
   const cluster = await elected();
   cluster.cut(1);
   const body = batch(1, 1024 * 1024);

@@ -1,4 +1,4 @@
-/** Retention moves the begin of a stream at any moment, also between two steps of a search. */
+/** Retention can advance the start of a stream at any time, even between two steps of a search. */
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { type TestContext, test } from 'node:test';
@@ -23,7 +23,7 @@ const data = new Uint8Array(0);
 const idOf = (place: number): EventId => ({ counter: counter(place), actor: actorId(1) });
 const told = ({ value, code }: Fate<{ firstCounter: number }>) => value?.firstCounter ?? code;
 
-/** A leader with an event of type `made` in each of these namespaces, and no records in memory. */
+/** Returns a leader with one event of type `made` in each namespace, and no cached records. */
 async function holding(t: TestContext, ...namespaces: string[]) {
   const cluster = new TestCluster({ cacheBytes: 1 });
   await cluster.elect(1);
@@ -35,13 +35,13 @@ async function holding(t: TestContext, ...namespaces: string[]) {
     await cluster.commitIsKnown();
     return told(fate);
   };
-  /** Resolves when the log has given up all events before this counter. */
+  /** Resolves once all events before counter `first` have been deleted from the log. */
   const keepFrom = async (first: number): Promise<void> => {
     const changed = stream.changeSettings({ maxEvents: stream.state.nextCounter - first });
     await cluster.advanceUntil('the log is cut', 20_000, () => stream.group.begin.nextCounter === first);
     await changed;
   };
-  /** Stalls one call to the Raft group or the index, before or after its work, until the result is called. */
+  /** Stalls one call to the Raft group or the index, before or after it runs. Returns a function that resumes it. */
   const stall = (when: 'before' | 'after', step: 'indexOfCounter' | 'read' | 'query', onCall = 0) => {
     const gate = new EventEmitter();
     const target = (step === 'query' ? stream.index : stream.group) as unknown as Record<
@@ -71,14 +71,14 @@ async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
   return found;
 }
 
-test('a removed event breaks no condition, although the leader remembers it', async (t) => {
+test('a removed event violates no condition, even if the leader has cached it', async (t) => {
   const { append, keepFrom } = await holding(t, '/old', '/b', '/c');
   assert.equal(await append('/old', { globs: ['/old'] }), 'CONDITION_FAILED');
   await keepFrom(2);
   assert.equal(await append('/old', { globs: ['/old'] }), 4);
 });
 
-test('a condition behind the last event that retention takes holds, also where it is taken meanwhile', async (t) => {
+test('a condition holds if retention removes events up to its `after` event during the check', async (t) => {
   const { cluster, submit, keepFrom, stall } = await holding(t, '/a', '/a', '/b');
   const goOn = stall('after', 'indexOfCounter');
   const fate = submit('/a', { globs: ['/a'], after: idOf(2) });
@@ -88,9 +88,9 @@ test('a condition behind the last event that retention takes holds, also where i
   assert.equal(told(fate), 4);
 });
 
-test('a condition does not hold because retention takes the event that breaks it meanwhile', async (t) => {
+test('a condition fails with POSITION_REMOVED if its violating event is removed during the check', async (t) => {
   const { cluster, submit, append, keepFrom, stall } = await holding(t, '/a', '/a', '/b');
-  // The leader reads its log for conditions now, and not at the stalled step.
+  // Warm up the leader's condition lookup, so that it does not read the log at the stalled step.
   assert.equal(await append('/a', { globs: ['/a'] }), 'CONDITION_FAILED');
   const goOn = stall('before', 'query', 1);
   const fate = submit('/a', { globs: ['/a'], after: idOf(1) });
@@ -100,7 +100,7 @@ test('a condition does not hold because retention takes the event that breaks it
   assert.equal(told(fate), 'POSITION_REMOVED');
 });
 
-test('a search for types goes on behind what retention takes meanwhile', async (t) => {
+test('a condition on types continues its search after events that are removed meanwhile', async (t) => {
   const { cluster, submit, keepFrom, stall } = await holding(t, '/x', '/x', '/user', '/y');
   const goOn = stall('before', 'query');
   const fate = submit('/user', { globs: ['/user'], types: ['made'] });
@@ -110,7 +110,7 @@ test('a search for types goes on behind what retention takes meanwhile', async (
   assert.equal(told(fate), 'CONDITION_FAILED');
 });
 
-test('a second look finds what was applied since the first, although the event found then is removed', async (t) => {
+test('a recheck finds a newer violating event after the first one has been removed', async (t) => {
   const { stream, append, keepFrom } = await holding(t, '/user');
   const conditions = compileConditions([{ globs: ['/user'] }]);
   const before = await stream['conditions'].look(conditions);
@@ -120,7 +120,7 @@ test('a second look finds what was applied since the first, although the event f
   assert.equal((await stream['conditions'].look(conditions, before)).brokenBy?.counter, 2);
 });
 
-test('parked events that are kept are found where retention takes older events meanwhile', async (t) => {
+test('finds retained parked events if retention removes older events during the search', async (t) => {
   const { cluster, stream, append, keepFrom, stall } = await holding(t, '/a', '/a');
   await Promise.all([stream.appendOwn(actorId(1), [{ namespace: '/$parked/g/a', data }]), cluster.commitIsKnown()]);
   await append('/b');
@@ -134,7 +134,7 @@ test('parked events that are kept are found where retention takes older events m
   );
 });
 
-test('a list of namespaces names what is left where retention overtakes it', async (t) => {
+test('a namespace listing that retention overtakes returns the remaining namespaces', async (t) => {
   const { stream, keepFrom, stall } = await holding(t, '/a', '/b', '/c', '/d');
   const goOn = stall('before', 'read');
   const rows = fateOf(all(stream.namespaces({ namespaces: compileGlob('/*'), after: '' })));
@@ -146,7 +146,7 @@ test('a list of namespaces names what is left where retention overtakes it', asy
   );
 });
 
-test('a read begins behind the last event that retention takes, also where it is taken meanwhile', async (t) => {
+test('a read can start after the last removed event, even if it is removed during the lookup', async (t) => {
   const { stream, keepFrom, stall } = await holding(t, '/a', '/b', '/c');
   const goOn = stall('before', 'indexOfCounter');
   const position = fateOf(startPosition(stream, { id: idOf(2), included: false, field: 'start_after' }));
@@ -155,7 +155,7 @@ test('a read begins behind the last event that retention takes, also where it is
   assert.equal(position.value?.afterCounter, 2);
 });
 
-test('a read and a get that retention overtakes name the first event that is left', async (t) => {
+test('a read or get that retention overtakes reports the first retained event', async (t) => {
   const asks = [(stream: Stream) => readWith(stream, {}), (stream: Stream) => eventAt(stream, idOf(1), 'id')];
   for (const [at, ask] of asks.entries()) {
     const { cluster, stream, keepFrom, stall } = await holding(t, '/a', '/b', '/c');
@@ -172,7 +172,7 @@ test('a read and a get that retention overtakes name the first event that is lef
   }
 });
 
-test('a committed batch gets its receipt where retention takes it while its dead letters are read', async (t) => {
+test('a batch gets its receipt if retention removes it while its dead letters are being read', async (t) => {
   const { cluster, stream, submit, append, keepFrom, stall } = await holding(t);
   const fate = submit('/a');
   await cluster.commitIsKnown();
@@ -185,7 +185,7 @@ test('a committed batch gets its receipt where retention takes it while its dead
   assert.deepEqual(deadLetters.value, []);
 });
 
-test('a group goes on where retention takes no event of it, but the record at which it stood', async (t) => {
+test("a consumer group continues if retention removes its cursor's record but no unread event", async (t) => {
   const { cluster, stream, append, keepFrom } = await holding(t, '/a', '/a');
   const { group, budget } = stream['options'];
   const feed = new Feed({ group, index: stream.index, turns: budget.turns }, groupAt(0));

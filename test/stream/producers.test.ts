@@ -1,4 +1,4 @@
-/** What producers are told rests on committed records only, on whichever leader, and no batch goes in twice. */
+/** Responses to producers depend only on committed records, under any leader, and no batch is stored twice. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS, logIndex } from '../../src/base/index.js';
@@ -38,7 +38,7 @@ async function submitted(
 const place = ({ value, code }: Told): string =>
   value === undefined ? (code ?? 'pending') : `${value.firstCounter}.${value.actor}`;
 
-test('a batch that is sent again has the ids of the first time, whoever takes it in, and is there once', async () => {
+test('a batch retried through any node keeps its ids and is stored once', async () => {
   const cluster = await elected();
   const producer = await opened(cluster);
   assert.equal(place(await submitted(cluster, 2, stampOf(producer, 1))), '1.2');
@@ -48,7 +48,7 @@ test('a batch that is sent again has the ids of the first time, whoever takes it
   assert.deepEqual(await cluster.eventsOf(3), ['1.2', '2.1', '3.1']);
 });
 
-test('a producer without a name begins with its first batch, at any node, and has many under way', async () => {
+test('an anonymous producer is created by its first batch, through any node, and can pipeline', async () => {
   const cluster = new TestCluster();
   await cluster.elect(1);
   const stamp = (sequence: number): ProducerStamp => ({ producer: 77, epoch: 1, sequence, bornAfter: logIndex(0) });
@@ -65,7 +65,7 @@ test('a producer without a name begins with its first batch, at any node, and ha
   assert.equal(place(await submitted(cluster, 3, { ...stamp(2), producer: 78 })), 'PRODUCER_EXPIRED');
 });
 
-test('under another leader, and after a restart of all, it is the same', async () => {
+test('deduplication survives a leader change and a restart of all nodes', async () => {
   const cluster = await elected();
   const producer = await opened(cluster);
   await submitted(cluster, 1, stampOf(producer, 1));
@@ -81,7 +81,7 @@ test('under another leader, and after a restart of all, it is the same', async (
   assert.deepEqual(await cluster.eventsOf(1), ['1.1', '2.3', '3.3']);
 });
 
-test('other events, a gap, an unknown producer and an unknown epoch are refused, and nothing changes', async () => {
+test('rejects a reused sequence, a sequence gap, an unknown producer and an unknown epoch', async () => {
   const cluster = await elected();
   const producer = await opened(cluster);
   await submitted(cluster, 1, stampOf(producer, 1));
@@ -97,11 +97,11 @@ test('other events, a gap, an unknown producer and an unknown epoch are refused,
   assert.equal(place(await submitted(cluster, 2, stampOf(producer, 2))), '2.2');
 });
 
-test('a leader that was replaced, and does not know it, calls nothing unknown that it has missed', async () => {
+test('a stale leader does not report an expired producer or a gap based on its outdated log', async () => {
   const cluster = await elected();
   const before = await opened(cluster);
   cluster.cut(1);
-  // No time passes for the first.
+  // Keep node 1's timers suspended, so that it still considers itself leader.
   for (let passed = 0; passed < 3000 && cluster.stream(2).group.role !== 'leader'; passed += 10)
     await cluster.advance(10, 2, 3);
   const opening = fateOf(cluster.stream(2).openProducer('other'));
@@ -122,7 +122,7 @@ test('a leader that was replaced, and does not know it, calls nothing unknown th
   assert.equal(place(await submitted(cluster, 1, stampOf(later, 1))), '2.1');
 });
 
-test('of what a producer has sent long ago nobody knows any more whether it is there', async () => {
+test('retrying a batch older than the deduplication window fails with PRODUCER_EXPIRED', async () => {
   const cluster = await elected();
   const producer = await opened(cluster);
   for (let sequence = 1; sequence <= LIMITS.producerBatches + 1; sequence++)
@@ -131,7 +131,7 @@ test('of what a producer has sent long ago nobody knows any more whether it is t
   assert.equal(place(await submitted(cluster, 1, stampOf(producer, 2), batch(1))), '2.1');
 });
 
-test('many batches of a producer share an entry, a second attempt of one of them waits for it', async () => {
+test("a producer's batches share a log entry, and duplicates in that iteration get the same ids", async () => {
   const cluster = await elected();
   const producer = await opened(cluster);
   const before = cluster.stream(1).group.tail.index;
@@ -144,7 +144,7 @@ test('many batches of a producer share an entry, a second attempt of one of them
   assert.deepEqual(await cluster.eventsOf(1), ['1.1', '2.1', '3.1']);
 });
 
-test('while a batch is not committed, its second attempt and other events in its place wait for that', async () => {
+test('a retry or a conflicting batch waits until the batch with that sequence is committed', async () => {
   const cluster = await elected();
   const producer = await opened(cluster);
   cluster.cut(1);
@@ -159,7 +159,7 @@ test('while a batch is not committed, its second attempt and other events in its
   assert.deepEqual([first, again, others].map(place), ['1.1', '1.1', 'SEQUENCE_REUSED']);
 });
 
-test('where a batch is never committed, those behind it were not proposed, and their sequence is free', async () => {
+test('if a batch is never committed, batches waiting for it fail and its sequence stays free', async () => {
   const cluster = await elected();
   const producer = await opened(cluster);
   cluster.cut(1);
@@ -177,10 +177,10 @@ test('where a batch is never committed, those behind it were not proposed, and t
   assert.deepEqual(await cluster.eventsOf(1), ['1.2', '2.2']);
 });
 
-test('a new leader decides once it has applied what came before it, and keeps the order of what waits', async () => {
+test('a new leader applies earlier entries before it checks sequences, and keeps batches in order', async () => {
   const cluster = await elected();
   const producer = await opened(cluster);
-  // The followers hold it, and have not been told that it is committed.
+  // The followers store the batch but do not know whether it is committed.
   const first = fateOf(cluster.stream(1).submit(batch(), { stamp: stampOf(producer, 1) }));
   cluster.loses = ({ to }) => to === 1;
   await cluster.settle();
@@ -200,7 +200,7 @@ test('a new leader decides once it has applied what came before it, and keeps th
   assert.deepEqual(await cluster.eventsOf(3), ['1.1', '2.2', '3.2']);
 });
 
-test('opening a name again tells where it stands, and fences off the earlier holder while that sends', async () => {
+test('reopening a producer name returns its last sequence and fences the previous epoch', async () => {
   const cluster = await elected();
   const before = await opened(cluster, 1, 'importer');
   await submitted(cluster, 2, stampOf(before, 1));
@@ -215,7 +215,7 @@ test('opening a name again tells where it stands, and fences off the earlier hol
   assert.equal(place(await submitted(cluster, 3, stampOf(opening.value, 2))), '2.3');
 });
 
-test('of two who open a name at once, the later has it', async () => {
+test('of two concurrent opens of a producer name, the later one wins', async () => {
   const cluster = await elected();
   const [one, other] = [fateOf(cluster.stream(1).openProducer('x')), fateOf(cluster.stream(1).openProducer('x'))];
   await cluster.settle();
@@ -223,7 +223,7 @@ test('of two who open a name at once, the later has it', async () => {
   assert.deepEqual([other.value?.epoch, other.value?.sequence], [3, 0]);
 });
 
-test('producers are opened only where there is space on disk', async () => {
+test('opening a producer fails with DISK_NEARLY_FULL if a majority of disks is full', async () => {
   const cluster = await elected();
   for (const actor of [2, 3]) cluster.stream(actor).group.onDiskPressure('full');
   await cluster.advance(500);
@@ -233,14 +233,14 @@ test('producers are opened only where there is space on disk', async () => {
   assert.deepEqual([late.code, cluster.stream(1).group.tail.index], ['DISK_NEARLY_FULL', before]);
 });
 
-test('only a leader opens producers', async () => {
+test('only the leader opens producers', async () => {
   const cluster = await elected();
   const misled = fateOf(cluster.stream(2).openProducer('other'));
   await cluster.settle();
   assert.equal(misled.code, 'NOT_LEADER');
 });
 
-test('opening a producer makes log time pass: else it would be forgotten at once in a stream long silent', async () => {
+test('opening a producer advances log time, so that it does not expire at once on an idle stream', async () => {
   const cluster = await elected();
   assert.equal(cluster.stream(1).state.timeMs, 0);
   const beginMs = cluster.node(1).clock.utcMs();

@@ -7,7 +7,7 @@ import { ProgressKeeper } from '../../src/stream/consumers/progress-keeper.js';
 import { packBody } from '../../src/wire/index.js';
 import { groupAt, openEvent } from '../support/fakes/consumer-group.js';
 
-test('what could not be written down stays open: the group does not go past it', async () => {
+test('an event stays open and holds the position back if its progress record cannot be written', async () => {
   const written: GroupProgress[] = [];
   let isFull = true;
   const append = async ({ payload }: Progress) => {
@@ -37,7 +37,7 @@ test('what could not be written down stays open: the group does not go past it',
   );
 });
 
-test('an event that stays open holds the position back, however many behind it are settled', async () => {
+test('an open event holds the position back, however many later events are settled', async () => {
   const written: GroupProgress[] = [];
   const append = async ({ payload }: Progress) => {
     written.push(decodeProgress(payload));
@@ -51,7 +51,7 @@ test('an event that stays open holds the position back, however many behind it a
   for (let at = 2; at <= 30; at += 3) {
     const events = [at, at + 1, at + 2].map((each) => openEvent(each));
     keeper.read(events, at + 2, 0);
-    // The last one waits for the next round.
+    // Settle the last event in a separate progress record.
     await settle(events.slice(0, 2));
     await settle(events.slice(2));
     assert.equal(keeper.openCount, 1);
@@ -65,7 +65,7 @@ test('an event that stays open holds the position back, however many behind it a
   assert.deepEqual([written.at(-1)?.position, written.at(-1)?.settled, keeper.openCount], [31, [], 0]);
 });
 
-test('nothing is kept of events that were settled with batches, though no position is written', async () => {
+test('releases events that were settled together with a batch, even if no position is written', async () => {
   const place = { index: logIndex(1), term: term(1), firstCounter: counter(1), actor: actorId(1) };
   const keeper = new ProgressKeeper(groupAt(0), term(1), async () => place);
   const batch = { body: packBody([{ namespace: '/a', data: new Uint8Array(0) }]) };

@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { inTurns, ReadTurns } from '../../src/stream/index.js';
 
-/** The event loop as far as turns concern it: time passes while a reader works, and callbacks run turn by turn. */
+/** A fake event loop. Time advances only while a reader works, and the test runs each iteration. */
 class Loop {
   now = 0;
   turn = 0;
   private planned: (() => void)[] = [];
   readonly turns = new ReadTurns({ nowMs: () => this.now, soon: (run) => this.planned.push(run) });
 
-  /** One turn: what was planned before it, each with all that follows from it. */
+  /** Runs one iteration: each callback scheduled before it, followed by its microtasks. */
   async run(): Promise<void> {
     this.turn++;
     for (const run of this.planned.splice(0)) {
@@ -26,7 +26,7 @@ class Loop {
   }
 }
 
-/** Works for `ms`, a quarter of a millisecond at a time. */
+/** Simulates `ms` of work in steps of 0.25 ms. */
 function* work(loop: Loop, ms: number, onStep: () => void): Generator<void, string, void> {
   for (let done = 0; done < ms; done += 0.25) {
     loop.now += 0.25;
@@ -36,7 +36,7 @@ function* work(loop: Loop, ms: number, onStep: () => void): Generator<void, stri
   return 'done';
 }
 
-test('one reader alone works without a pause, but for what is left of a turn to others than readers', async () => {
+test('a single reader uses the full read budget of each event loop iteration, but no more', async () => {
   const loop = new Loop();
   const perTurn = new Map<number, number>();
   const onStep = (): void => void perTurn.set(loop.turn, (perTurn.get(loop.turn) ?? 0) + 0.25);
@@ -52,7 +52,7 @@ test('one reader alone works without a pause, but for what is left of a turn to 
   assert.ok(loop.turn <= 12, `${loop.turn} turns for 105 ms`);
 });
 
-test('many readers share a turn, none gets more than a slice of it, and all come to their turn in order', async () => {
+test("many readers share each iteration's budget in round-robin time slices", async () => {
   const loop = new Loop();
   const perTurn = new Map<number, number>();
   const done: number[] = [];
@@ -79,7 +79,7 @@ test('many readers share a turn, none gets more than a slice of it, and all come
   assert.ok(loop.turn <= 60, `${loop.turn} turns for 400 ms`);
 });
 
-test('a reader that comes while others wait goes behind them', async () => {
+test('a new reader queues behind waiting readers', async () => {
   const loop = new Loop();
   const order: string[] = [];
   assert.equal(loop.turns.isDue, false);

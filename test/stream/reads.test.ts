@@ -16,7 +16,7 @@ async function elected(leader = 1): Promise<TestCluster> {
 
 const handled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-test('confirmReadIndex sees what was acknowledged through another node', async () => {
+test('confirmReadIndex covers writes that were acknowledged through another node', async () => {
   const cluster = await elected();
   for (const actor of [1, 2, 3]) {
     const receipt = fateOf(cluster.stream(actor).submit(batch()));
@@ -34,9 +34,9 @@ test('confirmReadIndex sees what was acknowledged through another node', async (
   }
 });
 
-test('confirmReadIndex waits until the index is committed here', async () => {
+test('confirmReadIndex waits until the index is committed locally', async () => {
   const cluster = await elected();
-  // Node 3 gets no append and hears of no commit, but its question is answered.
+  // Node 3 receives no appends or commit index, but does get its read index response.
   cluster.loses = ({ to, message }) => to === 3 && (message?.type === 'append' || message?.type === 'heartbeat');
   fateOf(cluster.stream(1).submit(batch()));
   await cluster.settle();
@@ -51,7 +51,7 @@ test('confirmReadIndex waits until the index is committed here', async () => {
   assert.equal(confirmed.value, behind + 1);
 });
 
-test('confirmReadIndex asks the next leader when the leader changes meanwhile', async () => {
+test('confirmReadIndex retries with the new leader after a leader change', async () => {
   const cluster = await elected();
   cluster.cut(1);
   const own = fateOf(cluster.stream(1).group.confirmReadIndex());
@@ -65,7 +65,7 @@ test('confirmReadIndex asks the next leader when the leader changes meanwhile', 
   assert.ok((own.value ?? 0) >= (receipt.value?.index ?? Number.POSITIVE_INFINITY));
 });
 
-test('confirmReadIndex says NO_LEADER when no majority answers in time', async () => {
+test('confirmReadIndex fails with NO_LEADER if no majority responds in time', async () => {
   const cluster = await elected();
   cluster.crash(2);
   cluster.crash(3);
@@ -76,7 +76,7 @@ test('confirmReadIndex says NO_LEADER when no majority answers in time', async (
   assert.equal(fate.code, 'NO_LEADER');
 });
 
-test('waitCommitted resolves at the commit, and rejects when its caller leaves', async () => {
+test('waitCommitted resolves at the commit, and rejects if its signal is aborted', async () => {
   const cluster = await elected();
   const next = logIndex(cluster.stream(2).group.commitIndex + 1);
   const leaves = new AbortController();
@@ -92,7 +92,7 @@ test('waitCommitted resolves at the commit, and rejects when its caller leaves',
   assert.equal(stays.state, 'resolved');
 });
 
-test('a tail at a node that knows no leader for longer than an election takes is sent away', async () => {
+test('a tail fails with NO_LEADER if its node has no leader for longer than an election takes', async () => {
   const cluster = await elected();
   const { group, arrivals } = cluster.stream(2);
   const { signal } = new AbortController();
@@ -115,7 +115,7 @@ test('a tail at a node that knows no leader for longer than an election takes is
   assert.equal(goesOn.state, 'resolved');
 });
 
-test('a tail at a node that hears its leader, and has no way there, is sent away', async () => {
+test('a tail fails with NO_LEADER if its node can receive from the leader but not send to it', async () => {
   const cluster = await elected();
   const { group, arrivals } = cluster.stream(2);
   const next = (): Fate<void> =>
@@ -129,7 +129,7 @@ test('a tail at a node that hears its leader, and has no way there, is sent away
   assert.equal(next().state, 'pending');
 });
 
-test('waiters are forgotten when their caller leaves', async () => {
+test('waiters are removed when their signal is aborted', async () => {
   const waiters = new IndexWaiters(logIndex(0));
   const roles = new RoleWaiters();
   const leaves = new AbortController();
@@ -152,7 +152,7 @@ test('waiters are forgotten when their caller leaves', async () => {
   assert.equal(waiters.size + roles.size, 0);
 });
 
-// One question at a time
+// Read index requests, of which only one is in flight at a time
 
 interface Asking {
   readonly clock: ManualClock;
@@ -180,7 +180,7 @@ function asking(firstRequestId = 0): Asking {
   return { clock, asked, reads, pass };
 }
 
-test('reads that come while a question is open share the next one', async () => {
+test('reads that arrive while a read index request is in flight share the next request', async () => {
   const { asked, reads } = asking();
   const first = fateOf(reads.confirm());
   const rest = [1, 2, 3].map(() => fateOf(reads.confirm()));
@@ -201,7 +201,7 @@ test('reads that come while a question is open share the next one', async () => 
   );
 });
 
-test('a question is asked again, and a late answer to an earlier asking still counts', async () => {
+test('retries a read index request and accepts a late response to an earlier attempt', async () => {
   const { asked, reads, pass } = asking();
   const fate = fateOf(reads.confirm());
   for (let again = 0; again < 3; again++) await pass(200);
@@ -215,7 +215,7 @@ test('a question is asked again, and a late answer to an earlier asking still co
   );
 });
 
-test('an answer to an earlier question confirms nothing that came later', async () => {
+test('a response to an earlier read index request does not confirm a later read', async () => {
   const { asked, reads, pass } = asking();
   fateOf(reads.confirm());
   await pass(200);
@@ -229,7 +229,7 @@ test('an answer to an earlier question confirms nothing that came later', async 
   assert.equal(later.value, 7);
 });
 
-test('an answer to the process before a restart confirms nothing', async () => {
+test('ignores read index responses to requests from before a restart', async () => {
   const { asked, reads } = asking(7000);
   const fate = fateOf(reads.confirm());
   for (const requestId of [0, 1, 2, 6999]) reads.settled(requestId, logIndex(5));
@@ -238,7 +238,7 @@ test('an answer to the process before a restart confirms nothing', async () => {
   assert.ok((asked[0] ?? 0) >= 7000);
 });
 
-test('an unconfirmed answer is no answer', async () => {
+test('a response without a confirmed index does not confirm a read', async () => {
   const { asked, reads, pass } = asking();
   const fate = fateOf(reads.confirm());
   const none: LogIndex = logIndex(0);
@@ -247,7 +247,7 @@ test('an unconfirmed answer is no answer', async () => {
   assert.equal(fate.code, 'NO_LEADER');
 });
 
-test('reads are bounded, and end when the node stops', async () => {
+test('limits pending confirmed reads and rejects them when the node stops', async () => {
   const { clock, reads } = asking();
   fateOf(reads.confirm());
   const waiting = Array.from({ length: LIMITS.pendingReadIndexes }, () => fateOf(reads.confirm()));
@@ -262,7 +262,7 @@ test('reads are bounded, and end when the node stops', async () => {
   assert.equal(clock.timers, 0);
 });
 
-test('what a dead leader left on disk is not read in place of what replaces it', async () => {
+test('a restarted leader serves committed records, not the stale ones still on its disk', async () => {
   const cluster = new TestCluster();
   await cluster.advance(2000, 1);
   const submit = (actor: number, text: string) =>
@@ -281,7 +281,7 @@ test('what a dead leader left on disk is not read in place of what replaces it',
   submit(leader, 'new');
   await cluster.settle();
   cluster.start(1);
-  // Its disk is slow to replace what it holds.
+  // Delay the write that replaces the stale records.
   cluster.node(1).storage.held = true;
   cluster.heal();
   await cluster.settle();

@@ -4,7 +4,7 @@ import { NO_BOUND, type SettingsChanges } from '../../src/machine/stream/index.j
 import { fateOf } from '../support/fakes/group-parts.js';
 import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 
-/** Node 1 leads, and all have ten events, one a record. */
+/** Returns a cluster led by node 1, with ten events in ten records. */
 async function filled(settings?: SettingsChanges): Promise<TestCluster> {
   const cluster = new TestCluster();
   await cluster.elect(1);
@@ -25,17 +25,17 @@ async function set(cluster: TestCluster, settings: SettingsChanges): Promise<voi
   await changed;
 }
 
-/** The first event that each node delivers. */
+/** Returns the counter of the first retained event on each node. */
 const firsts = (cluster: TestCluster): number[] => [1, 2, 3].map((actor) => cluster.stream(actor).first.firstCounter);
 
-test('settings are in force on all nodes at the same record', async () => {
+test('retention settings are replicated to all nodes', async () => {
   const cluster = await filled({ maxEvents: 100 });
   for (const actor of [1, 2, 3]) assert.deepEqual(cluster.stream(actor).state.settings, { maxEvents: 100 });
   await cluster.advance(2000);
   assert.deepEqual(firsts(cluster), [1, 1, 1]);
 });
 
-test('two clients that change settings at once both do', async () => {
+test('concurrent changes to different settings both take effect', async () => {
   const cluster = await filled({ maxEvents: 100 });
   const stream = cluster.stream(1);
   const both = [
@@ -48,18 +48,18 @@ test('two clients that change settings at once both do', async () => {
     assert.deepEqual(cluster.stream(actor).state.settings, { maxBytes: 5000, maxAgeMs: 60_000 });
 });
 
-test('a bound on the count keeps exactly the latest events on all nodes, and drops what is below', async () => {
+test('maxEvents keeps exactly the latest events on all nodes and deletes older ones', async () => {
   const cluster = await filled({ maxEvents: 4 });
   await cluster.advance(1100);
   assert.deepEqual(firsts(cluster), [7, 7, 7]);
   await produce(cluster, 3);
   await cluster.advance(1100);
-  // In the middle of nothing: the batch of three is kept whole, and one event before it.
+  // The limit falls on a batch boundary: the batch of three is kept, plus one event before it.
   assert.deepEqual(firsts(cluster), [10, 10, 10]);
   for (const actor of [1, 2, 3]) assert.equal(cluster.stream(actor).group.begin.nextCounter, 10);
 });
 
-test('a bound on the count begins in the middle of a batch', async () => {
+test('maxEvents can move the start of the stream into the middle of a batch', async () => {
   const cluster = await filled();
   await produce(cluster, 6);
   await set(cluster, { maxEvents: 2 });
@@ -68,7 +68,7 @@ test('a bound on the count begins in the middle of a batch', async () => {
   assert.equal(cluster.stream(2).group.begin.nextCounter, 11, 'the record that holds the batch stays');
 });
 
-test('a bound on bytes keeps the latest records that fit', async () => {
+test('maxBytes keeps the latest records that fit', async () => {
   const cluster = await filled();
   const records = await cluster.recordsOf(1, cluster.stream(1).group.commitIndex);
   const bytes = records.filter(({ kind }) => kind === 'events').map((record) => record.bytes.byteLength);
@@ -79,7 +79,7 @@ test('a bound on bytes keeps the latest records that fit', async () => {
   assert.deepEqual(firsts(cluster), [8, 8, 8], 'what says so does not count');
 });
 
-test('a bound on age takes everything away in a group in which nothing happens', async () => {
+test('maxAgeMs expires all events of an idle stream', async () => {
   const cluster = await filled({ maxAgeMs: 30_000 });
   await cluster.advance(3000);
   assert.deepEqual(firsts(cluster), [1, 1, 1]);
@@ -91,9 +91,9 @@ test('a bound on age takes everything away in a group in which nothing happens',
   assert.deepEqual(await cluster.eventsOf(2), ['11.1'], 'counters go on');
 });
 
-test('a confirmed read waits until the begin is in force here', async () => {
+test('a confirmed read waits until the new start of the stream is applied locally', async () => {
   const cluster = await filled();
-  // Node 3 knows that the begin is committed before its disk holds it.
+  // Node 3 learns that the new start is committed before it has persisted it.
   const { storage } = cluster.node(3);
   storage.held = true;
   await set(cluster, { maxEvents: 4 });
@@ -109,21 +109,21 @@ test('a confirmed read waits until the begin is in force here', async () => {
   assert.deepEqual(firsts(cluster), [7, 7, 7]);
 });
 
-test('where there is nothing to remove, nothing is proposed', async () => {
+test('retention proposes nothing if there is nothing to remove', async () => {
   const cluster = await filled({ maxEvents: 10, maxBytes: 1_000_000, maxAgeMs: 1_000_000 });
   const { index } = cluster.stream(1).group.tail;
   await cluster.advance(5000);
   assert.equal(cluster.stream(1).group.tail.index, index);
 });
 
-test('another node than the leader refuses to change the settings', async () => {
+test('a follower rejects a settings change with NOT_LEADER', async () => {
   const cluster = await filled();
   const refused = fateOf(cluster.stream(2).changeSettings({ maxEvents: 1 }));
   await cluster.settle();
   assert.equal(refused.code, 'NOT_LEADER');
 });
 
-test('a restarted node has the settings and the begin', async () => {
+test('a restarted node recovers the settings and the start of the stream', async () => {
   const cluster = await filled({ maxEvents: 4 });
   await cluster.advance(1100);
   cluster.crash(3);

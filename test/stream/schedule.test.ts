@@ -1,4 +1,4 @@
-/** Scheduled delivery on in-memory nodes with driven clocks. */
+/** Scheduled delivery on in-memory nodes with simulated clocks. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, LIMITS, present } from '../../src/base/index.js';
@@ -36,7 +36,7 @@ class Harness {
     return this.cluster.node(3).clock.utcMs();
   }
 
-  /** Runs the cluster until a call ends. */
+  /** Runs the cluster until the call settles. */
   async run<Result>(call: Promise<Result>): Promise<Result> {
     let isDone = false;
     void Promise.allSettled([call]).then(() => {
@@ -47,7 +47,7 @@ class Harness {
     return await call;
   }
 
-  /** Returns the events as they are stored. */
+  /** Appends events and returns them as stored. */
   async append(events: readonly Partial<NewEvent>[]): Promise<Event[]> {
     const body = packBody(events.map((event) => ({ namespace: '/a', data: Buffer.from('x'), ...event })));
     const { firstCounter } = await this.run(this.stream.submit(body));
@@ -175,7 +175,7 @@ test('a leader whose clock jumps ahead releases nothing early', async () => {
   assert.deepEqual(await harness.pending(), []);
 });
 
-test('an event that is earlier than released ones is delivered after all clocks were set back', async () => {
+test('delivers an event that is due earlier than released ones after all clocks were set back', async () => {
   const harness = await Harness.start();
   const delivered = await harness.consume('g');
   await harness.append([{ delayMs: 100 }]);
@@ -187,7 +187,7 @@ test('an event that is earlier than released ones is delivered after all clocks 
   assert.deepEqual(counters(delivered), [1, 3]);
 });
 
-test('an event that is appended while a release is prepared is not overlooked', async () => {
+test('does not miss an event that is appended while a release is being prepared', async () => {
   const harness = await Harness.start();
   const { cluster, stream } = harness;
   await harness.append([{ delayMs: 100 }]);
@@ -254,7 +254,7 @@ test('large events are released in order, in records of limited size', async () 
   assert.deepEqual(counters(await harness.consume('g')), inDueOrder(stored));
 });
 
-test('the backlog counts an event from its delivery time on', async () => {
+test('the backlog includes a scheduled event only once it is due', async () => {
   const harness = await Harness.start();
   const { consumers, state } = harness.stream;
   await harness.run(consumers.change({ action: 'create', name: 'g', settings: GROUP_SETTINGS, position: 0 }));
@@ -292,7 +292,7 @@ const STEP = fc.oneof(
   { weight: 1, arbitrary: fc.record({ silentMs: fc.nat(300) }) },
 );
 
-test('through failovers, each event is either cancelled or released exactly once', async () => {
+test('across failovers, each scheduled event is either cancelled or released exactly once', async () => {
   const property = fc.asyncProperty(fc.array(STEP, { minLength: 25 }), async (steps) => {
     const harness = await Harness.start();
     const { cluster } = harness;

@@ -1,4 +1,4 @@
-/** What a node does for its callers while it does not hear the leader, or is not heard by it. */
+/** How a node handles requests while it cannot receive from the leader or send to it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { logIndex } from '../../src/base/index.js';
@@ -6,9 +6,9 @@ import { fateOf } from '../support/fakes/group-parts.js';
 import { batch, SETTINGS, TestCluster } from '../support/fakes/test-cluster.js';
 
 const { electionTimeoutMs } = SETTINGS;
-/** The next leader is there after so long: a time-out, a quarter more at random, and what a step of the test adds. */
+/** The time to elect a new leader: one election timeout, up to 25% jitter, and the test's step size. */
 const SUCCESSOR_MS = 1.25 * electionTimeoutMs + 20;
-/** So long the leader is missed, and not given up. */
+/** After this long, the leader's heartbeats are overdue but no election has started. */
 const OVERDUE_MS = 0.4 * electionTimeoutMs;
 
 async function ledByNode1(): Promise<TestCluster> {
@@ -17,7 +17,7 @@ async function ledByNode1(): Promise<TestCluster> {
   return cluster;
 }
 
-test('batches that come in while the leader is not heard go to the next one, in their order', async () => {
+test('batches that arrive while the leader is silent are forwarded to the next leader in order', async () => {
   const cluster = await ledByNode1();
   cluster.cut(1);
   await cluster.advance(OVERDUE_MS);
@@ -29,7 +29,7 @@ test('batches that come in while the leader is not heard go to the next one, in 
   );
 });
 
-test('they go to the same leader once it is heard again', async () => {
+test('batches held for a silent leader are forwarded to it once it responds again', async () => {
   const cluster = await ledByNode1();
   cluster.loses = ({ from }) => from === 1;
   await cluster.advance(OVERDUE_MS);
@@ -40,7 +40,7 @@ test('they go to the same leader once it is heard again', async () => {
   assert.equal(cluster.stream(1).group.role, 'leader');
 });
 
-test('they are refused where no leader shows, and what comes then at once', async () => {
+test('held batches fail with NO_LEADER if no leader appears, and later ones fail immediately', async () => {
   const cluster = await ledByNode1();
   cluster.cut(3);
   await cluster.advance(OVERDUE_MS);
@@ -53,7 +53,7 @@ test('they are refused where no leader shows, and what comes then at once', asyn
   assert.deepEqual(await cluster.eventsOf(1), []);
 });
 
-test('a read that the last leader has not confirmed is put to the next one at once', async () => {
+test('a read that the old leader did not confirm is retried as soon as there is a new leader', async () => {
   const cluster = await ledByNode1();
   cluster.cut(1);
   const read = fateOf(cluster.stream(3).group.confirmReadIndex());
@@ -63,7 +63,7 @@ test('a read that the last leader has not confirmed is put to the next one at on
   assert.equal(read.state, 'resolved');
 });
 
-test('tails leave a node that hears the next leader and is not heard by it', async () => {
+test('tails fail with NO_LEADER on a node that can receive from the new leader but not send to it', async () => {
   const cluster = await ledByNode1();
   const next = logIndex(cluster.stream(1).group.commitIndex + 1);
   const tail = fateOf(cluster.stream(1).arrivals.reached(next, new AbortController().signal));

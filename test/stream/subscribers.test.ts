@@ -23,7 +23,7 @@ async function withChannel(): Promise<TestCluster> {
   return cluster;
 }
 
-/** A read at a node by its only channel, which ends when it is told to. */
+/** Subscribes to the only channel on a node, with a read that runs until it is aborted. */
 function subscribe(cluster: TestCluster, actor: number, signal = new AbortController().signal): Fate<never> {
   const { state, subscribers } = cluster.stream(actor);
   const [channel] = state.channels;
@@ -39,7 +39,7 @@ function untilAborted(signal: AbortSignal): Promise<never> {
   });
 }
 
-test('reads by a channel end on every node when it is deleted, also where it is made anew at once', async () => {
+test('deleting a channel ends its reads on every node, even if it is recreated immediately', async () => {
   const cluster = await withChannel();
   const fates = [1, 2, 3].map((actor) => subscribe(cluster, actor));
   await change(cluster, { ...CREATE, name: 'b' });
@@ -56,7 +56,7 @@ test('reads by a channel end on every node when it is deleted, also where it is 
   );
 });
 
-test('a read whose channel was deleted before it began ends at once', async () => {
+test('a read fails immediately if its channel was deleted before it started', async () => {
   const cluster = await withChannel();
   const [channel] = cluster.stream(2).state.channels;
   assert.ok(channel !== undefined);
@@ -66,7 +66,7 @@ test('a read whose channel was deleted before it began ends at once', async () =
   });
 });
 
-test('a reader that leaves is not told of a channel that is deleted then', async () => {
+test('a read cancelled before its channel is deleted fails with CANCELLED', async () => {
   const cluster = await withChannel();
   const leaving = new AbortController();
   const fate = subscribe(cluster, 1, leaving.signal);

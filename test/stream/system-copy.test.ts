@@ -5,7 +5,7 @@ import { systemCopy } from '../../src/stream/system-copy.js';
 
 const data = Buffer.from('data');
 
-test('a copy says all that its event did, and where that stood, however long its namespace is', () => {
+test("a system copy keeps the event's attributes and original namespace, even at maximum length", () => {
   const event = { data, type: 'placed', metadata: new Map([['source', 'web']]) };
   const copyOf = (namespace: string) => systemCopy('/$dead', { ...event, namespace }, { 'dead-namespace': namespace });
   assert.equal(copyOf('/orders/1').namespace, '/$dead/orders/1');
@@ -16,7 +16,7 @@ test('a copy says all that its event did, and where that stood, however long its
   assert.deepEqual(Object.fromEntries(metadata ?? []), { source: 'web', 'dead-namespace': longest });
 });
 
-test('where the attributes of an event leave no room, its copy has the data and the reason', () => {
+test("a system copy keeps only the data and the reason if the event's metadata is too large", () => {
   const metadata = new Map(Array.from({ length: 2000 }, (_, n) => [`key-${n}`, 'v'.repeat(100)]));
   const copy = systemCopy('/$dead', { namespace: '/a', data, metadata }, { 'dead-reason': 'it is wrong' });
   assert.deepEqual(copy.data, data);

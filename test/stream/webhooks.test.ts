@@ -1,4 +1,4 @@
-/** Webhooks on nodes in memory: what is sent when, whatever becomes of the answers. */
+/** Webhook delivery on in-memory nodes, with various responses and failovers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
@@ -8,14 +8,14 @@ import { GROUP_SETTINGS, WEBHOOK } from '../support/fakes/consumer-group.js';
 import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 
 interface Sent {
-  /** Counter of the event. */
+  /** The event's counter. */
   readonly event: number;
   readonly url: string;
   readonly signal: AbortSignal;
   readonly answer: (status: number, answer?: Partial<WebhookAnswer>) => void;
 }
 
-/** Requests, which the test answers. */
+/** Records webhook requests, to which the test responds. */
 class Target implements WebhookTransport {
   readonly sent: Sent[] = [];
 
@@ -57,12 +57,12 @@ async function withWebhook(settings: Partial<GroupSettings> = {}, webhook: Parti
   return { target, cluster, answer, state };
 }
 
-test('a leader that is cut off sends nothing more, gives up what is under way, and its successor goes on', async () => {
+test('an isolated leader stops sending and aborts its requests, and the next leader resumes', async () => {
   const { target, cluster, answer, state } = await withWebhook();
   await answer(200);
   assert.deepEqual(target.events, [1, 2]);
   cluster.cut(1);
-  // The target has it, and nobody can write that down.
+  // The target accepts the event, but the isolated leader cannot commit that.
   target.sent[1]?.answer(200);
   await cluster.settle();
   assert.deepEqual(target.events, [1, 2]);
@@ -83,7 +83,7 @@ test('a leader that is cut off sends nothing more, gives up what is under way, a
   );
 });
 
-test('a webhook that is changed goes on once what was under way is answered for', async () => {
+test('a changed webhook resumes once its in-flight request has completed', async () => {
   const { target, cluster, answer } = await withWebhook();
   const url = 'https://shop.example/new';
   void cluster.stream(1).consumers.change({ action: 'set', name: 'a', webhook: { url } });
@@ -94,7 +94,7 @@ test('a webhook that is changed goes on once what was under way is answered for'
   assert.deepEqual([target.events, target.sent[1]?.url], [[1, 2], url]);
 });
 
-test('a deleted webhook sends nothing more, and one that takes its name waits for what is under way', async () => {
+test('a deleted webhook stops sending, and one with the same name waits for its in-flight request', async () => {
   const { target, cluster, answer, state } = await withWebhook();
   const { consumers, group } = cluster.stream(1);
   const settings = { ...GROUP_SETTINGS, order: 'all' } as const;
@@ -115,7 +115,7 @@ test('a deleted webhook sends nothing more, and one that takes its name waits fo
   assert.deepEqual(target.events, [1, 4]);
 });
 
-test('a webhook of a stream that was restored sends nothing until it is resumed there', async () => {
+test('a webhook of a restored stream sends nothing until it is resumed', async () => {
   const { target, cluster } = await withWebhook({}, { incarnation: 'that of the stream in the backup' });
   await cluster.advance(60_000);
   assert.deepEqual(target.events, []);
@@ -125,7 +125,7 @@ test('a webhook of a stream that was restored sends nothing until it is resumed 
   assert.deepEqual(target.events, [1]);
 });
 
-test('attempts are as far apart as back-off and the target say, and after the last the next event comes', async () => {
+test('retries follow the backoff and Retry-After, and the event is parked after the last attempt', async () => {
   const { target, cluster, answer, state } = await withWebhook({ maxDeliveries: 4, backoffMs: 1000 });
   const nextAfter = async (count: number): Promise<number> =>
     await cluster.advanceUntil('it comes again', 60_000, () => target.sent.length === count);
@@ -141,11 +141,11 @@ test('attempts are as far apart as back-off and the target say, and after the la
   assert.deepEqual([state()?.parked, state()?.attempts?.length], [1, 4]);
 });
 
-test('a webhook that pauses sends nothing more, however soon the event would come again', async () => {
+test('a webhook that is being paused does not retry, even with a minimal backoff', async () => {
   const { target, cluster, answer, state } = await withWebhook({ backoffMs: 1, backoffMaxMs: 1 });
   cluster.holds = () => true;
   target.sent[0]?.answer(410);
-  // It is not in the log yet.
+  // The pause is not committed yet.
   await cluster.advance(50);
   assert.deepEqual([target.events, state()?.webhook.pausedFor], [[1], '']);
   cluster.holds = () => false;
@@ -159,7 +159,7 @@ test('a webhook that pauses sends nothing more, however soon the event would com
   assert.deepEqual(target.events, [1, 1, 2]);
 });
 
-test('a webhook that is to pause with an undeliverable event keeps it, and does not park it', async () => {
+test('with onUndeliverable set to pause, an undeliverable event is kept instead of parked', async () => {
   const { target, cluster, answer, state } = await withWebhook({ maxDeliveries: 2 }, { onUndeliverable: 'pause' });
   await answer(500);
   await cluster.advance(2000);
@@ -171,7 +171,7 @@ test('a webhook that is to pause with an undeliverable event keeps it, and does 
   assert.deepEqual(target.events, [1, 1, 1]);
 });
 
-test('a target that is away for an hour, while the leader changes, gets all events in order', async () => {
+test('delivers all events in order after a one-hour target outage with a leader change', async () => {
   const { target, cluster, answer, state } = await withWebhook({ maxDeliveries: 30 });
   const failFor = async (ms: number): Promise<void> => {
     for (let passedMs = 0; passedMs < ms; ) {
@@ -188,11 +188,11 @@ test('a target that is away for an hour, while the leader changes, gets all even
   const failures = target.sent.length - 1;
   for (let event = 1; event <= 5; event++) await answer(200);
   assert.deepEqual(target.events, [...Array.from({ length: failures }, () => 1), 1, 2, 3, 4, 5]);
-  // The attempt that was under way at the lost leader has no record.
+  // The attempt that was in flight on the old leader is not recorded.
   assert.deepEqual([state(2)?.parked, state(2)?.attempts?.length], [0, failures - 1 + 5]);
 });
 
-test('a rate limit spaces requests evenly, and a change does not wait for those that it holds back', async () => {
+test('a rate limit spaces requests evenly, and a change does not wait for throttled requests', async () => {
   const { target, cluster, answer } = await withWebhook({ order: 'none' }, { maxPerMinute: 20 });
   await answer(200);
   await cluster.advance(2500);

@@ -1,4 +1,4 @@
-/** What a leader gives up, stamps and sets right where clocks are days off. */
+/** Retention, timestamps and log time corrections when clocks are wrong by days. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, LIMITS } from '../../src/base/index.js';
@@ -9,7 +9,7 @@ const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
 const MAX_AGE_MS = 60_000;
 
-/** Node 1 leads, and all have ten events that are as old as nothing. */
+/** Returns a cluster led by node 1, with ten new events and `maxAgeMs` set. */
 async function filled(actors: readonly number[] = [1, 2, 3]): Promise<TestCluster> {
   const cluster = new TestCluster({ founders: actors });
   await cluster.elect(1);
@@ -38,7 +38,7 @@ async function lastRecord(cluster: TestCluster, kind: LogRecord['kind'], actor =
 const firsts = (cluster: TestCluster): number[] =>
   [...cluster.nodes.keys()].map((actor) => cluster.stream(actor).first.firstCounter);
 
-test('a leader whose clock is 30 days ahead gives up nothing, and what it stamps is no younger for it', async () => {
+test('a leader whose clock is 30 days ahead expires nothing early and uses correct timestamps', async () => {
   const cluster = await filled();
   setClock(cluster, 1, 30 * DAY_MS);
   await produce(cluster);
@@ -52,7 +52,7 @@ test('a leader whose clock is 30 days ahead gives up nothing, and what it stamps
   assert.deepEqual(firsts(cluster), [12, 12, 12], 'and it gives up what is too old by the time of the others');
 });
 
-test('a leader whose clock is 30 days behind makes nothing old that it appends', async () => {
+test('events appended by a leader whose clock is 30 days behind do not expire early', async () => {
   const cluster = await filled();
   setClock(cluster, 1, -30 * DAY_MS);
   await cluster.advance(MAX_AGE_MS - 10_000);
@@ -62,11 +62,11 @@ test('a leader whose clock is 30 days behind makes nothing old that it appends',
   assert.deepEqual(firsts(cluster), [11, 11, 11]);
 });
 
-test('with the third node away, two clocks 30 days apart give up nothing; log time is set back later', async () => {
+test('nothing expires while the only two clocks are 30 days apart, and log time is reset later', async () => {
   const cluster = await filled();
   cluster.crash(3);
   setClock(cluster, 2, 30 * DAY_MS);
-  // What was measured of the third before is forgotten by then.
+  // Wait until the earlier clock readings of node 3 have expired.
   await cluster.advance(LIMITS.clockReadingMs + 1000);
   await produce(cluster);
   await cluster.advance(5000);
@@ -87,7 +87,7 @@ test('with the third node away, two clocks 30 days apart give up nothing; log ti
   assert.deepEqual(firsts(cluster), [12, 12, 12], 'nothing stalls');
 });
 
-test('a leader that can ask nobody for the time keeps a batch until it can', async () => {
+test('a leader holds a batch until it can check its clock against a peer', async () => {
   const cluster = await filled();
   cluster.telling = () => false;
   await cluster.advance(LIMITS.clockReadingMs + 1000);
@@ -99,7 +99,7 @@ test('a leader that can ask nobody for the time keeps a batch until it can', asy
   assert.equal((await produced).firstCounter, 11);
 });
 
-test('the clock of a cluster of one leaps 30 days ahead and back: it gives up nothing young, and goes on', async () => {
+test('a single node whose clock jumps 30 days ahead and back expires nothing early and recovers', async () => {
   const cluster = await filled([1]);
   setClock(cluster, 1, 30 * DAY_MS);
   await produce(cluster);
@@ -113,7 +113,7 @@ test('the clock of a cluster of one leaps 30 days ahead and back: it gives up no
   assert.deepEqual(firsts(cluster), [13]);
 });
 
-test('clocks that are behind for a while do not set log time back, and make nothing look older', async () => {
+test('clocks that are briefly behind neither reset log time nor expire events early', async () => {
   const cluster = await filled();
   for (const actor of [1, 2, 3]) setClock(cluster, actor, -365 * DAY_MS);
   await cluster.advance(MAX_AGE_MS - 10_000);
@@ -123,7 +123,7 @@ test('clocks that are behind for a while do not set log time back, and make noth
   assert.deepEqual(firsts(cluster), [1, 1, 1]);
 });
 
-test('a node that leads again begins anew to count how long log time is ahead', async () => {
+test('a re-elected leader restarts its measurement of how long log time has been ahead', async () => {
   const cluster = await filled();
   const runWith = async (offsetMs: number, ms: number): Promise<void> => {
     for (const actor of [1, 2, 3]) setClock(cluster, actor, offsetMs);
@@ -142,7 +142,7 @@ test('a node that leads again begins anew to count how long log time is ahead', 
   assert.ok(cluster.stream(1).state.timeMs > cluster.node(1).clock.utcMs() + 29 * DAY_MS);
 });
 
-test('one time that lies weeks ahead makes no producer forgotten', async () => {
+test('a single clock jump of 30 days does not expire producers', async () => {
   const cluster = await filled([1]);
   const opened = cluster.stream(1).openProducer('anna');
   await cluster.commitIsKnown();
