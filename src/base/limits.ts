@@ -122,9 +122,9 @@ export const LIMITS = {
   deadLettersPerBatch: 256,
   /** Batches per stream that are queued for schema validation or for matching against listeners' filters. */
   uncheckedBytes: 64 * MiB,
-  /** Ephemeral events per publish call. A single event may be larger. */
+  /** The size of the non-durable events in one publish call. A single event may be larger. */
   publishedBytes: 1 * MiB,
-  /** Ephemeral events buffered for a node's listeners, and for each peer. The oldest are dropped first. */
+  /** Non-durable events buffered for a node's listeners, and for each peer. The oldest are dropped first. */
   unheardBytes: 8 * MiB,
   /** The count and size of a consumer group's events that are delivered or waiting for a consumer. */
   groupEvents: 65_536,

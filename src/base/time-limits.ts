@@ -139,7 +139,7 @@ export const TIME_LIMITS = {
   /** The same for a connection with an open read, which may be silent for a long time. */
   clientReadKeepaliveTimeMs: 300,
   clientReadKeepaliveTimeoutMs: 700,
-  /** How long a leader waits for another node to accept ephemeral events. */
+  /** How long a leader waits for another node to accept non-durable events. */
   hearingMs: 1_000,
   /** How often a node writes to its status log. */
   statusIntervalMs: 1_000,
