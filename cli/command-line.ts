@@ -8,7 +8,7 @@ import { COMMON_OPTIONS } from './io/options.js';
 import { EXIT, reportError, tellError } from './io/output.js';
 import { findSubcommand, withVocabulary } from './vocabulary.js';
 
-/** Each command's module is loaded only when it is needed: starting up is most of a short command's time. */
+/** Command modules are loaded lazily, because startup dominates the run time of a short command. */
 const DEFINITIONS: Readonly<Record<string, () => Promise<Command>>> = {
   serve: async () => (await import('./server/serve.js')).serveCommand(),
   dev: async () => (await import('./dev/dev.js')).devCommand(),
@@ -49,19 +49,19 @@ export const COMMANDS: typeof DEFINITIONS = Object.fromEntries(
 
 const allCommands = (): Promise<Command[]> => Promise.all(Object.values(COMMANDS).map((make) => make()));
 
-/** What may stand before a command's word: the common options, and what ends a command line early. */
+/** The options that may precede the command name: the common options, --help and --version. */
 const EARLY_OPTIONS = [...COMMON_OPTIONS, new Option('-h, --help'), new Option('-V, --version')];
 
 const NAMES = [...Object.keys(COMMANDS), 'help'];
 
-/** Runs the command line. Resolves to the exit code; a server does not come back. */
+/** Runs the command line and resolves to the exit code. Never resolves for a server. */
 export async function runCommandLine(args: readonly string[]): Promise<number> {
   const problem = foreignBytesProblem(args);
   if (problem !== undefined) return usage(problem);
   try {
     return await dispatch(args);
   } catch (error) {
-    // commander has told what is wrong; its own exit code for that is 1.
+    // commander has already printed the error. Its own exit code for usage errors would be 1.
     if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.success : EXIT.usage;
     return reportError(error);
   }
@@ -71,7 +71,7 @@ async function dispatch(args: readonly string[]): Promise<number> {
   if (args[0] === 'complete' && args[1] === '--') return await complete(args.slice(2));
   let found = findCommandWord(args, EARLY_OPTIONS);
   if (found.unknown !== undefined) {
-    // Only the server has further options that may stand before its word.
+    // Only `serve` has additional options that may precede the command name.
     const serve = await load('serve');
     found = findCommandWord(args, [...EARLY_OPTIONS, ...serve.options]);
     if (found.word !== undefined && found.word !== 'serve') return misplaced(found);
@@ -85,7 +85,7 @@ async function dispatch(args: readonly string[]): Promise<number> {
   return await run(command, wordsFirst(command, found));
 }
 
-/** Of a command that has others, the words that name one come first: the common options are that one's. */
+/** Moves subcommand names to the front, because the common options belong to the innermost subcommand. */
 function wordsFirst(command: Command, { before, after }: Pick<CommandWord, 'before' | 'after'>): readonly string[] {
   if (command.commands.length === 0) return [...before, ...after];
   const inner = findCommandWord(after, EARLY_OPTIONS);
@@ -101,7 +101,7 @@ async function load(name: string): Promise<Command> {
   return prepared(await make());
 }
 
-/** Errors are thrown to `runCommandLine` and told in one line. */
+/** Configures a command to print errors on one line and throw them to `runCommandLine`. */
 function prepared(command: Command): Command {
   command
     .exitOverride()
@@ -113,14 +113,14 @@ function prepared(command: Command): Command {
         write(`${oneLine(text.trim())}${hint}\n`);
       },
     });
-  // Names the command in its usage line as it is typed.
+  // Makes the usage line show the command as it is typed.
   if (command.parent === null) command.name(`flotilla ${command.name()}`);
   addFlagChecks(command, fullName(command).slice('flotilla '.length), allCommands);
   for (const child of command.commands) prepared(child);
   return command;
 }
 
-/** As it is typed. */
+/** Returns the command's name as it is typed, including its parents. */
 function fullName(command: Command): string {
   return command.parent === null ? command.name() : `${fullName(command.parent)} ${command.name()}`;
 }

@@ -1,25 +1,25 @@
 import { closest, distance } from 'fastest-levenshtein';
 
-/** What the command word's search needs to know of an option: commander's own, seen as data. */
+/** The parts of a commander option that are needed to find the command name. */
 export interface KnownOption {
   readonly short?: string | undefined;
   readonly long?: string | undefined;
-  /** The next word, or the rest of this one, is its value. */
+  /** Whether the option takes a value, either attached or as the next argument. */
   readonly required: boolean;
 }
 
-/** The first word that is neither an option nor an option's value, and what stands around it. */
+/** The first argument that is neither an option nor an option's value, with the arguments before and after it. */
 export interface CommandWord {
   readonly before: readonly string[];
   readonly word: string | undefined;
   readonly after: readonly string[];
-  /** An option that is not known, so that the word behind it may be its value: the search ends there. */
+  /** The unknown option that ended the search, because the next argument might be its value. */
   readonly unknown: string | undefined;
 }
 
 /**
- * Finds the command in a command line whose options may stand before it or
- * behind it: in `-H localhost -p 3000 produce -n /a` it is `produce`.
+ * Finds the command name among options that may precede or follow it. In `-H localhost -p 3000 produce -n /a`, it is
+ * `produce`.
  */
 export function findCommandWord(args: readonly string[], options: readonly KnownOption[]): CommandWord {
   let at = 0;
@@ -38,7 +38,7 @@ function split(args: readonly string[], at: number, before: readonly string[]): 
   return { before, word: args[at], after: args.slice(at + 1), unknown: undefined };
 }
 
-/** How many of the words that follow belong to the option; undefined where it isn't known. */
+/** Returns how many following arguments the option consumes, or undefined if the option is unknown. */
 function longOption(arg: string, options: readonly KnownOption[]): number | undefined {
   const equals = arg.indexOf('=');
   const name = equals < 0 ? arg : arg.slice(0, equals);
@@ -47,7 +47,7 @@ function longOption(arg: string, options: readonly KnownOption[]): number | unde
   return option.required && equals < 0 ? 1 : 0;
 }
 
-/** `-v`, `-p 3000`, `-p3000`, `-vp3000`. */
+/** Like {@link longOption}, for the forms `-v`, `-p 3000`, `-p3000` and `-vp3000`. */
 function shortOptions(arg: string, options: readonly KnownOption[]): number | undefined {
   for (let at = 1; at < arg.length; at++) {
     const option = options.find(({ short }) => short === `-${arg[at] ?? ''}`);
@@ -57,14 +57,14 @@ function shortOptions(arg: string, options: readonly KnownOption[]): number | un
   return 0;
 }
 
-/** The name that is meant by `word`, if one is near enough: at most two letters wrong, missing or added. */
+/** Returns the name closest to `word`, if it is within an edit distance of 2. */
 export function similarName(word: string, names: readonly string[]): string | undefined {
   const typed = word.slice(0, 20).toLowerCase();
   const nearest = closest(typed, names);
   return distance(typed, nearest) <= 2 ? nearest : undefined;
 }
 
-/** For an option that may be given several times. */
+/** Accumulates the values of a repeatable option. */
 export function collect(value: string, before: readonly string[] | undefined): readonly string[] {
   return [...(before ?? []), value];
 }

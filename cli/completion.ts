@@ -43,8 +43,8 @@ const WORDS: Readonly<Record<string, readonly string[]>> = {
 };
 
 /**
- * Answers a completion script. The library's own matcher is not used: it knows no aliases or file names, and takes a
- * flag to have the same arity in every command.
+ * Handles a request from a completion script. The library's matcher is not used, because it supports neither aliases
+ * nor file names, and assumes that a flag has the same arity in every command.
  */
 export async function complete(program: Command, words: readonly string[]): Promise<void> {
   const { ShellCompDirective: directives } = await import('@bomb.sh/tab');
@@ -54,7 +54,7 @@ export async function complete(program: Command, words: readonly string[]): Prom
   await printResult(`${candidates.map(([word, text = '']) => `${word}\t${text}\n`).join('')}:${directive}\n`);
 }
 
-/** The completions of the last of the words that follow `flotilla`. */
+/** Returns the completions of the last word. `words` are the arguments after `flotilla`. */
 export function candidatesFor(program: Command, words: readonly string[]): Candidate[] {
   const current = words.at(-1) ?? '';
   const command = commandAt(program, words.slice(0, -1));
@@ -91,7 +91,7 @@ function valuesFor(placeholder: string, current: string): Candidate[] {
       .map((entry): Candidate => [`${folder}${entry.name}${entry.isDirectory() ? '/' : ''}`])
       .filter(([path]) => PLAIN_PATH.test(path));
   } catch {
-    // A folder that cannot be listed has no completions.
+    // A directory that cannot be listed has no completions.
     return [];
   }
 }

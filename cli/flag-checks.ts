@@ -7,7 +7,7 @@ import { ENVIRONMENT_PREFIX, Settings, unreadFlags, variableName } from './io/op
 import { EXIT, warn } from './io/output.js';
 import { isAlias } from './vocabulary.js';
 
-// Scripts override an option by repeating it. That is refused only if the earlier value could have selected or
+// Scripts override an option by repeating it. That is rejected only if the earlier value could have selected or
 // protected data, or stated a condition or a permission.
 const CONNECTION = /^(?:host|port|context|ca|api-key|token|cluster-key|user|(?:new-)?password|secret)$/;
 const TUNING =
@@ -20,7 +20,7 @@ const SERVERS = /^(?:serve|dev)$/;
 /** All other server options can be overridden. */
 const FINAL_ON_SERVER = /^(?:config|max-token-age)$/;
 
-/** Commands that --stream does not narrow, and those among them for which assuming so does harm. */
+/** Commands that ignore --stream, and the subset for which relying on it would be harmful. */
 const CLUSTER_WIDE = /^(?:cluster |(?:key|user) (?!create)|stream list|restore)/;
 const FAR_REACHING = /^(?:cluster (?:transfer|balance|drain|remove)|key revoke|user delete|restore)/;
 
@@ -95,7 +95,7 @@ const variablesOf = (command: Command): string[] => [
   ...command.commands.flatMap(variablesOf),
 ];
 
-/** Warns of variables that resemble one of the command's and belong to no other command. */
+/** Warns about environment variables that resemble one of the command's and belong to no other command. */
 async function checkVariables(command: Command, allCommands: () => Promise<Command[]>): Promise<void> {
   const suffixOf = (variable: string): string => variable.replace(/^FLOTILLA_(?:CLIENT_)?/, '').toLowerCase();
   const own = variablesOf(command);

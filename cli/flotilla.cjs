@@ -1,16 +1,15 @@
 #!/usr/bin/env node
 /**
- * What `flotilla` runs: nothing but this file is there before the first build.
+ * The entry point of `flotilla`. It is not generated, so it exists before the first build.
  *
- * libuv's pool carries LevelDB's fsyncs and reads, zlib and DNS; four threads
- * are too few for that, and its size must be set before its first use. The
- * loader of ES modules uses the pool before the first line of one runs: hence
- * this file in CommonJS.
+ * libuv's thread pool runs LevelDB's fsyncs and reads, zlib and DNS, for which four threads are too few. Its size must
+ * be set before its first use. The ES module loader uses the pool before any module code runs, so this file is
+ * CommonJS.
  */
 const { existsSync } = require('node:fs');
 const { join } = require('node:path');
 
-// At this signal Node.js opens the port of its debugger, to every user of the host.
+// By default, SIGUSR1 makes Node.js open its debugger port to every user of the host.
 process.on('SIGUSR1', () => undefined);
 
 const main = join(__dirname, '../dist/bin/main.js');

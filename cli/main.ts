@@ -3,9 +3,9 @@ import { runCommandLine } from './command-line.js';
 import { watchStdout } from './io/output.js';
 
 const exitCodeOf = watchStdout();
-// Where nobody reads what is said on stderr, or it can't be written, the exit code still tells; a server goes on.
+// Ignore errors on stderr. The exit code still reports the outcome, and a server must keep running.
 process.stderr.on('error', () => undefined);
 const code = await runCommandLine(process.argv.slice(2));
-// What was printed must be with the reader before the process ends.
+// Flush stdout before exiting.
 await new Promise<void>((resolve) => process.stdout.write('', () => resolve()));
 process.exit(exitCodeOf(code));

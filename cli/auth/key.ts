@@ -14,7 +14,7 @@ import {
 } from './permission-options.js';
 import { addRevocation, REVOCATION_HELP } from './revocation.js';
 
-/** `flotilla key …`: who may call a cluster that has a key. */
+/** `flotilla key …`: manages the API keys of a secured cluster. */
 export function keyCommand(): Command {
   return new Command('key')
     .description('create, list, rotate and revoke API keys')

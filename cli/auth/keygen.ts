@@ -8,7 +8,7 @@ Example:
   $ flotilla keygen > cluster.key && chmod 600 cluster.key
   $ flotilla serve --host 0.0.0.0 --advertise node1:3000 --cluster-key cluster.key`;
 
-/** `flotilla keygen`: the one secret of a cluster. */
+/** `flotilla keygen`: generates a cluster key. */
 export function keygenCommand() {
   return environmentCommand('keygen', 'generate a cluster key', HELP).action(async () => {
     const { ClusterKey } = await import('../../src/security/index.js');

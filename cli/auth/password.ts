@@ -8,18 +8,18 @@ import type { Settings } from '../io/options.js';
 export const PASSWORD_HELP = `The password is read from a prompt or from the first line of stdin. In scripts,
 prefer FLOTILLA_CLIENT_PASSWORD to --password, which is visible in the process list.`;
 
-/** What a terminal asks for, by the option that would say it. */
+/** The terminal prompt for each password option. */
 const PROMPTS = { password: 'Password', 'new-password': 'New password' } as const;
 
 type PasswordOption = keyof typeof PROMPTS;
 
-/** A password, which no terminal shows. */
+/** Reads a password from the option, a prompt without echo, or stdin. */
 export async function passwordOf(settings: Settings): Promise<string> {
   const [password = ''] = await passwordsOf(settings, 'password');
   return password;
 }
 
-/** The same for several, each a line of standard input where nothing else says it. */
+/** Reads several passwords. Without an option or a terminal, each is taken from the next line of stdin. */
 export async function passwordsOf(settings: Settings, ...options: readonly PasswordOption[]): Promise<string[]> {
   const lines = linesOfInput();
   const passwords: string[] = [];

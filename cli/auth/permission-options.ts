@@ -93,7 +93,7 @@ export function showCommand(kind: 'key' | 'user'): Command {
   });
 }
 
-/** API keys or users, one a line. */
+/** Formats API keys or users as a table, one per line. */
 export function accountTable(accounts: readonly AccountInfo[]): string {
   const rows = accounts.map(({ name, createdMs, permissions, rateLimits }) => [
     name,

@@ -5,7 +5,7 @@ import { printResult } from '../io/output.js';
 import { PASSWORD_HELP, passwordOf } from './password.js';
 import { addPermissionOptions, PERMISSION_HELP, permissionOf } from './permission-options.js';
 
-/** `flotilla token …`: what lets in for a time. */
+/** `flotilla token …`: creates expiring access tokens. */
 export function tokenCommand(): Command {
   return new Command('token')
     .description('log in, or create an expiring token from an API key')

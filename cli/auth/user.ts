@@ -16,7 +16,7 @@ import {
 } from './permission-options.js';
 import { addRevocation, REVOCATION_HELP } from './revocation.js';
 
-/** `flotilla user …`: people that log in to a cluster that has a key. */
+/** `flotilla user …`: manages the users of a secured cluster. */
 export function userCommand(): Command {
   return new Command('user')
     .description('create, list and delete users, and change passwords')

@@ -9,7 +9,7 @@ Examples:
   $ flotilla cluster ca --cluster-key cluster.key > ca.pem
   $ flotilla consume --ca ca.pem --api-key "$KEY" -t`;
 
-/** `flotilla cluster ca`: no node is asked. */
+/** `flotilla cluster ca`: derives the CA certificate from the cluster key, without contacting a node. */
 export function caCommand(): Command {
   const command = clientCommand('ca', "print the cluster's CA certificate", HELP);
   return command.action(async () => {

@@ -12,7 +12,7 @@ import {
 import { actorIdOf, dataDirOf, Settings } from '../io/options.js';
 import { printResult, withProgress } from '../io/output.js';
 
-/** `flotilla cluster recover`: the way out when a majority is lost for good. Works on a directory, not on a cluster. */
+/** `flotilla cluster recover`: recovers from a permanent loss of quorum. Runs offline on a data directory. */
 export function recoverCommand(): Command {
   const command = addFromOption(new Command('recover'))
     .description('create a new cluster from the survivors after losing a majority')
@@ -51,7 +51,7 @@ Examples:
   });
 }
 
-/** What an operator has to know before using it. */
+/** Builds the preview and warnings that an operator must read before confirming a recovery. */
 function warningOf(survivor: Survivor, command: string): string {
   const { actorId, directory, clusterId, streams, others } = survivor;
   if (streams === undefined)

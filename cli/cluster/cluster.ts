@@ -7,7 +7,7 @@ import { alignedLines, note, printColored, printResult, showsColours, sizeText, 
 import { caCommand } from './cluster-ca.js';
 import { recoverCommand } from './cluster-recover.js';
 
-/** `flotilla cluster …`: the members, and changes of them. */
+/** `flotilla cluster …`: shows the cluster status and changes its membership. */
 export function clusterCommand(): Command {
   return new Command('cluster')
     .description('show cluster status and manage membership')
@@ -170,7 +170,7 @@ function statusCommand(): Command {
   });
 }
 
-/** The keys are a contract; a node that could not be reached has the role null. */
+/** The keys are a stable interface. An unreachable node has the role null. */
 function toJson(node: NodeStatus): Record<string, unknown> {
   const { actorId, address, role, term, commitIndex, lastIndex, lag, reachable } = node;
   const { streams, ledStreams, leaderlessStreams, storedBytes, drained, away } = node;
@@ -195,7 +195,7 @@ const HEADER = [
   'STATE',
 ];
 
-/** What is not known of a node that could not be reached is a dash. */
+/** Formats the status table, with dashes for the unknown values of unreachable nodes. */
 export function tableOf(nodes: readonly NodeStatus[], colours: boolean): string {
   const rows = nodes.map((node) => {
     const { term, commitIndex, lastIndex, lag, streams, ledStreams, leaderlessStreams } = node;

@@ -6,16 +6,16 @@ import { type Context, type Contexts, loadContexts } from '../../src/node/config
 import { warn } from '../io/output.js';
 import { readTextFile } from '../io/text-file.js';
 
-/** Those of which a value is a path. */
+/** The options whose values are file paths. */
 const FILES: ReadonlySet<string> = new Set(['ca', 'cluster-key']);
 
-/** Where the user's configuration is, by the XDG Base Directory Specification: a relative path counts as none. */
+/** Returns the path of the user's config file. As the XDG specification requires, a relative base is ignored. */
 export function contextFilePath(): string {
   const { XDG_CONFIG_HOME: home = '' } = process.env;
   return join(isAbsolute(home) ? home : join(homedir(), '.config'), 'flotilla', 'config.yaml');
 }
 
-/** Undefined where there is no file. Throws an Error that names it. */
+/** Returns undefined if the file does not exist. Errors include the file's path. */
 export async function readContexts(): Promise<(Contexts & { readonly text: string }) | undefined> {
   const path = contextFilePath();
   let text: string;
@@ -33,7 +33,7 @@ export async function readContexts(): Promise<(Contexts & { readonly text: strin
   }
 }
 
-/** What the context of this name says, or that in use; nothing where there is none. Throws an Error. */
+/** Returns the named or current context, or an empty one if none is selected. Throws if it is not defined. */
 export async function contextOf(name: string | undefined): Promise<Context> {
   const path = contextFilePath();
   const contexts = await readContexts();
@@ -52,7 +52,7 @@ export function listed(byName: Contexts['byName']): string {
   return byName.size === 0 ? '' : `; available contexts: ${[...byName.keys()].join(', ')}`;
 }
 
-/** Commands run in any folder: a relative path is one beside the file. */
+/** Resolves a relative path against the config file's directory, because commands can run from anywhere. */
 function pathIn(file: string, path: string): string {
   return path.startsWith('~/') ? join(homedir(), path.slice(2)) : resolve(dirname(file), path);
 }

@@ -27,7 +27,7 @@ Example:
   $ flotilla context use production
   $ flotilla --context here cluster status`;
 
-/** `flotilla context …`: clusters by name. */
+/** `flotilla context …`: manages named connection settings. */
 export function contextCommand(): Command {
   return new Command('context')
     .description('list, show, select and delete saved connection settings')

@@ -6,24 +6,24 @@ import { EXIT, type Output, warn } from '../io/output.js';
 import { onInterrupt } from '../server/stop-requests.js';
 import { warnIfExisting } from './group-start.js';
 
-/** Where and in which order a group reads is the group's business: only where it begins can be said … */
+/** Range options that are rejected with a consumer group, because it tracks its own position. */
 const OTHERS = ['start-at', 'end-before', 'end-at', 'until', 'backwards', 'last', 'latest'];
-/** … by one of these. */
+/** The options that can set a new consumer group's start position. */
 export const STARTS = ['start', 'start-after', 'since', 'from-now'];
 
-/** What a member is to do with the events of its group. */
+/** The options of `flotilla consume --group`. */
 export interface MemberJob
   extends Pick<GroupOptions, 'glob' | 'exclude' | 'type' | 'where' | 'ignoreCase'>,
     Pick<ReadOptions, 'startAfter' | 'since' | 'fromNow'>,
     EventStyle {
   readonly tail: boolean;
-  /** A flag names a start position. */
+  /** Whether a flag specifies a start position. */
   readonly hasStart?: boolean;
-  /** End after so many events; 0: no limit. */
+  /** The maximum number of events, or 0 for no limit. */
   readonly limit?: number | undefined;
 }
 
-/** Without `-t` it looks so often whether the group is done. */
+/** Without `-t`, the interval for checking whether the consumer group has caught up. */
 const LOOK_MS = 250;
 
 export function refuseBoundsOfReads(settings: Settings): void {
@@ -36,8 +36,8 @@ export function refuseBoundsOfReads(settings: Settings): void {
 }
 
 /**
- * Prints events as a member of a group, which is made where it is not there. Each is acknowledged once it has been
- * handed to the system. Resolves to the exit code.
+ * Joins a consumer group, creating it if necessary, and prints its events. Each event is acknowledged after it has been
+ * flushed to the OS. Resolves to the exit code.
  */
 export async function runMember(client: FlotillaClient, name: string, job: MemberJob, output: Output): Promise<number> {
   const stop = new AbortController();
@@ -72,14 +72,14 @@ export async function runMember(client: FlotillaClient, name: string, job: Membe
   return exitCode;
 }
 
-/** Where a group begins that is not there yet. */
+/** Returns the start position to use if the consumer group does not exist yet. */
 function startOf({ startAfter, since, fromNow }: MemberJob): GroupStart {
   if (startAfter !== undefined) return { after: startAfter };
   if (since !== undefined) return { since };
   return fromNow === true ? 'end' : 'beginning';
 }
 
-/** Stops the consumer when the group has nothing more to deliver. Failed requests are repeated. */
+/** Stops the consumer when the consumer group has nothing more to deliver. Failed requests are retried. */
 async function endWhenDone(group: ReturnType<FlotillaClient['group']>, stop: AbortController): Promise<void> {
   while (!stop.signal.aborted) {
     await new Promise((resolve) => setTimeout(resolve, LOOK_MS));

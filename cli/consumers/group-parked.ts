@@ -11,7 +11,7 @@ export const NOUNS = { group: 'consumer group', webhook: 'webhook' } as const;
 
 export type Family = keyof typeof NOUNS;
 
-/** `flotilla group parked …`: events that the members of a group could not deal with. */
+/** `flotilla group parked …`: manages the events that a consumer group failed to process. */
 export function parkedCommand(family: Family = 'group'): Command {
   return new Command('parked')
     .description('list, replay and drop parked events')
@@ -58,7 +58,7 @@ function textOf({ event, attempts, reason, parkedAt }: ParkedEvent): string {
   return oneLine(`${event.id}  ${parkedAt.toISOString()}  ${attempts}  ${event.namespace}  ${reason}`);
 }
 
-/** The event's JSON form, and what is known of it beside. */
+/** Formats the event as JSON, together with its parking details. */
 function jsonOf({ event, ...parked }: ParkedEvent): string {
   return JSON.stringify({ ...event.toJSON(), ...parked });
 }
@@ -112,7 +112,7 @@ Examples:${examples}`,
 async function selectionOf(settings: Settings, name: string): Promise<ParkedOptions> {
   settings.checkedArgument('name', () => checkGroupName(name, 'name'));
   const glob = settings.list('glob');
-  // Loaded only now, as the client is: that takes its time.
+  // Imported lazily, like the client, because loading it is slow.
   const { compileFilter } = await import('../../src/wire/index.js');
   settings.checked('glob', () => compileFilter({ globs: glob }));
   return { glob, limit: settings.integer('limit', 0, Number.MAX_SAFE_INTEGER) };

@@ -4,10 +4,10 @@ import { parseEventId } from '../../src/event/index.js';
 import { parsePointInTime } from '../../src/wire/index.js';
 import { warn } from '../io/output.js';
 
-/** An id has a dot, or more digits than a time. */
+/** An event id contains a dot, or has more digits than a timestamp. */
 const LIKE_AN_ID = /^(?=.*\.|\d{21})[\d.]+$/;
 
-/** Where a group begins, as it is typed: `beginning`, `end`, an event's id, or a time as `--since` takes it. */
+/** Parses a consumer group's start position: `beginning`, `end`, an event id, or a time in the format of `--since`. */
 export function parseGroupStart(text: string, nowMs = Date.now()): GroupStart {
   if (findWord(['beginning', 'earliest'], text)) return 'beginning';
   if (findWord(['end', 'latest', 'now'], text)) return 'end';
@@ -19,7 +19,7 @@ export function parseGroupStart(text: string, nowMs = Date.now()): GroupStart {
   throw new Error(`${JSON.stringify(text)} is not a valid position; use beginning, end, an event id or a time`);
 }
 
-/** A start position applies only to a new consumer group. */
+/** Warns if the consumer group already exists, because a start position applies only to a new one. */
 export async function warnIfExisting(group: ConsumerGroup): Promise<void> {
   try {
     await group.info();

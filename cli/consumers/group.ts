@@ -9,7 +9,7 @@ import { backlogAgeText, backlogText } from './backlog-text.js';
 import { type Family, NOUNS, parkedCommand } from './group-parked.js';
 import { parseGroupStart, warnIfExisting } from './group-start.js';
 
-/** `flotilla group …`: consumer groups, whose members share the events of a stream. */
+/** `flotilla group …`: manages consumer groups. */
 export function groupCommand(): Command {
   return new Command('group')
     .description('manage consumer groups and their parked events')
@@ -24,7 +24,7 @@ export function groupCommand(): Command {
     .addCommand(parkedCommand());
 }
 
-/** What `create` and `set` take. */
+/** Adds the options that `create` and `set` share. */
 function addSettings(command: Command): Command {
   return addFilterOptions(command)
     .option('--order <order>', 'delivery order: namespace (per namespace; default), all (stream order) or none')

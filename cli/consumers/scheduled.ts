@@ -6,7 +6,7 @@ import { collect } from '../command-word.js';
 import { clientCommand, Settings, withClient, withReader } from '../io/options.js';
 import { Output, printResult } from '../io/output.js';
 
-/** `flotilla scheduled …`: events that are waiting for their delivery time. */
+/** `flotilla scheduled …`: lists and cancels events that are waiting for their delivery time. */
 export function scheduledCommand(): Command {
   return new Command('scheduled')
     .description('list and cancel scheduled events')

@@ -19,7 +19,7 @@ import { parkedCommand } from './group-parked.js';
 import { parseGroupStart } from './group-start.js';
 import { addHeaderOptions, headersOf } from './webhook-headers.js';
 
-/** `flotilla webhook …`: sends the events of a stream to a URL. */
+/** `flotilla webhook …`: manages webhooks, which send a stream's events to a URL. */
 export function webhookCommand(): Command {
   return new Command('webhook')
     .description('manage webhooks, which send events to a URL')
@@ -37,7 +37,7 @@ export function webhookCommand(): Command {
     .addCommand(parkedCommand('webhook'));
 }
 
-/** What `create` and `set` take. */
+/** Adds the options that `create` and `set` share. */
 function addSettings(command: Command): Command {
   return addHeaderOptions(addFilterOptions(command))
     .option('--unique-ids', 'make webhook-id unique across streams (recommended)')
@@ -156,7 +156,7 @@ function setCommand(): Command {
   });
 }
 
-/** A command that takes the name of a webhook and prints what becomes of it. */
+/** Builds a command that takes a webhook name and prints the webhook's resulting state. */
 function namedCommand(
   word: string,
   description: string,

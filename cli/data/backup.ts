@@ -23,7 +23,7 @@ Examples:
   $ flotilla -H node1,node2 backup /backups/orders --json
   $ flotilla -H node1,node2 backup --all /backups/cluster`;
 
-/** `flotilla backup`: a stream's log, into a directory. */
+/** `flotilla backup`: copies a stream's log into a directory. */
 export function backupCommand(): Command {
   const command = clientCommand('backup', 'create or update a backup from a running cluster', HELP)
     .argument('<directory>', 'a new or empty directory, or an existing backup to update', nonEmpty)
@@ -93,7 +93,7 @@ function warnUnlessConfirmed({ confirmed, stream }: BackupSummary): void {
     warn(`the end of stream ${stream} could not be confirmed with a majority: newer events may be missing`);
 }
 
-/** An argument that names something. */
+/** An argument parser that rejects the empty string. */
 export function nonEmpty(text: string): string {
   if (text !== '') return text;
   throw new InvalidArgumentError('It is empty.');

@@ -21,7 +21,7 @@ Examples:
   $ flotilla dump -d /var/lib/flotilla -A 3 | sha256sum
   $ flotilla dump -H node2 --through 100000`;
 
-/** `flotilla dump`: one copy of a stream in a form that compares byte by byte. */
+/** `flotilla dump`: prints one replica of a stream in a format that can be compared byte by byte. */
 export function dumpCommand(): Command {
   const command = addDirectoryOptions(
     clientCommand('dump', 'print one replica of a stream, for comparison or rescue', HELP),
@@ -40,7 +40,7 @@ export function dumpCommand(): Command {
   });
 }
 
-/** A bare number is a counter; an id has 25 digits, or a dot. */
+/** Parses `--through`. A bare number is a counter. An id has 25 digits or contains a dot. */
 function endOf(text: string): DumpEnd {
   if (!/^\d{1,16}$/.test(text)) return parseEventId(text, 'through');
   return { counter: parseEventId(`${text}.1`, 'through').counter };
@@ -93,7 +93,7 @@ async function dumpNode(client: FlotillaClient, stream: string, through: DumpEnd
       output.collect(headerLine(stream, incarnation));
       if (!confirmed) warn('the end of the stream could not be confirmed with a majority: newer events may be missing');
     },
-    // The client would go on with another node, of which it has heard by then, and this is a dump of one.
+    // The client would fail over to another node that it has discovered, but a dump must come from one node.
     onReconnect: (cause) => {
       if (!hasStarted) return;
       failure = cause;
@@ -122,7 +122,7 @@ async function dumpNode(client: FlotillaClient, stream: string, through: DumpEnd
   requireReached(through, last);
 }
 
-/** What a dump begins with. */
+/** Formats the first line of a dump. */
 function headerLine(stream: string, incarnation: string): string {
   return `${JSON.stringify({ stream, incarnation })}\n`;
 }

@@ -3,7 +3,7 @@ import type { InspectedGroup, InspectedNode, InspectedSegment } from '../../src/
 import { addDirectoryOptions, nodesMeant, Settings } from '../io/options.js';
 import { alignedLines, printResult, sizeText, withProgress } from '../io/output.js';
 
-/** `flotilla inspect`: what a stopped node has on disk. */
+/** `flotilla inspect`: shows a stopped node's on-disk state. */
 export function inspectCommand(): Command {
   const command = addDirectoryOptions(new Command('inspect').description("show a stopped node's on-disk state"))
     .option('--json', 'print a JSON array')

@@ -27,7 +27,7 @@ Examples:
   $ flotilla restore /backups/orders -d ./data -A 1 --through 2026-01-31T12:00:00Z
   $ flotilla -H node1,node2 restore /backups/orders --into orders-january`;
 
-/** `flotilla restore`: of a backup, a node, or a stream of a running cluster. */
+/** `flotilla restore`: restores a backup as a new node, or as a stream in a running cluster. */
 export function restoreCommand(): Command {
   const command = clientCommand('restore', 'restore a backup as a new cluster or stream, or verify it', HELP)
     .argument('<backup>', 'backup directory', nonEmpty)
@@ -133,7 +133,7 @@ function pointIn(settings: Settings): RestorePoint | undefined {
   return settings.parsed('through', (text) => pointOf(text, Date.now()));
 }
 
-/** A counter, an id or a time: a bare number is a counter here. */
+/** Parses a counter, an id or a time. A bare number is a counter, not Unix milliseconds. */
 function pointOf(text: string, nowMs: number): RestorePoint {
   if (/^\d{1,16}$/.test(text)) return { kind: 'event', counter: Number(text) };
   if (!/^[\d.]+$/.test(text)) return { kind: 'time', utcMs: parsePointInTime(text, nowMs) };

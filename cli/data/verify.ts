@@ -3,7 +3,7 @@ import type { Damage, Remedy, Verification, VerifiedGroup } from '../../src/offl
 import { addDirectoryOptions, nodesMeant, Settings } from '../io/options.js';
 import { EXIT, printResult, withProgress } from '../io/output.js';
 
-/** `flotilla verify`: whether all that a stopped node has on disk is what was written. */
+/** `flotilla verify`: checks a stopped node's data for corruption. */
 export function verifyCommand(): Command {
   const command = addDirectoryOptions(new Command('verify').description("check a stopped node's data for corruption"))
     .option('--json', 'print a JSON array')

@@ -12,7 +12,7 @@ const DECLINED = ['expired', 'blocked', 'over its limit'];
 
 /**
  * Runs a sample shop until `signal` is aborted: orders arrive, and a consumer group responds with payments. Resolves
- * once there is something to see. The first three orders cannot be paid and are parked.
+ * once the demo is running. The first three orders cannot be paid and are parked.
  */
 export async function startDemo(
   options: ClientOptions,
@@ -25,7 +25,7 @@ export async function startDemo(
     if (!signal.aborted) print(`The demo's ${part} stopped: ${messageOf(error)}`);
   };
   await client.append(DECLINED.map(newOrder), { expectNone: ORDERS, signal }).catch(unless('CONDITION_FAILED'));
-  // The user may have changed the group since the last run.
+  // The user may have changed the consumer group since the last run.
   await client.group(GROUP, { glob: ORDERS }).create({ signal }).catch(unless('ALREADY_EXISTS'));
   // Deliveries fail whenever the user kills the leader, and are then redelivered.
   client

@@ -18,7 +18,7 @@ export interface LocalNode {
 /** The node processes of `flotilla dev` and the faults applied to them. */
 export class LocalCluster {
   readonly nodes: LocalNode[] = [];
-  /** Called when a node exits that this command did not end. */
+  /** Called when a node exits without being stopped by this command. */
   onLoss: (node: LocalNode) => void = () => undefined;
   private isStopping = false;
 
@@ -31,7 +31,7 @@ export class LocalCluster {
     }
   }
 
-  /** Rejects if any node exits first, the time is up or `signal` is aborted. */
+  /** Waits until a node is ready. Rejects if any node exits first, the wait times out or `signal` is aborted. */
   async ready(node: LocalNode, signal: AbortSignal): Promise<void> {
     const deadlineMs = performance.now() + READY_TIMEOUT_MS;
     const failure = ({ layout, process }: LocalNode, problem: string): Error =>

@@ -19,7 +19,7 @@ export class NodeProcess {
   readonly exited: Promise<void>;
   /** How the process ended, or undefined while it runs. */
   exit: string | undefined;
-  /** Whether this command ended the process or asked it to end. */
+  /** Whether this command has killed the process or told it to stop. */
   isEnding = false;
   hasFailed = false;
   private readonly child: ChildProcess;
@@ -86,7 +86,7 @@ export class NodeProcess {
   }
 }
 
-/** A paused node cannot notice that this process was killed. A shell waits for its input to close, and resumes it. */
+/** A paused node cannot notice that this process was killed, so a helper shell resumes it when its stdin closes. */
 function resumeIfOrphaned(node: ChildProcess): void {
   if (node.pid === undefined) return;
   const script = `read line; kill -CONT ${node.pid}`;

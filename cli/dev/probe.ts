@@ -23,7 +23,7 @@ export async function credentialsOf({ clusterKeys: [key] }: ServerConfig): Promi
   return { ca: authority.certificate, identity: authority.identify('flotilla', []) };
 }
 
-/** Asks one node about itself, which also works during a partition. */
+/** Queries one node for its local status, which also works during a partition. */
 export class Probe {
   private readonly httpPort: number;
   private readonly ca: string | undefined;
@@ -36,7 +36,7 @@ export class Probe {
     this.client = new RpcClient(proto.ClusterServiceDefinition, `${HOST}:${port}`, { security });
   }
 
-  /** Returns the reason that the node is not ready, if any. `fetch` would refuse some ports, such as 6000. */
+  /** Returns the reason that the node is not ready, if any. Avoids `fetch`, which blocks some ports, such as 6000. */
   async obstacle(): Promise<string | undefined> {
     const { ca, httpPort: port } = this;
     const target = { host: HOST, port, path: '/readyz', signal: AbortSignal.timeout(TIMEOUT_MS) };

@@ -49,7 +49,7 @@ export function addReadOptions(command: Command): Command {
     .option('-l, --limit <number>', 'maximum number of events (0 for no limit)');
 }
 
-/** `flotilla consume`: events to stdout. */
+/** `flotilla consume`: prints events to stdout. */
 export function consumeCommand(): Command {
   const command = addReadOptions(clientCommand('consume', 'read events and print them', HELP))
     .option('--from-now', 'skip existing events; requires -t')
@@ -80,14 +80,14 @@ export function consumeCommand(): Command {
   });
 }
 
-/** What `flotilla consume` was asked for. */
+/** The parsed options of `flotilla consume`. */
 export interface ConsumeJob
   extends Omit<ReadOptions, 'consistency' | 'onStarted' | 'onCaughtUp' | 'onDropped' | 'onReconnect' | 'signal'>,
     EventStyle {
   readonly tail: boolean;
 }
 
-/** What is to be read; a wrong command line ends here. */
+/** Parses the read options. Exits with a usage error if they are invalid. */
 export async function jobOf(settings: Settings, mode: ConsumeJob, { isStored = false } = {}): Promise<ConsumeJob> {
   const idOf = (name: string): string | undefined => settings.checkedText(name, (text) => parseEventId(text, name));
   const nowMs = Date.now();
@@ -123,7 +123,7 @@ function startOf(settings: Settings, { tail, fromNow }: ConsumeJob): Partial<Con
   return 'after' in start ? { startAfter: start.after } : start;
 }
 
-/** A node refuses these too; here they are a wrong command line. */
+/** Reports conflicting options as a usage error. The node would reject them too. */
 function refuseContradictions(settings: Settings, job: ConsumeJob): void {
   const { startAfter, startAt, endBefore, endAt, until, backwards = false, last = 0, tail } = job;
   const { fromNow = false, nonDurable = false, latest = false } = job;
@@ -181,7 +181,7 @@ function notices(job: ConsumeJob): Pick<ReadOptions, 'onStarted' | 'onDropped' |
         warn('the end of the stream could not be confirmed with a majority: newer events may be missing');
     },
     onReconnect: (cause) => {
-      // Once is news; each further attempt of a long outage is not.
+      // Warn only once, not for every attempt during a long outage.
       if (!told && job.tail) warn(`the read was interrupted and will resume automatically: ${cause.message}`);
       told = true;
     },

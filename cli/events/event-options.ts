@@ -91,7 +91,7 @@ async function contentOf(file: string, contentType: string | undefined): Promise
   return bytes;
 }
 
-/** Warns of lines on --stdin that become events as they are, but were probably not meant that way. */
+/** Warns about --stdin lines that are stored unchanged but are probably mistakes, such as invalid UTF-8. */
 export class LineCheck {
   private isTextExpected: boolean;
   private last: { readonly line: Uint8Array; readonly field: string } | undefined;

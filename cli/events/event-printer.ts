@@ -4,12 +4,12 @@ import type { Output } from '../io/output.js';
 
 /** How events are printed. */
 export interface EventStyle {
-  /** Each as JSON on a line. */
+  /** Prints each event as one line of JSON. */
   readonly json: boolean;
   readonly verbose: boolean;
 }
 
-/** A promise where the output's pace must be waited for. */
+/** Prints an event. Returns a promise for backpressure. */
 export type Print = (event: Event) => Promise<void> | undefined;
 
 export function printerFor({ json, verbose }: EventStyle, output: Output): Print {
@@ -23,7 +23,7 @@ export function printerFor({ json, verbose }: EventStyle, output: Output): Print
     const head = `\nEventId: ${event.durable ? event.id : 'none'}${parent}\nNamespace: ${namespace}\n${time}${due}`;
     if (data.byteLength === 0) return output.write(head);
     if (output.isTerminal) return output.write(`${head}${escapeControls(event.text())}\n`);
-    // The bytes themselves: what is no UTF-8 arrives unharmed too.
+    // Write the raw bytes, so that data that is not UTF-8 is preserved.
     output.collect(head);
     output.collect(data);
     return output.write('\n');

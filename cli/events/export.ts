@@ -16,7 +16,7 @@ Examples:
   $ flotilla export --since 1h
   $ flotilla export -n '/orders/**' | gzip > orders.jsonl.gz`;
 
-/** `flotilla export`: events as JSON, one per line. */
+/** `flotilla export`: writes events as JSON lines. */
 export function exportCommand(): Command {
   const command = addReadOptions(clientCommand('export', 'export events as JSON lines', HELP))
     .option('--system', 'include system events, such as dead letters and parked events')

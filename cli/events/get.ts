@@ -10,7 +10,7 @@ Examples:
   $ flotilla get 12345.1
   $ flotilla get 0000000000000000000100001 --json`;
 
-/** `flotilla get`: events by their ids, to stdout, in this order, up to the first that there is not. */
+/** `flotilla get`: prints events by id in the given order, and stops at the first one that is not found. */
 export function getCommand(): Command {
   const command = clientCommand('get', 'print events by id', HELP)
     .argument('<id...>', 'event ids (25 digits, or COUNTER.ACTOR)')

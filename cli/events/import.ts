@@ -32,7 +32,7 @@ Examples:
   $ flotilla import -H other-cluster orders.jsonl
   $ flotilla export | flotilla import -H other-cluster`;
 
-/** `flotilla import`: events of an export into a stream. */
+/** `flotilla import`: appends exported events to a stream. */
 export function importCommand(): Command {
   const command = addFilterOptions(clientCommand('import', 'append events from an export', HELP))
     .argument('[file]', 'file of JSON lines, or - for stdin (default: stdin)')
@@ -50,7 +50,7 @@ export function importCommand(): Command {
       systemPrefix: settings.checkedText('system-prefix', (text) => checkNamespace(text, 'prefix')),
       keepParents: settings.flag('keep-parents'),
     };
-    // Like produce it stays with the node that it was pointed at.
+    // Like `produce`, stay connected to the node that the user specified.
     const client = await openClient(settings, { followLeader: false });
     const target = settings.flag('dry-run') ? undefined : client;
     process.exitCode = await withProgress('importing', (say) => new ImportRun(target, job, say).run());
@@ -58,7 +58,7 @@ export function importCommand(): Command {
   });
 }
 
-/** What `flotilla import` was asked for. */
+/** The parsed options of `flotilla import`. */
 export interface ImportJob {
   readonly source: Readable;
   readonly filter: Filter;
@@ -68,8 +68,8 @@ export interface ImportJob {
 }
 
 /**
- * Appends the events of an export, batch after batch: what comes before a failure is imported, and nothing after it.
- * Without a client it is only checked whether that could be done.
+ * Appends exported events one batch at a time. All events before a failure are imported, and none after it. Without a
+ * client, the input is only validated.
  */
 class ImportRun {
   private readonly client: FlotillaClient | undefined;
@@ -79,7 +79,7 @@ class ImportRun {
   private readonly stop = new AbortController();
   private waiting: LineOf<EventInput>[] = [];
   private waitingBytes = 0;
-  /** The old ids of what waits, or is under way. */
+  /** The original ids of the pending and in-flight events. */
   private oldIds: (EventId | undefined)[] = [];
   private waitingIds = new Set<string>();
   private lostParents = 0;
@@ -173,7 +173,7 @@ class ImportRun {
     await this.calls.send(waiting);
   }
 
-  /** Resolves to the id of the first. */
+  /** Resolves to the id of the first event. */
   private async append(events: readonly EventInput[]): Promise<EventId> {
     if (this.client === undefined) return { counter: counter(this.imported + 1), actor: actorId(1) };
     return (await this.client.append(events)).eventId;
@@ -185,7 +185,7 @@ class ImportRun {
   }
 }
 
-/** Ends where its source fails, of which it tells: what came before can be finished first. */
+/** Passes a source's error to `onFailure` and ends normally, so that the earlier values can be processed first. */
 async function* untilFailure<Value>(
   source: AsyncIterable<Value>,
   onFailure: (error: unknown) => void,
@@ -200,7 +200,7 @@ async function* untilFailure<Value>(
 function isSelected({ namespaces, condition }: Filter, { event, timestamp }: ExportedEvent): boolean {
   if (!namespaces.matches(event.namespace)) return false;
   if (condition === undefined) return true;
-  // No term looks at the id.
+  // A placeholder, because filter conditions never use the id.
   const id = { counter: counter(1), actor: actorId(1) };
   const { namespace, parentId, type, contentType, metadata, data } = event;
   const timestampMs = Date.parse(String(timestamp));
@@ -222,7 +222,7 @@ function exportedEventOf(line: Uint8Array, field: string, systemPrefix: string |
   return exported;
 }
 
-/** Events that followed one another, and do so again: of one node each time, without a gap. */
+/** A run of events whose ids are consecutive and have one actor, both before and after the import. */
 interface Stretch {
   readonly oldFirst: EventId;
   readonly newFirst: EventId;
@@ -230,14 +230,14 @@ interface Stretch {
 }
 
 /**
- * The new ids of the events of an export, by their old ones, which rise. Where they begin anew, another export does,
- * and what was known is of no use any more. Beyond the limit the oldest are forgotten.
+ * Maps the original ids of an export to their new ids. Original ids ascend, so a step back means that another export
+ * has started, which clears the map. Beyond the size limit, the oldest entries are dropped.
  */
 export class ImportedIds {
   private stretches: Stretch[] = [];
   private last: Counter = counter(0);
 
-  /** An event of the old id got this new one. */
+  /** Records the new id of an imported event. */
   add(oldId: EventId, newId: EventId): void {
     if (oldId.counter <= this.last) this.stretches = [];
     this.last = oldId.counter;
@@ -255,7 +255,7 @@ export class ImportedIds {
     this.stretches.push({ oldFirst: oldId, newFirst: newId, count: 1 });
   }
 
-  /** Undefined where there was no such event, or it is forgotten. */
+  /** Returns undefined if the event was not imported or its entry has been dropped. */
   find(oldId: EventId): EventId | undefined {
     const stretch = this.stretches[firstWhere(this.stretches, ({ oldFirst }) => oldFirst.counter > oldId.counter) - 1];
     if (stretch === undefined || stretch.oldFirst.actor !== oldId.actor) return undefined;

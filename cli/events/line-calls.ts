@@ -2,16 +2,16 @@ import { FlotillaError } from '../../src/base/index.js';
 import type { EventInput } from '../../src/client/index.js';
 import type { LineOf } from './lines.js';
 
-/** One call, which becomes one atomic batch, has so many events, or so many bytes of lines, at most. */
+/** The maximum number of events and of input bytes in one call, which becomes one atomic batch. */
 const CALL_EVENTS = 4096;
 const CALL_BYTES = 1024 * 1024;
 
-/** Whether a call that has `count` lines of `bytes` takes no further one of `more` bytes. */
+/** Whether a call with `count` lines totaling `bytes` has no room for another line of `more` bytes. */
 export function isCallFull(count: number, bytes: number, more: number): boolean {
   return count === CALL_EVENTS || (count > 0 && bytes + more > CALL_BYTES);
 }
 
-/** Lines as calls. */
+/** Splits lines into groups that each fit into one call. */
 export function* callsOf<Value>(lines: readonly LineOf<Value>[]): Generator<readonly LineOf<Value>[], void, undefined> {
   let [from, bytes] = [0, 0];
   for (const [position, line] of lines.entries()) {
@@ -25,14 +25,14 @@ export function* callsOf<Value>(lines: readonly LineOf<Value>[]): Generator<read
 }
 
 /**
- * Appends the events of lines, one call after the other. So nothing stands behind a line that was refused, everything
- * before it does, and at any time it can be said which lines are there.
+ * Appends the events of input lines, one call at a time. All lines before a rejected line are appended and none after
+ * it, so the progress can be reported at any time.
  */
 export class LineCalls<Answer> {
-  /** Events that are there. */
+  /** The number of events that have been appended. */
   private appended = 0;
   private lastLine = 0;
-  /** What was sent and has no answer, or none that says what became of it. */
+  /** The lines that are in flight or whose outcome is unknown. */
   private underWay: readonly LineOf<EventInput>[] = [];
   private readonly append: (events: readonly EventInput[]) => Promise<Answer>;
   private readonly onAppended: (answer: Answer, events: readonly EventInput[]) => Promise<void> | void;
@@ -42,7 +42,7 @@ export class LineCalls<Answer> {
     this.onAppended = onAppended;
   }
 
-  /** Throws what the call throws, with the line in place of its position in the call. */
+  /** Appends lines in one call. In errors, the event's position in the batch is replaced with its line number. */
   async send(lines: readonly LineOf<EventInput>[]): Promise<void> {
     const last = lines.at(-1);
     if (last === undefined) return;
@@ -67,7 +67,7 @@ export class LineCalls<Answer> {
     await this.onAppended(answer, events);
   }
 
-  /** Which lines are there, and which may be. */
+  /** Describes which lines were appended and which may have been. */
   soFar(): string {
     const known = this.appended === 0 ? 'no events were' : `${this.appended} events, up to line ${this.lastLine}, were`;
     const [from, to] = [this.underWay[0]?.lineNumber, this.underWay.at(-1)?.lineNumber];
@@ -79,8 +79,8 @@ export class LineCalls<Answer> {
   }
 }
 
-/** How a refusal names an event of a call. */
+/** Matches the event position in a rejection message. */
 const POSITION = /^events\[(\d+)\]/;
 
-/** What it says of the call, of which a part goes in here all the same. */
+/** Removed from rejection messages, because the lines before the rejected one are appended after all. */
 const ALL_OR_NOTHING = /; nothing was appended$/;

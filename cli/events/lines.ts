@@ -8,21 +8,21 @@ import { asUtf8 } from '../../src/wire/text/index.js';
 const LINE_FEED = 0x0a;
 const CARRIAGE_RETURN = 0x0d;
 
-/** One event in JSON, whoever wrote it: a byte of data takes up to six there, as in `\u0000`. */
+/** The maximum size of one event as JSON. A data byte can take up to six bytes, as in `\u0000`. */
 export const JSON_LINE_BYTES = 6 * LIMITS.eventDataBytesMax + LIMITS.messageOverheadBytes;
 
-/** What is read ahead while a call is under way, and travels with the next one. */
+/** How much input is read ahead for the next call while one is in flight. */
 const READ_AHEAD_BYTES = 1024 * 1024;
 
 /**
- * A file, or standard input, to be read. To open a FIFO waits for its writer, which nothing but a signal breaks off: so
- * this comes before anything listens for Ctrl-C.
+ * Opens a file or stdin for reading. Must be called before a Ctrl-C handler is installed, because opening a FIFO blocks
+ * until it has a writer and only a signal can interrupt that.
  */
 export async function openInput(file?: string): Promise<Readable> {
   if (file === undefined) return standardInput();
   let fd: number;
   try {
-    // At once: a stream that opens it tells of a failure when it likes, and nobody may listen yet.
+    // Open eagerly, because a stream could emit an open error before any listener is attached.
     fd = await promisify(open)(file, 'r');
   } catch (error) {
     throw new Error(`the input can't be read: ${messageOf(error)}`, { cause: error });
@@ -30,34 +30,32 @@ export async function openInput(file?: string): Promise<Readable> {
   return fstatSync(fd).isFIFO() ? new Socket({ fd, writable: false }) : createReadStream('', { fd });
 }
 
-/** Node gives an empty stream for what it does not know, such as a directory: read as a file, it says what it is. */
+/** Returns stdin. For a directory or block device, Node.js returns an empty stream, so those are read as files. */
 export function standardInput(): Readable {
   const kind = fstatSync(0);
   return kind.isDirectory() || kind.isBlockDevice() ? createReadStream('', { fd: 0 }) : process.stdin;
 }
 
-/** The text of a source as UTF-8, until its end or the signal. */
+/** Yields a source's text as UTF-8 until it ends or `signal` is aborted. */
 export function textUntil(signal: AbortSignal, source: Readable): AsyncGenerator<Uint8Array> {
   return asUtf8(bytesUntil(signal, source), 'input');
 }
 
 async function* bytesUntil(signal: AbortSignal, source: Readable): AsyncGenerator<Uint8Array> {
-  // A failure comes out of the iteration.
+  // Errors surface in the iteration below.
   const ahead = pipeline(source, new PassThrough({ readableHighWaterMark: READ_AHEAD_BYTES }), () => undefined);
   try {
     yield* addAbortSignal(signal, ahead);
   } catch (error) {
-    // The signal breaks the iteration off.
+    // An abort ends the iteration normally.
     if (signal.aborted) return;
     throw new Error(`the input can't be read: ${messageOf(error)}`, { cause: error });
   }
 }
 
 /**
- * Cuts chunks of bytes into lines, without decoding them: `\n` and `\r\n` are
- * taken off, everything else stays as it is, and the last line needs no `\n`.
- * Yields the whole lines of each chunk together. Holds at most one line of
- * `maxBytes`; a longer one is MESSAGE_TOO_LARGE.
+ * Splits byte chunks into lines without decoding them. Strips `\n` and `\r\n`, and accepts an unterminated last line.
+ * Yields the complete lines of each chunk together. Throws MESSAGE_TOO_LARGE if a buffered line exceeds `maxBytes`.
  */
 export async function* linesOf(
   chunks: AsyncIterable<Uint8Array>,
@@ -93,17 +91,17 @@ function withoutCarriageReturn(line: Uint8Array): Uint8Array {
   return line.at(-1) === CARRIAGE_RETURN ? line.subarray(0, -1) : line;
 }
 
-/** What was made of a line. */
+/** A value parsed from one line. */
 export interface LineOf<Value> {
   readonly lineNumber: number;
-  /** Its size. */
+  /** The size of the line. */
   readonly bytes: number;
   readonly value: Value;
 }
 
 /**
- * Makes something of each line; undefined is left out. `read` is told what to call the line, such as `line 3`. Where it
- * throws, what was made of the lines before comes out first.
+ * Parses each line with `read`, which receives a label such as `line 3`, and skips undefined results. If `read` throws,
+ * the earlier lines are yielded first.
  */
 export async function* readLines<Value>(
   lines: AsyncIterable<Uint8Array[]>,
@@ -126,7 +124,7 @@ export async function* readLines<Value>(
 
 const utf8 = new TextDecoder('utf-8', { fatal: true });
 
-/** The text of a line that holds JSON; undefined for a blank one. Throws INVALID_ARGUMENT where it is not UTF-8. */
+/** Decodes a line of JSON. Returns undefined if it is blank. Throws INVALID_ARGUMENT if it is not UTF-8. */
 export function jsonText(line: Uint8Array, field: string): string | undefined {
   let text: string;
   try {

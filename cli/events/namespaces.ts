@@ -10,7 +10,7 @@ Examples:
   $ flotilla namespaces '/food/**' --limit 20
   $ flotilla namespaces --after /food/lunch --json`;
 
-/** `flotilla namespaces`: what a stream holds, by namespace. */
+/** `flotilla namespaces`: lists a stream's namespaces with their event counts. */
 export function namespacesCommand(): Command {
   const command = clientCommand('namespaces', 'list namespaces with their event counts and first and last ids', HELP)
     .argument('[glob]', 'namespaces to list (default: all except system namespaces)')

@@ -30,7 +30,7 @@ Examples:
   $ flotilla produce -n /reminders/ann -d "Your trial ends" --delay 13d
   $ git log --format=%s | flotilla produce -n /git/commits --stdin`;
 
-/** `flotilla produce`: events from the command line, or from stdin. */
+/** `flotilla produce`: appends events from the command line or stdin. */
 export function produceCommand(): Command {
   const command = addEventOptions(clientCommand('produce', 'append events', HELP))
     .option('--if-none <glob>', 'append only if no existing event matches this glob; repeatable', collect)
@@ -48,11 +48,11 @@ export function produceCommand(): Command {
     const settings = new Settings(command);
     const job = await jobOf(settings);
     const client = await openClient(settings, {
-      // It stays with the node that it was pointed at, so that the ids bear that actor.
+      // Stay connected to the specified node, so that the event ids carry its actor id.
       followLeader: false,
-      // A user at a prompt wants to know soon; a long input may outlive a restart of the whole cluster.
+      // Interactive use should fail fast, but a long input should survive a restart of the whole cluster.
       timeoutMs: job.source === 'arguments' ? PROMPT_TIMEOUT_MS : LIMITS.clientTimeoutMs,
-      // What a node takes is the node's to say.
+      // Event size limits are left to the node.
     });
     process.exitCode = await new ProduceRun(client, job).run();
   });
@@ -60,21 +60,21 @@ export function produceCommand(): Command {
 
 const PROMPT_TIMEOUT_MS = 10_000;
 
-/** What `flotilla produce` was asked for. */
+/** The parsed options of `flotilla produce`. */
 export interface ProduceJob {
   readonly source: 'arguments' | 'lines' | 'ndjson';
-  /** Undefined only for ndjson, whose events then have their own. */
+  /** Undefined only for --ndjson, in which case each event must specify its namespace. */
   readonly namespace: string | undefined;
   readonly parentId: string | undefined;
   readonly data: readonly EventInput['data'][];
   readonly fields: EventFields;
   readonly json: boolean;
   readonly conditions: AppendOptions;
-  /** They are not stored. */
+  /** Publishes the events without storing them. */
   readonly nonDurable: boolean;
 }
 
-/** What is to be produced; a wrong command line ends here. */
+/** Parses the options. Exits with a usage error if they are invalid. */
 async function jobOf(settings: Settings): Promise<ProduceJob> {
   const source =
     settings.flag('ndjson') && !settings.isFlagGiven('stdin')
@@ -123,11 +123,11 @@ class ProduceRun {
   private readonly output = new Output();
   private readonly lines: LineCalls<Receipt | undefined>;
   private acknowledged = 0;
-  /** At which each of the events that are not stored was taken, at least. */
+  /** The smallest number of nodes with subscribers that any non-durable batch reached. */
   private nodes = Number.POSITIVE_INFINITY;
-  /** Of what is acknowledged; two stand for any more. */
+  /** The namespaces of acknowledged events. At most two are kept, which is enough for the summary. */
   private readonly namespaces = new Set<string>();
-  /** Ends the reading of stdin. */
+  /** Stops reading stdin. */
   private readonly stop = new AbortController();
 
   constructor(client: FlotillaClient, job: ProduceJob) {
@@ -162,14 +162,14 @@ class ProduceRun {
     return EXIT.success;
   }
 
-  /** All of them in one atomic batch. */
+  /** Appends the events from the command line as one atomic batch. */
   private async produceArguments(): Promise<void> {
     const { data, namespace = '', parentId, fields, conditions } = this.job;
     const events = data.map((each) => ({ namespace, parentId, data: each, ...fields }));
     await this.print(await this.send(events, conditions), events);
   }
 
-  /** Undefined where the events are not stored. */
+  /** Resolves to undefined for non-durable events. */
   private async send(events: readonly EventInput[], conditions?: AppendOptions): Promise<Receipt | undefined> {
     if (!this.job.nonDurable) return await this.client.append(events, conditions);
     this.nodes = Math.min(this.nodes, await this.client.publish(events));
@@ -198,8 +198,8 @@ class ProduceRun {
   }
 
   /**
-   * A reader of the output sees what is acknowledged at once, and not only when more follows. Where it has gone, as in
-   * `produce --stdin | head -1`, everything is appended all the same.
+   * Prints acknowledged ids immediately, without waiting for more. If the reader has closed the pipe, as in `produce
+   * --stdin | head -1`, the remaining events are still appended.
    */
   private async print(receipt: Receipt | undefined, events: readonly EventInput[]): Promise<void> {
     this.acknowledged += events.length;
@@ -223,7 +223,7 @@ class ProduceRun {
   }
 }
 
-/** An event in JSON; a blank line is none. */
+/** Parses one line of JSON as an event. Returns undefined for a blank line. */
 function eventOf(line: Uint8Array, field: string, { namespace, fields }: ProduceJob): EventInput | undefined {
   const text = jsonText(line, field);
   if (text === undefined) return undefined;

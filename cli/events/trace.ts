@@ -13,7 +13,7 @@ Examples:
   $ flotilla trace 12345.1 --depth 2
   $ flotilla trace 12345.1 --up`;
 
-/** `flotilla trace`: what an event caused, as a tree, or what caused it. */
+/** `flotilla trace`: prints an event's descendants as a tree, or its ancestors. */
 export function traceCommand(): Command {
   const command = clientCommand('trace', "show an event's descendants or ancestors", HELP)
     .argument('<id>', 'event id (25 digits, or COUNTER.ACTOR)')
@@ -46,14 +46,14 @@ function* jsonLines({ events }: Trace): Generator<string> {
     yield JSON.stringify({ id, parentId, namespace, timestamp, type, depth });
 }
 
-/** Of an event deeper than this only so many branches above it are drawn: lines would become as long as the tree. */
+/** The maximum number of indentation levels that are drawn, which keeps the lines of a deep tree short. */
 const DRAWN_DEPTH = 32;
 
-/** The events, each above what it caused. */
+/** Yields the lines of the tree, with each event above its descendants. */
 function* treeLines({ root }: Trace): Generator<string> {
   const begun = root.timestamp.toISOString();
   yield lineOf(root, begun, root.parentId === undefined ? '' : `  caused by ${root.parentId}`);
-  // `above`: the branches that pass by on their way to later lines.
+  // `above` is the prefix of vertical lines for the ancestors that have more children to print.
   const left = branchesOf(root, '');
   for (let next = left.pop(); next !== undefined; next = left.pop()) {
     const { event, above, isLast } = next;
@@ -69,17 +69,17 @@ interface Branch {
   readonly isLast: boolean;
 }
 
-/** The last one first, as a stack has them. */
+/** Returns the children in reverse order, for pushing onto a stack. */
 function branchesOf({ children }: TracedEvent, above: string): Branch[] {
   return children.toReversed().map((event, at) => ({ event, above, isLast: at === 0 }));
 }
 
-/** What has the same width in all lines comes first, so that the tree stands straight. */
+/** Fixed-width columns come first, so that the tree stays aligned. */
 function lineOf({ id, namespace, type }: TracedEvent, time: string, end: string, branch = ''): string {
   return oneLine(`${id}  ${time}  ${branch}${namespace}${type === undefined ? '' : `  ${type}`}${end}`);
 }
 
-/** From the root to an event, as people read it: `+1.5 s`. Timestamps may go back. */
+/** Formats the time from the root to an event, such as `+1.5 s`. It can be negative, since clocks may go back. */
 function elapsed(event: TracedEvent, root: TracedEvent): string {
   const ms = event.timestamp.getTime() - root.timestamp.getTime();
   const length = Math.abs(ms);

@@ -4,7 +4,7 @@ import { collect } from '../command-word.js';
 import type { Settings } from './options.js';
 import { warn } from './output.js';
 
-/** The options of a command that selects events. */
+/** Adds the options that filter events. */
 export function addFilterOptions(command: Command): Command {
   return command
     .option(
@@ -18,12 +18,12 @@ export function addFilterOptions(command: Command): Command {
     .option('--ignore-case', 'match namespaces case-insensitively');
 }
 
-/** What they select; a wrong command line ends here. */
+/** Parses the filter options. Exits with a usage error if they are invalid. */
 export async function filterOf(
   settings: Settings,
   { isStored = false } = {},
 ): Promise<{ readonly [Key in keyof FilterTexts]: FilterTexts[Key] | undefined }> {
-  // Loaded only now, as the client is: that takes its time.
+  // Imported lazily, like the client, because loading it is slow.
   const { checkFilterToStore, compileFilter } = await import('../../src/wire/index.js');
   const [globs, exclude] = [settings.list('namespace'), settings.list('exclude')];
   const [types, where] = [settings.list('type'), settings.list('where')];
@@ -47,16 +47,16 @@ export function warnOfList(glob: string): void {
 
 export const FILTER_OPTIONS = ['namespace', 'exclude', 'type', 'where', 'ignore-case'] as const;
 
-/** A channel says which events are meant. */
+/** Rejects filter options next to --channel, which has its own filter. */
 export function refuseFilter(settings: Settings): void {
   for (const name of FILTER_OPTIONS)
     if (settings.isGiven(name)) settings.refuse(name, 'cannot be combined with --channel, which has its own filter');
 }
 
-/** What channels and groups say of their filters. */
+/** The filter fields of channels and consumer groups. */
 type FilterTexts = Pick<ChannelInfo, 'glob' | 'exclude' | 'type' | 'where' | 'ignoreCase'>;
 
-/** The filter as a command line has it. */
+/** Formats a filter as command-line options. */
 export function termsOf({ glob, exclude, type, where, ignoreCase }: FilterTexts): string[] {
   const given = (option: string, values: readonly string[]): string[] =>
     values.map((value) => `${option} ${quoted(value)}`);

@@ -1,13 +1,13 @@
 import { readFileSync } from 'node:fs';
 
-/** What Node puts in the place of bytes that are not UTF-8. */
+/** Node.js substitutes this character for bytes that are not UTF-8. */
 const REPLACEMENT = '\ufffd';
 
 const ADVICE = 'is not UTF-8; pass binary data on standard input with flotilla produce --stdin';
 
 /**
- * Why a command line can't be taken: it, or a variable of ours, has bytes that are not UTF-8, for which Node hands out
- * U+FFFD. Linux still tells what was written; elsewhere a U+FFFD that is one is refused as well.
+ * Returns an error message if an argument or a FLOTILLA_ variable is not valid UTF-8, which Node.js decodes as U+FFFD.
+ * On Linux, the original bytes are checked. On other systems, a genuine U+FFFD is rejected too.
  */
 export function foreignBytesProblem(args: readonly string[]): string | undefined {
   for (const arg of args)
@@ -18,7 +18,7 @@ export function foreignBytesProblem(args: readonly string[]): string | undefined
   return undefined;
 }
 
-/** `list` is a file of the system's in which `entry` stands, with a NUL behind it, if that was written. */
+/** `list` is a NUL-separated /proc file. It contains `entry` verbatim only if the original bytes were valid UTF-8. */
 function isForeign(text: string, list: string, entry: string): boolean {
   if (!text.includes(REPLACEMENT)) return false;
   try {

@@ -22,7 +22,7 @@ import { flagOnlyOptions } from './flag-only.js';
 import { EXIT, warn } from './output.js';
 import { readTextFile } from './text-file.js';
 
-/** What every client command takes, before or after its word. */
+/** The options that every client command accepts, before or after the command name. */
 export const COMMON_OPTIONS: readonly Option[] = [
   new Option('-H, --host <host>', 'comma-separated HOST[:PORT] list; other nodes are discovered (default: localhost)'),
   new Option('-p, --port <port>', 'port for hosts given without one (default: 3000)'),
@@ -42,12 +42,12 @@ You can set options through ${ENVIRONMENT_PREFIX}<OPTION>; for example, --start-
 is ${ENVIRONMENT_PREFIX}START_AFTER. Separate repeated values with commas. Flags override
 the environment, and empty variables are ignored.`;
 
-/** A command whose options may stand in the environment; `help` follows their list. */
+/** Creates a command whose options can also be set in the environment. `help` is printed after the options. */
 export function environmentCommand(name: string, description: string, help: string): Command {
   return new Command(name).description(description).addHelpText('after', `${ENVIRONMENT_HELP}\n\n${help}`);
 }
 
-/** A command that talks to a cluster. */
+/** Creates a command that connects to a cluster. */
 export function clientCommand(name: string, description: string, help: string): Command {
   const command = environmentCommand(name, description, help)
     .hook('preAction', endWithNpm)
@@ -69,7 +69,7 @@ export function addPageOptions(command: Command): Command {
 
 const CREDENTIALS = ['api-key', 'token', 'cluster-key'] as const;
 
-/** A context gives an option unless one of these is given: its port is that of its hosts, and not of others. */
+/** The options that override each context value. For example, a context's port applies only to its own hosts. */
 const OVERRIDING: Readonly<Record<ContextOption, readonly string[]>> = {
   host: ['host', 'port'],
   port: ['host', 'port'],
@@ -80,7 +80,7 @@ const OVERRIDING: Readonly<Record<ContextOption, readonly string[]>> = {
   ca: ['ca', 'cluster-key'],
 };
 
-/** How commander marks what the command line did not say. */
+/** The commander value source that marks a value as coming from a context. */
 const FROM_CONTEXT = 'config';
 
 async function useContext(command: Command): Promise<void> {
@@ -93,14 +93,14 @@ async function useContext(command: Command): Promise<void> {
   }
   const said = [...context].filter(([option]) => !OVERRIDING[option].some((each) => settings.isGiven(each)));
   for (const [option, value] of said) settings.fromContext(option, value);
-  // Checking what overrides the context does not put those flags to use.
+  // Checking for overrides must not mark those flags as read.
   READ.set(command, new Set([...command.options.filter(({ long }) => long === '--context')]));
 }
 
-/** The options that each command has looked at. */
+/** The options that each command has read. */
 const READ = new WeakMap<Command, Set<Option>>();
 
-/** The flags that were given, but that the command never looked at. */
+/** Returns the flags that were given but never read by the command. */
 export function unreadFlags(command: Command): Option[] {
   const read = READ.get(command);
   const isGiven = (option: Option): boolean => command.getOptionValueSource(option.attributeName()) === 'cli';
@@ -108,8 +108,8 @@ export function unreadFlags(command: Command): Option[] {
 }
 
 /**
- * The values of a command's options: a flag beats the environment beats the user's context. What can't be is told with
- * the option's name; exit 2.
+ * Reads a command's options. Flags override the environment, which overrides the context. An invalid value is reported
+ * with the option's name and exit code 2.
  */
 export class Settings {
   private readonly command: Command;
@@ -123,7 +123,7 @@ export class Settings {
     return typeof value === 'string' ? value : (this.variable(name) ?? this.contextValue(name));
   }
 
-  /** What holds where neither a flag nor a variable says anything. */
+  /** Sets a value from the context, which applies if neither a flag nor a variable is given. */
   fromContext(name: string, value: string): void {
     this.command.setOptionValueWithSource(this.option(name).attributeName(), value, FROM_CONTEXT);
   }
@@ -150,7 +150,7 @@ export class Settings {
     return this.refuse(name, `${JSON.stringify(text)} is not a whole number from ${min} to ${max}`);
   }
 
-  /** One of some fixed words, in any case. */
+  /** Reads an option that must be one of `words`, ignoring case. */
   word<Word extends string>(name: string, words: readonly Word[]): Word | undefined {
     const text = this.text(name);
     if (text === undefined) return undefined;
@@ -172,19 +172,19 @@ export class Settings {
     return this.isFlagGiven(name) || (this.variable(name) ?? this.contextValue(name)) !== undefined;
   }
 
-  /** An option's value as `read` makes it of its text; what that throws becomes a wrong command line. */
+  /** Parses an option with `read`. Anything that it throws becomes a usage error. */
   parsed<T>(name: string, read: (text: string) => T): T | undefined {
     const text = this.text(name);
     return text === undefined ? undefined : this.checked(name, () => read(text));
   }
 
-  /** An option's text, which `check` has let pass. */
+  /** Returns an option's text after validating it with `check`. */
   checkedText(name: string, check: (text: string) => unknown): string | undefined {
     this.parsed(name, check);
     return this.text(name);
   }
 
-  /** Runs a check of an option's value; what it throws becomes a wrong command line. */
+  /** Runs a check of an option's value. Anything that it throws becomes a usage error. */
   checked<T>(name: string, check: () => T): T {
     try {
       return check();
@@ -193,7 +193,7 @@ export class Settings {
     }
   }
 
-  /** The same for an argument. */
+  /** Like {@link checked}, for a positional argument. */
   checkedArgument<T>(name: string, check: () => T): T {
     try {
       return check();
@@ -202,13 +202,13 @@ export class Settings {
     }
   }
 
-  /** The command line is wrong: tells which option, and ends with exit code 2. */
+  /** Reports an invalid option by its flag or variable name, and exits with code 2. */
   refuse(name: string, why: string): never {
     const isOfVariable = !this.isFlagGiven(name) && this.variable(name) !== undefined;
     return this.fail(`${isOfVariable ? variableName(name) : `option '${this.option(name).flags}'`}: ${why}`);
   }
 
-  /** An option that has to be given is not. `why` may go on behind "is missing". */
+  /** Reports a missing required option. `why` is appended after "is missing". */
   missing(name: string, why = ''): never {
     return this.fail(`option '${this.option(name).flags}' is missing${why}`);
   }
@@ -217,7 +217,7 @@ export class Settings {
     return this.command.error(`error: ${message}`, { exitCode: EXIT.usage });
   }
 
-  /** An empty variable counts as none: that is how a compose file or a unit leaves one out. */
+  /** An empty variable counts as unset, because that is how Compose files and systemd units omit one. */
   private variable(name: string): string | undefined {
     const value = process.env[variableName(name)];
     return value && !flagOnlyOptions(this.command).includes(name) ? value : undefined;
@@ -243,7 +243,7 @@ export class Settings {
   }
 }
 
-/** Milliseconds. */
+/** Parses a positive duration into milliseconds. */
 export function durationOf(text: string): number {
   const value = parseQuantity(text, DURATION_UNITS);
   if (value !== undefined && value >= 1) return value;
@@ -265,7 +265,7 @@ export function streamOf(settings: Settings): string {
   return settings.checkedText('stream', (text) => checkStreamName(text, 'stream')) ?? DEFAULT_STREAM;
 }
 
-/** A client of the cluster and the stream that are meant. The library is loaded only now: that takes its time. */
+/** Creates a client for the selected cluster and stream. The library is imported lazily, because loading is slow. */
 export async function openClient(settings: Settings, options: ClientOptions = {}): Promise<FlotillaClient> {
   const { FlotillaClient, parseHost } = await import('../../src/client/index.js');
   const port = settings.integer('port', 1, 65535) ?? 3000;
@@ -274,14 +274,14 @@ export async function openClient(settings: Settings, options: ClientOptions = {}
   const hosts = settings.parsed('host', (text) => text.split(',').map((part) => parseHost(part, port)));
   if (settings.isFlagGiven('port') && hosts?.every((host) => !host.endsWith(`:${port}`)))
     warn('--port has no effect, because every host has its own port');
-  // All that it can still refuse is the list of hosts.
+  // At this point, only the host list can still be invalid.
   return settings.checked(
     'host',
     () => new FlotillaClient({ hosts: hosts ?? `localhost:${port}`, stream, ...security, ...options }),
   );
 }
 
-/** How the client gets into a cluster that has a key: as its holder, or with an API key or a token. */
+/** Returns the TLS options and credentials for a secured cluster: the cluster key, an API key or a token. */
 async function securityOf(settings: Settings): Promise<Pick<ClientOptions, 'ca' | 'apiKey' | 'token' | 'identity'>> {
   const ca = settings.parsed('ca', (path) => readTextFile(path));
   const [isKeyFlag, isTokenFlag] = [settings.isFlagGiven('api-key'), settings.isFlagGiven('token')];
@@ -291,12 +291,12 @@ async function securityOf(settings: Settings): Promise<Pick<ClientOptions, 'ca' 
     warn('--api-key has no effect, because --token is set too');
   if (!settings.isGiven('cluster-key')) return { ca, apiKey, token };
   const authority = await authorityOf(settings);
-  // An API key or a token says who calls, also where the cluster's key says how to get there.
+  // An API key or a token identifies the caller. The cluster key then only supplies the CA certificate.
   const identity = (apiKey ?? token) === undefined ? authority.identify('flotilla', []) : undefined;
   return { ca: ca ?? authority.certificate, apiKey, token, identity };
 }
 
-/** The authority that the file of --cluster-key makes. */
+/** Derives the certificate authority from the --cluster-key file. */
 export async function authorityOf(settings: Settings) {
   const { CertificateAuthority, ClusterKey } = await import('../../src/security/index.js');
   const key = settings.parsed('cluster-key', (path) => ClusterKey.parse(readTextFile(path)));
@@ -304,7 +304,7 @@ export async function authorityOf(settings: Settings) {
   return new CertificateAuthority(key.authorityKey);
 }
 
-/** Closes the client, whatever becomes of `run`. */
+/** Calls `run` with a client, and closes the client even if `run` fails. */
 export async function withClient<Result>(
   settings: Settings,
   run: (client: FlotillaClient) => Promise<Result>,
@@ -319,8 +319,8 @@ export async function withClient<Result>(
 }
 
 /**
- * {@link withClient} for what changes nothing: its outcome is never unknown, so that a failure which leaves it open
- * says that no node has answered.
+ * Like {@link withClient}, for read-only commands. They change nothing, so an unknown outcome is reported as
+ * UNREACHABLE.
  */
 export async function withReader<Result>(...args: Parameters<typeof withClient<Result>>): Promise<Result> {
   try {
@@ -331,7 +331,7 @@ export async function withReader<Result>(...args: Parameters<typeof withClient<R
   }
 }
 
-/** The options of a command that works on a stopped node's directory. */
+/** Adds the options of a command that works on a stopped node's directory. */
 export function addDirectoryOptions(command: Command): Command {
   return command
     .option('-d, --data-dir <dir>', 'the data directory of a stopped node (default: .flotilla)')
@@ -342,7 +342,7 @@ export function dataDirOf(settings: Settings): string {
   return pathOf(settings, 'data-dir') ?? '.flotilla';
 }
 
-/** An empty path would be the working directory: more likely a variable of a script is not set. */
+/** Rejects an empty path. It would mean the working directory, but is more likely an unset variable in a script. */
 export function pathOf(settings: Settings, name: string): string | undefined {
   const path = settings.text(name);
   return path === '' ? settings.refuse(name, 'it is empty') : path;
@@ -353,8 +353,8 @@ export function actorIdOf(settings: Settings): number | undefined {
 }
 
 /**
- * The nodes that are meant: the one that is named, else all that are there. A directory without any is a wrong command
- * line.
+ * Returns the node selected by --actor-id, or else all nodes in the data directory. Exits with a usage error if there
+ * are none.
  */
 export async function nodesMeant(settings: Settings): Promise<StoppedNodeAddress[]> {
   const dataDir = dataDirOf(settings);

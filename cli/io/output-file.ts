@@ -9,21 +9,21 @@ import { promisify } from 'node:util';
 import { EXIT, Output } from './output.js';
 
 /**
- * Lets `run` write to a file, under another name until it is complete and on disk: what bears the name is never a part
- * of it, and what bore it before stays until then. A symbolic link stays one, and its target is replaced. What is there
- * and no regular file (a device, a FIFO) is written to as it is. Resolves to the exit code of `run`, or a failure's.
+ * Writes a file atomically: `run` writes to a temporary file, which is renamed once it is complete and fsynced. A
+ * symbolic link is kept and its target is replaced. Devices and FIFOs are written directly. Resolves to the exit code
+ * of `run`, or to a failure code if the write fails.
  */
 export async function writeToFile(path: string, run: (output: Output) => Promise<number>): Promise<number> {
   const present = await unlessMissing(stat(path));
   if (present !== undefined && !present.isFile()) {
-    // Before `run` listens for Ctrl-C: to open a FIFO waits for its reader.
+    // Open before `run` installs its Ctrl-C handler, because opening a FIFO blocks until it has a reader.
     const fd = await promisify(open)(path, 'w');
     const device = present.isFIFO() ? new Socket({ fd, readable: false }) : createWriteStream('', { fd });
     return await writeTo(Object.assign(device, { isTTY: isatty(fd) }), run);
   }
   const target = await targetOf(path);
   const unfinished = `${target}.${process.pid}.part`;
-  // Nobody may read what could not read the file before.
+  // Keep the mode of the existing file, so that no additional users can read it.
   const stream = createWriteStream(unfinished, { flags: 'wx', flush: true, mode: present?.mode ?? 0o666 });
   try {
     const exitCode = await writeTo(stream, run);
@@ -34,7 +34,7 @@ export async function writeToFile(path: string, run: (output: Output) => Promise
   }
 }
 
-/** Where a path leads to, also by links whose target is not there yet. */
+/** Resolves symbolic links, including those whose target does not exist yet. */
 async function targetOf(path: string): Promise<string> {
   const target = await unlessMissing(realpath(path));
   if (target !== undefined) return target;
@@ -52,7 +52,7 @@ async function unlessMissing<Value>(looking: Promise<Value>): Promise<Value | un
 }
 
 async function writeTo(stream: Writable, run: (output: Output) => Promise<number>): Promise<number> {
-  // What goes wrong with the file is told by the output.
+  // `Output` reports write errors.
   const written = finished(stream).then(
     () => true,
     () => false,

@@ -9,22 +9,21 @@ import {
   stringifyJson,
 } from '../../src/base/index.js';
 
-/** Exit codes of the command line; those of a failed operation stand in the table of errors. */
+/** The CLI's exit codes. Those of failed operations are defined in the error table. */
 export const EXIT = { success: 0, failed: 1, usage: 2, interrupted: 130 } as const;
 
 type OutputStream = Writable & { readonly isTTY?: boolean };
 
-/** What is written in one go. */
+/** Buffered output is flushed at this size. */
 const CHUNK_BYTES = 64 * 1024;
 
 /**
- * Results, on stdout or in a file. Collects small pieces, and makes the writer wait while a
- * slow reader of the pipe has not taken what came before, so memory stays flat.
- * Control characters are escaped for a terminal. Pipes and files get the exact bytes.
+ * Writes results to stdout or a file. Buffers small writes and applies backpressure from a slow reader, so memory stays
+ * flat. Control characters are escaped for a terminal. Pipes and files get the exact bytes.
  */
 export class Output {
   readonly isTerminal: boolean;
-  /** The reader of the output has gone: nothing more can be written, and no one misses it. */
+  /** Set when nothing more can be written, usually because the reader has closed the pipe. */
   closed = false;
   private pieces: (string | Uint8Array)[] = [];
   private bytes = 0;
@@ -36,20 +35,20 @@ export class Output {
     this.stream = stream;
     this.isTerminal = stream.isTTY === true;
     stream.on('error', (error: NodeJS.ErrnoException) => {
-      // That of stdout is told of, for all that writes to it, by watchStdout.
+      // `watchStdout` reports errors on stdout, once for all writers.
       if (stream !== process.stdout && !isReaderGone(error)) tellOfFailedWrite('the file', error);
       this.closed = true;
       this.onClosed();
     });
   }
 
-  /** What to do as soon as the reader is gone. */
+  /** Registers a listener that is called as soon as the output is closed. */
   whenClosed(listener: () => void): void {
     this.onClosed = listener;
     if (this.closed) listener();
   }
 
-  /** Keeps a piece for the next `write`. */
+  /** Buffers a chunk until the next flush. */
   collect(piece: string | Uint8Array): void {
     if (!this.isTerminal) this.collectUnescaped(piece);
     else this.collectUnescaped(escapeControlsInJson(typeof piece === 'string' ? piece : Buffer.from(piece).toString()));
@@ -61,24 +60,24 @@ export class Output {
     this.bytes += piece.length;
   }
 
-  /** Undefined where more may follow at once. */
+  /** Returns a promise for backpressure, or undefined if more can be written immediately. */
   write(piece: string | Uint8Array): Promise<void> | undefined {
     this.collect(piece);
     return this.bytes < CHUNK_BYTES ? undefined : this.flush();
   }
 
-  /** Resolves when everything so far has been handed to the system, or its reader has gone. */
+  /** Resolves when all buffered output has been passed to the OS, or the output is closed. */
   async flush(): Promise<void> {
     if (this.closed || this.pieces.length === 0) return;
     const chunk = Buffer.concat(this.pieces.map((piece) => (typeof piece === 'string' ? Buffer.from(piece) : piece)));
     this.pieces = [];
     this.bytes = 0;
-    // The callback also runs after a failed write, which the 'error' event above tells of.
+    // The callback also runs after a failed write, which the 'error' listener reports.
     await new Promise<void>((resolve) => this.stream.write(chunk, () => resolve()));
   }
 }
 
-/** Whether stdout is a terminal that takes colours: see no-color.org. */
+/** Whether stdout is a terminal and colors are enabled. See no-color.org. */
 export function showsColours(): boolean {
   const { NO_COLOR: noColour } = process.env;
   return process.stdout.isTTY && (noColour === undefined || noColour === '');
@@ -87,7 +86,7 @@ export function showsColours(): boolean {
 /** Shared, because each Output adds a listener to stdout. */
 let results: Output | undefined;
 
-/** A result that is known as a whole: text, or an object that goes out as JSON. */
+/** Prints a complete result: text as it is, or an object as JSON. */
 export async function printResult(result: string | object): Promise<void> {
   results ??= new Output();
   results.collect(typeof result === 'string' ? result : `${stringifyJson(result, 2)}\n`);
@@ -102,8 +101,8 @@ export async function printColored(text: string): Promise<void> {
 }
 
 /**
- * From here on a failed write to stdout is reported once, whichever code made it, and the exit code that a command ends
- * with is a failure's. A reader that has gone is no failure of ours: `flotilla consume | head`.
+ * Reports the first failed write to stdout, from any writer, and returns a function that turns a successful exit code
+ * into a failure in that case. A closed pipe, as in `flotilla consume | head`, is not a failure.
  */
 export function watchStdout(): (exitCode: number) => number {
   let failed = false;
@@ -122,7 +121,7 @@ function tellOfFailedWrite(what: string, error: Error): void {
   tellError(`${what} can't be written: ${error.message}`);
 }
 
-/** Tells of a failure on stderr, and returns the exit code that belongs to it. */
+/** Prints an error to stderr and returns its exit code. */
 export function reportError(error: unknown): number {
   const isOurs = error instanceof FlotillaError;
   tellError(isOurs ? `${error.message} (${error.code})` : messageOf(error));
@@ -137,20 +136,20 @@ export function warn(message: string): void {
   note(`warning: ${message}`);
 }
 
-/** On stderr, in one line; on a terminal, in place of what {@link withProgress} shows there. */
+/** Prints one line to stderr. On a terminal, it replaces the line of {@link withProgress}. */
 export function note(message: string): void {
   process.stderr.write(`${process.stderr.isTTY ? CLEARED_LINE : ''}${oneLine(message)}\n`);
 }
 
 const CLEARED_LINE = '\r\x1b[K';
 
-/** Sizes as people read them: `1.5 GiB`. */
+/** Formats a human-readable size, such as `1.5 GiB`. */
 export function sizeText(bytes: number): string {
   const [unit, factor] = SIZE_UNITS.printed.findLast(([, each]) => bytes >= each) ?? ['B', 1];
   return factor === 1 ? `${bytes} B` : `${(bytes / factor).toFixed(1)} ${unit}`;
 }
 
-/** {@link alignedLines}, each with its end. */
+/** Like {@link alignedLines}, but returns one string of newline-terminated lines. */
 export function tableOf(rows: readonly (readonly string[])[]): string {
   return alignedLines(rows)
     .map((line) => `${oneLine(line)}\n`)
@@ -170,14 +169,13 @@ export function alignedLines(rows: readonly (readonly string[])[]): string[] {
   );
 }
 
-/** Nothing is shown of what ends sooner. */
+/** No progress is shown for work that finishes within this time. */
 const HIDDEN_MS = 500;
 const PERIOD_MS = 1000;
 
 /**
- * Shows on a terminal that `work` is still under way, and for how long: one line
- * on stderr, which is gone when the work has ended. Elsewhere nothing is shown.
- * The work may say how far it is.
+ * While `work` runs, shows its status and elapsed time on one stderr line, which is cleared afterwards. Shows nothing
+ * unless stderr is a terminal. `work` can update the status through its callback.
  */
 export async function withProgress<Result>(
   doing: string,

@@ -16,7 +16,7 @@ export async function pipedInput(isExpected: boolean): Promise<boolean> {
   process.stdin.once('readable', () => {
     found = process.stdin.readableLength > 0;
   });
-  // The event loop polls for input at least once between two turns.
+  // The event loop polls for input at least once between two iterations.
   await turn();
   await turn();
   process.stdin.unref();

@@ -1,27 +1,27 @@
-/** How a server's process tunes V8. A program that embeds a node decides that for itself. */
+/** V8 tuning for a server process. A program that embeds a node keeps its own settings. */
 import { PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
 /**
- * V8's young generation is two halves, of up to 16 MiB each by default. It lets buffers pile up in proportion, outside
- * of its heap: what a node holds of batches dies within milliseconds, so that larger halves only cost memory.
+ * The target size of each of V8's two semi-spaces, which default to up to 16 MiB. Off-heap buffers accumulate in
+ * proportion. A node's batches become garbage within milliseconds, so larger semi-spaces only cost memory.
  */
 const HALF_BYTES = 4 * 1024 * 1024;
 
 /**
- * V8 lets what survives grow to four times as much before it collects that. Here it may double, and in a heap of
- * this size grow by a third: callers can make much that dies late, such as calls that they give up.
+ * By default, V8 lets the old generation grow fourfold between collections. Here it may double, and above this heap
+ * size grow by only a third, because callers can create a lot of long-lived garbage, such as abandoned calls.
  */
 const HEAP_BYTES = 100 * 1024 * 1024;
 
 /**
- * A heap with less than this in use grows as V8 would have it. Buffers count towards its growth: with less room, a
- * reader of old events causes a full collection for every 30 MB of them, and gets them half as fast.
+ * A heap that uses less than this keeps V8's default growth. Buffers count toward heap growth, so with less headroom,
+ * reading old events causes a full collection every 30 MB and halves the throughput.
  */
 const SMALL_HEAP_BYTES = 48 * 1024 * 1024;
 
-/** See {@link HEAP_BYTES}. */
+/** Limits heap growth. See {@link HEAP_BYTES}. */
 export function keepHeapBounded(): void {
   setAfterCollections(() => {
     const { total_heap_size: totalBytes, used_heap_size: usedBytes } = getHeapStatistics();
@@ -30,7 +30,7 @@ export function keepHeapBounded(): void {
   });
 }
 
-/** After each collection V8 reads again how far the heap may grow: so that flag is chosen anew then. */
+/** Re-evaluates a V8 flag after each collection, because that is when V8 reads its growth limits. */
 function setAfterCollections(choose: () => string): void {
   let chosen: string | undefined;
   const adjust = (): void => {
@@ -44,9 +44,9 @@ function setAfterCollections(choose: () => string): void {
 }
 
 /**
- * Keeps V8's young generation small, as `node --max-semi-space-size=4` does. That flag is read before the first line of
- * a program; how fast the halves grow is read whenever they do, which V8 decides after a collection. Does nothing where
- * the process was started with a size.
+ * Keeps V8's young generation small, like `node --max-semi-space-size=4`. That flag is read only at startup, so this
+ * adjusts the growth factor instead, which V8 reads whenever it grows the semi-spaces after a collection. Does nothing
+ * if the process was started with an explicit size.
  */
 export function keepYoungGenerationSmall(): void {
   if (/semi[-_]space/.test([...process.execArgv, process.env['NODE_OPTIONS']].join(' '))) return;
@@ -58,9 +58,9 @@ function youngBytes(): number {
 }
 
 /**
- * Node.js 20 optimises a function after some ten thousand calls, and a node runs hundreds of small ones once for each
- * entry of the log: it was half as fast for its first minute of work. Later versions have a quicker tier in between,
- * and do not know this flag. Does nothing if the process was started with a budget.
+ * Lowers the JIT threshold on Node.js 20, which optimizes a function only after about ten thousand calls. A node calls
+ * hundreds of small functions once per log entry, so it would run at half speed for its first minute. Later versions
+ * have an intermediate tier and lack this flag. Does nothing if the process was started with an explicit budget.
  */
 export function optimiseEarly(): void {
   if (process.execArgv.some((option) => option.startsWith('--interrupt-budget='))) return;
@@ -69,20 +69,20 @@ export function optimiseEarly(): void {
 
 const LOOK_MS = 8000;
 /**
- * A process is busy where it takes this share of a processor between two looks, and half of the most that it took
- * in this burst; or where it grows by so much. A forced collection also discards optimised code, which slows
- * a node by a third for some seconds: one with steady work would feel that, one at half of its peak does not.
+ * A process is busy if its CPU share between two samples exceeds both this value and half of the burst's peak, or if it
+ * grows by `BUSY_BYTES`. A forced collection also discards optimized code, which slows a node by a third for a few
+ * seconds. That would hurt under steady load, but not at half of the peak.
  */
 const BUSY_SHARE = 0.1;
 const BUSY_BYTES = 16 * 1024 * 1024;
-/** Counted from the last busy one. The later collection finds what time-outs have released since the first. */
+/** The numbers of quiet samples after which to collect. The second collection frees what timeouts have released. */
 const COLLECTING_LOOKS = [2, 5];
-/** A collection holds the event loop for up to a millisecond a megabyte: larger heaps are left to V8. */
+/** A collection blocks the event loop for up to a millisecond per megabyte, so larger heaps are left to V8. */
 const COLLECTED_HEAP_BYTES_MAX = 2 * HEAP_BYTES;
 
 /**
- * Gives back the memory of a burst within a minute. V8 collects old garbage when new garbage needs the space, which
- * takes minutes in a process that has little to do.
+ * Releases the memory of a burst within a minute. V8 collects old garbage only when it needs the space, which takes
+ * minutes in a mostly idle process.
  */
 export function collectAfterBursts(lookMs = LOOK_MS): void {
   const bursts = new Bursts();
@@ -95,12 +95,12 @@ export function collectAfterBursts(lookMs = LOOK_MS): void {
   }, lookMs).unref();
 }
 
-/** Tells when a burst of work is over. */
+/** Detects the end of a burst of work. */
 export class Bursts {
   private peakShare = 0;
   private quietLooks = 0;
 
-  /** Takes the share of a processor and the growth since the last look; true where it is time to collect. */
+  /** Records the CPU share and memory growth since the last sample. Returns true if it is time to collect. */
   look(share: number, grownBytes: number): boolean {
     this.peakShare = Math.max(this.peakShare, share);
     const isBusy = share > Math.max(BUSY_SHARE, this.peakShare / 2) || grownBytes > BUSY_BYTES;
@@ -116,22 +116,22 @@ function usage(): { readonly processorMs: number; readonly bytes: number } {
   return { processorMs: (user + system) / 1000, bytes: heapBytes + otherBytes };
 }
 
-/** Observers hear of collections only between turns: in one long turn the young generation may double several times. */
+/** GC observers run only between event loop iterations, so the young generation may have doubled several times. */
 function collect(): void {
   if (youngBytes() > 3 * HALF_BYTES && process.features.inspector) void collectAndShrink();
   else collectAndCompact();
 }
 
-/** Only the inspector can ask for a collection that shrinks the young generation. It takes twice as long. */
+/** Only the inspector can request a collection that shrinks the young generation. It takes twice as long. */
 async function collectAndShrink(): Promise<void> {
   const { Session } = await import('node:inspector');
   const session = new Session();
   session.connect();
-  // To disconnect while the inspector is still answering would never return.
+  // Disconnecting inside the inspector's callback would hang.
   session.post('HeapProfiler.collectGarbage', () => setImmediate(() => session.disconnect()));
 }
 
-/** Without compaction the few objects that outlive a burst keep all of its pages. */
+/** Without compaction, the few objects that outlive a burst keep all of its pages allocated. */
 function collectAndCompact(): void {
   setFlagsFromString('--expose-gc');
   setFlagsFromString('--compact-on-every-full-gc');
