@@ -1,6 +1,6 @@
 import { type Command, Option } from 'commander';
 
-/** A subcommand named by a key also answers to these verbs, unless its family uses them for something else. */
+/** Aliases for subcommand names. An alias is skipped if the command family already uses that verb. */
 const VERBS: Readonly<Record<string, readonly string[]>> = {
   create: ['add'],
   list: ['ls'],
@@ -17,12 +17,12 @@ const VERBS: Readonly<Record<string, readonly string[]>> = {
   attempts: ['deliveries'],
 };
 
-/** The alias of a flag, and the value that it stands for if it takes none. */
+/** The alias of a flag, and its implied value if the alias takes none. */
 type Alias = readonly [flags: string, value?: string];
 
 const POSITIONS: readonly Alias[] = [['-s, --start-after <id>'], ['--since <time>'], ['--from-now', 'end']];
 
-/** A command with the flag in a key also accepts these, unless it uses them for something else. */
+/** Aliases for flags. An alias is skipped if the command already has that flag. */
 const FLAGS: Readonly<Record<string, readonly Alias[]>> = {
   '-n, --namespace <glob>': [['--glob <glob>']],
   '--glob <glob>': [['-n, --namespace <glob>']],

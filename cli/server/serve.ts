@@ -20,7 +20,7 @@ import { readTextFile } from '../io/text-file.js';
 import { collectAfterBursts, keepHeapBounded, keepYoungGenerationSmall, optimiseEarly } from './heap.js';
 import { stopRequest } from './stop-requests.js';
 
-/** `flotilla serve`: its options are the table of src/node/config; its action ends the process. */
+/** `flotilla serve`: runs a node, then exits the process. Its options are defined in src/node/config. */
 export function serveCommand(): Command {
   const command = new Command('serve').description('start a server (the default command)');
   for (const name of OPTION_NAMES) command.addOption(commanderOption(name));
@@ -52,7 +52,7 @@ function commanderOption(name: OptionName): Option {
     default: shown = defaultInWords,
   } = optionOf(name);
   const flags = `${short === undefined ? '' : `-${short}, `}--${name}${argument === undefined ? '' : ` <${argument}>`}`;
-  // The defaults are not commander's: it couldn't tell them from a flag, which beats the environment.
+  // Defaults are not passed to commander, or they would look like flags and override the environment.
   const option = new Option(flags, shown === undefined ? summary : `${summary} (default: ${shown})`).helpGroup(
     `${group}:`,
   );
@@ -73,7 +73,7 @@ function flagsOf(command: Command): Flags {
   return flags;
 }
 
-/** Kubernetes and systemd provide secrets as read-only files of root that the service's group can read. */
+/** Kubernetes and systemd provide secrets as root-owned, group-readable files (0440), so treat those as private. */
 function modeOf(path: string): number {
   const { mode, uid } = statSync(path);
   return uid === 0 && (mode & 0o777) === 0o440 ? 0o400 : mode;
@@ -93,7 +93,7 @@ async function serve(flags: Flags): Promise<number> {
     collectAfterBursts();
     return runServer(resolution.config, async (...parts) => {
       const { startNode } = await import('../../src/node/node-supervisor.js');
-      // After the import: optimising the module loader would waste CPU time.
+      // Runs after the import, because optimizing the module loader would waste CPU time.
       optimiseEarly();
       return startNode(...parts);
     });
@@ -102,20 +102,20 @@ async function serve(flags: Flags): Promise<number> {
   return EXIT.usage;
 }
 
-/** What this needs of a node that has started. */
+/** The parts of a running node that this command uses. */
 type StartedNode = Pick<RunningNode, 'stop' | 'stopped' | 'renewCertificates'>;
 
 export type StartNode = (config: ServerConfig, logging: Logging, metrics: Metrics) => Promise<StartedNode>;
 
-/** A node that is asked to stop while it still starts gets this long to come up, so that it can close in order. */
+/** If a stop is requested during startup, the node gets this long to finish starting, so it can shut down cleanly. */
 const START_GRACE_MS = 2_000;
 
-/** Time that a stop may take beyond LIMITS.shutdownMs, within which the node itself promises to stop. */
+/** Extra time for a shutdown beyond `LIMITS.shutdownMs`, the node's own deadline. */
 const STOP_SLACK_MS = 1_000;
 
 /**
- * Runs one node until it is asked to stop, and returns the exit code. The
- * caller ends the process with it: whatever still runs then is not waited for.
+ * Runs one node until a stop is requested, and returns the exit code. The caller then exits the process without waiting
+ * for remaining work.
  */
 export async function runServer(config: ServerConfig, start: StartNode): Promise<number> {
   const { createLogging, createMetrics } = await import('../../src/telemetry/index.js');
@@ -146,14 +146,14 @@ export async function runServer(config: ServerConfig, start: StartNode): Promise
   return code;
 }
 
-/** `stopping`: the reason, when it comes. */
+/** `stopping` resolves with the reason when a stop is requested. */
 async function runNode(logging: Logging, stopping: Promise<string>, starting: Promise<StartedNode>): Promise<number> {
   const log = logging.logger('node');
   let node: StartedNode | undefined;
   try {
     node = await Promise.race([starting, stopping.then(() => sleep(START_GRACE_MS, undefined))]);
   } catch (error) {
-    // On a terminal the line below says the same.
+    // On a terminal, the log line would duplicate the error message below.
     const fields = fieldsOf(error);
     if (!('reason' in fields && process.stdout.isTTY)) logging.fatal(fields, 'the node could not start');
     tellError(explainStartFailure(error));
@@ -176,14 +176,14 @@ async function runNode(logging: Logging, stopping: Promise<string>, starting: Pr
   }
 }
 
-/** The node ended by itself, which it does only where going on could break a promise. */
+/** Reports that the node stopped itself, which it does only if continuing could violate a guarantee. */
 function failed(logging: Logging, error: unknown): number {
   logging.fatal(fieldsOf(error), 'the node stopped');
   tellError(`the node stopped: ${messageOf(error ?? 'unknown reason')}`);
   return EXIT.failed;
 }
 
-/** What has a message for people needs no stack trace: it is no defect of ours. */
+/** Returns the log fields for an error. Expected errors are logged without a stack trace. */
 function fieldsOf(error: unknown): Record<string, unknown> {
   return error instanceof FlotillaError || codeOf(error) !== undefined ? { reason: messageOf(error) } : { error };
 }
@@ -192,7 +192,7 @@ function codeOf(error: unknown): unknown {
   return error instanceof Error && 'code' in error ? error.code : undefined;
 }
 
-/** A defect leaves the state unknown: nothing may be acknowledged from it, so the process ends at once. */
+/** Exits immediately on an uncaught exception, because the state is unknown and nothing more may be acknowledged. */
 function endOnDefects(logging: Logging): void {
   process.on('uncaughtException', (error: unknown) => {
     logging.fatal({ error }, 'an internal error stopped the node');
@@ -202,8 +202,8 @@ function endOnDefects(logging: Logging): void {
 }
 
 /**
- * logrotate sends SIGHUP for a new file, and what renews certificates does; a closing terminal sends it, too, and then
- * means the node.
+ * Returns a SIGHUP handler that reopens the log file and reloads certificates, as logrotate and renewal tools expect.
+ * Returns undefined on a terminal, where SIGHUP means that the terminal has closed and the node should stop.
  */
 function renewOnHangUp(
   { logDestination, ownCertificate }: ServerConfig,

@@ -19,7 +19,7 @@ interface SeedRange {
   readonly last: number;
 }
 
-/** `flotilla sim`: the whole server on simulated disks, networks and clocks. */
+/** `flotilla sim`: runs the whole server on simulated disks, networks and clocks. */
 export function simCommand(): Command {
   const command = environmentCommand('sim', 'test the server on simulated disks, networks and clocks', HELP)
     .option('--seed <n>', 'run one seed; the same seed always gives the same history')
@@ -44,7 +44,7 @@ export interface SimulateOptions extends SeedRange {
   readonly output: Pick<Output, 'write' | 'flush' | 'closed'>;
 }
 
-/** Runs all seeds, whatever the ones before have found. Resolves to the number of those that found something. */
+/** Runs all seeds, even after a failure. Resolves to the number of seeds that failed. */
 export async function simulate(
   { first, last, steps, json, output }: SimulateOptions,
   run: (options: RunOptions) => Promise<Outcome>,
@@ -65,7 +65,7 @@ export async function simulate(
       const { figures, traceHash, steps: ran } = await run({ seed, steps });
       addFigures(total, figures);
       ranSteps += ran;
-      // The keys are a contract, here and below.
+      // The JSON keys here and below are a stable interface.
       if (json) await print(output, `${JSON.stringify({ seed, steps: ran, traceHash, figures })}\n`);
     } catch (error) {
       if (!(error instanceof SimulationFailure)) throw error;
@@ -76,7 +76,7 @@ export async function simulate(
       await print(output, json ? `${JSON.stringify(found)}\n` : `${message}\n\n`);
     }
     ranSeeds++;
-    // Now and then it tells how far a long run is.
+    // Report progress periodically during a long run.
     if (seed === last || performance.now() - toldMs < PROGRESS_MS) continue;
     toldMs = performance.now();
     note(summary());
@@ -100,7 +100,7 @@ function seedsOf(settings: Settings): SeedRange {
   );
 }
 
-/** Table labels for the figures whose JSON keys are not self-explanatory. */
+/** Table labels for the statistics whose JSON keys are not self-explanatory. */
 const LABELS: Readonly<Record<string, string>> = {
   retentions: 'retention records',
   cuts: 'log compactions',

@@ -2,22 +2,19 @@ import { readFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { EXIT } from '../io/output.js';
 
-/** How often a node that npm started looks whether npm is still there. */
+/** How often a process started by npm checks whether npm is still running. */
 const PARENT_CHECK_MS = 500;
 
-/**
- * A terminal sends Ctrl-C to npm and to the node, and npm hands it on: the same signal again within this time is not a
- * second wish.
- */
+/** A terminal sends Ctrl-C to both npm and the node, and npm forwards it. Signals within this time count as one. */
 export const FORWARDED_SIGNAL_MS = 250;
 
-/** Whether the command cleans up and exits by itself when npm is gone. */
+/** Whether the command handles npm's exit itself, with a clean shutdown. */
 let handlesStop = false;
 
 /**
- * Resolves, with the reason in words, when something asks a server to stop: SIGTERM and SIGINT alike, SIGHUP (unless
- * `onHangUp` takes it), and the end of the launcher: its IPC channel closes, or npm is no longer the parent. A second
- * signal ends the process at once, with 128 + its number.
+ * Resolves with a reason when a stop is requested: on SIGTERM, SIGINT, SIGHUP (unless `onHangUp` handles it), or when
+ * the launcher exits, which closes its IPC channel or changes the parent process. A second signal exits immediately
+ * with code 128 plus the signal number.
  */
 export function stopRequest(onHangUp?: () => void): Promise<string> {
   handlesStop = true;
@@ -39,20 +36,20 @@ export function stopRequest(onHangUp?: () => void): Promise<string> {
   });
 }
 
-/** How long a command that was interrupted waits for what is under way … */
+/** How long an interrupted command waits for in-flight work. */
 const INTERRUPTED_MS = 2000;
-/** … and to end, whatever holds it up. */
+/** How long after an interrupt the process is forced to exit. */
 const ENDED_MS = 3000;
 
 /**
- * Calls `stop` at the first Ctrl-C. A reader that has stalled may keep the command from its end: a second Ctrl-C, or
- * some time, ends it all the same.
+ * Calls `stop` on the first Ctrl-C. A stalled reader can keep the command from finishing, so a second Ctrl-C or a
+ * timeout forces the exit.
  */
 export function onInterrupt(stop: () => void, exitCode: number): void {
   let firstMs: number | undefined;
   process.on('SIGINT', () => {
     const nowMs = performance.now();
-    // npx hands on the Ctrl-C that the terminal has sent us already.
+    // npx forwards the Ctrl-C that the terminal has already delivered.
     if (firstMs !== undefined && nowMs - firstMs > FORWARDED_SIGNAL_MS) process.exit(exitCode);
     if (firstMs !== undefined) return;
     firstMs = nowMs;
@@ -61,7 +58,7 @@ export function onInterrupt(stop: () => void, exitCode: number): void {
   });
 }
 
-/** Runs `work`. Ctrl-C aborts `stop`; then it waits for what is under way, and only for a while. */
+/** Runs `work`. Ctrl-C aborts `stop`, after which in-flight work gets a short grace period. */
 export async function untilInterrupted(stop: AbortController, work: () => Promise<void>): Promise<void> {
   const late = new Promise<void>((resolve) => {
     onInterrupt(() => {
@@ -72,7 +69,7 @@ export async function untilInterrupted(stop: AbortController, work: () => Promis
   await Promise.race([work(), late]);
 }
 
-/** A client command ends with the npm that started it, as by the SIGTERM that npm's shell keeps to itself. */
+/** Exits a client command when the npm that started it exits, because npm's shell does not forward SIGTERM. */
 export function endWithNpm(): void {
   if (!startedByNpm()) return;
   watchParent(() => {
@@ -91,8 +88,8 @@ function startedByNpm(): boolean {
 }
 
 /**
- * npm hands SIGTERM on to a shell, which may not, and which outlives a killed
- * npm: so the parent's parent is watched too, where the system tells (Linux).
+ * npm forwards SIGTERM to a shell, which may not pass it on and outlives a killed npm. On Linux, the grandparent
+ * process is therefore watched too.
  */
 function watchParent(onGone: () => void): void {
   const first = lineage();
@@ -108,13 +105,13 @@ function lineage(): string {
   return `${process.ppid} ${parentOf(process.ppid)}`;
 }
 
-/** Field 4 of /proc/PID/stat; the name in field 2 may hold spaces. */
+/** Returns field 4 of /proc/PID/stat. The process name in field 2 may contain spaces. */
 function parentOf(pid: number): string {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
     return stat.slice(stat.lastIndexOf(')') + 2).split(' ')[1] ?? '';
   } catch {
-    // No such system file, or the parent is just gone: its own id tells the rest.
+    // There is no /proc, or the parent has just exited, which `process.ppid` will reveal.
     return '';
   }
 }

@@ -5,7 +5,7 @@ import { addFilterOptions, filterOf, termsOf } from '../io/filter-options.js';
 import { clientCommand, listingCommand, Settings, withClient, withReader } from '../io/options.js';
 import { printResult, tableOf } from '../io/output.js';
 
-/** `flotilla channel …`: filters that have a name on a stream. */
+/** `flotilla channel …`: manages channels, the named filters of a stream. */
 export function channelCommand(): Command {
   return new Command('channel')
     .description('create, list, show and delete channels (named filters)')

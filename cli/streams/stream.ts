@@ -28,7 +28,7 @@ import { clientCommand, listingCommand, Settings, withClient, withReader } from 
 import { note, printResult, tableOf, warn, withProgress } from '../io/output.js';
 import { readTextFile } from '../io/text-file.js';
 
-/** `flotilla stream …`: which streams there are, what they hold, how much is kept, and what events have to be. */
+/** `flotilla stream …`: manages streams, their retention and their schemas. */
 export function streamCommand(): Command {
   return new Command('stream')
     .description('create, list, show, configure and delete streams')
@@ -136,7 +136,7 @@ function deleteCommand(): Command {
   });
 }
 
-/** Ends the command unless somebody says that it is meant. */
+/** Requires --yes or an interactive confirmation, and otherwise ends the command. */
 async function requireConsent(settings: Settings, question: string): Promise<void> {
   if (settings.flag('yes')) return;
   if (!process.stdin.isTTY) settings.missing('yes', ': deletion is permanent');
@@ -233,7 +233,7 @@ function writerOf(settings: Settings): string | null | undefined {
   return name;
 }
 
-/** Undefined where the option is not given. */
+/** Parses a retention limit. Returns undefined if the option is not given, and null for no limit. */
 function boundOf(
   settings: Settings,
   name: (typeof BOUNDS)[number],

@@ -6,11 +6,11 @@ export const Session = createContext<Identity>({ permissions: [] });
 
 /** These checks decide only what to show. The server authorizes every request. */
 export interface Rights {
-  /** Allowed on all namespaces of the stream. Without a stream: on the whole cluster. */
+  /** Whether the action is allowed on all namespaces of the stream or, without a stream, of the whole cluster. */
   all(action: Action, stream?: string): boolean;
-  /** Allowed on some namespaces of the stream. Without a stream: of any stream. */
+  /** Whether the action is allowed on some namespaces of the stream or, without a stream, of any stream. */
   some(action: Action, stream?: string): boolean;
-  /** Like `some`, for a consumer group. Without a name: for any group. */
+  /** Like `some`, for the named consumer group or, without a name, for any consumer group. */
   group(action: Action, stream?: string, name?: string): boolean;
 }
 

@@ -20,11 +20,11 @@ const STATUSES = {
   paused: { tone: 'neutral', label: 'Paused' },
 } as const;
 
-/** Give this component a key that changes with its properties. */
+/** Give this component a `key` that changes with its props. */
 export function LiveEvents({ stream, filter }: { stream: string; filter: ReadQuery }): VNode {
   const [tail] = useState(() => new Tail(stream, filter));
   const [isPaused, setPaused] = useState(false);
-  // Browsers allow six connections to a host, so a hidden tab releases its own.
+  // Browsers allow only six connections per host, so a hidden tab closes its connection.
   const isActive = useStore(pageVisible) && !isPaused;
   useEffect(() => (isActive ? tail.follow() : undefined), [tail, isActive]);
   const { rows, skipped, hasGap, connection } = useStore(tail.state);

@@ -16,9 +16,9 @@ const CHARACTERS_PER_SECOND = 8_000_000;
 export interface TailState {
   /** Newest first. */
   readonly rows: readonly EventRow[];
-  /** Events that were received but never shown. */
+  /** The number of events that were received but never shown. */
   readonly skipped: number;
-  /** An unknown number of events was not even received. */
+  /** Whether an unknown number of events was skipped without being received. */
   readonly hasGap: boolean;
   readonly connection: 'connecting' | 'live' | 'reconnecting' | ApiError;
 }
@@ -39,7 +39,7 @@ export class Tail {
     this.filter = filter;
   }
 
-  /** Starts, or resumes after the last event. Returns a function that stops. */
+  /** Starts following, or resumes after the last event. Returns a function that stops following. */
   follow(): () => void {
     const controller = new AbortController();
     const timer = setInterval(() => this.flush(), RENDER_MS);

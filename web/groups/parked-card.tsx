@@ -97,7 +97,7 @@ export function ParkedCard({ path, count }: { path: Named; count: number }): VNo
 }
 
 function ParkedActions({ path, selected }: { path: Named; selected: string[] }): VNode {
-  // To the API, no ids means all events. An empty selection must never be sent.
+  // The API treats an empty list of ids as all events, so an empty selection must never be sent.
   const isEmpty = selected.length === 0;
   const replay = async (copyId?: string[]): Promise<string> => {
     const { count } = await dataOf(api.POST(`${PARKED}/replay`, { params: { path, query: { copyId } } }));

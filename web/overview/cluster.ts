@@ -14,7 +14,7 @@ export interface Cluster {
   /** Undefined until the cluster has formed. */
   readonly activity: Activity | undefined;
   readonly nodes: readonly ClusterNode[];
-  /** Streams were unavailable in two samples in a row, which an ordinary election does not cause. */
+  /** Whether streams were unavailable in two consecutive samples, which an ordinary election does not cause. */
   readonly hasOutage: boolean;
   readonly history: readonly (Traffic & { readonly atMs: number })[];
 }

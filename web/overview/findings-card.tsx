@@ -12,7 +12,7 @@ import { type ClusterNode, healthOf } from './cluster.js';
 const CHECK_MS = 60_000;
 const SHOWN_FINDINGS = 50;
 
-/** The checks make every node do some work, so they run rarely, and when a node's health changes. */
+/** The checks put load on every node, so they run only at long intervals and when a node's health changes. */
 export function useFindings(nodes: readonly ClusterNode[]): Query<readonly Finding[]> {
   const unhealthy = nodes.filter((node) => healthOf(node).tone !== 'good').length;
   return useQuery(

@@ -3,7 +3,7 @@ import { type ClusterNode, healthOf } from './cluster.js';
 
 const RING_RADIUS = 82;
 
-/** The nodes on a ring. The arc around each node is its share of the stream leaders. */
+/** Draws the nodes in a circle. The arc around each node is its share of the stream leaders. */
 export function Topology({ nodes }: { nodes: readonly ClusterNode[] }): VNode {
   const leaders = nodes.reduce((sum, { ledStreams }) => sum + ledStreams, 0);
   const radius = nodes.length === 1 ? 0 : RING_RADIUS;

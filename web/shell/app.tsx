@@ -19,7 +19,7 @@ import { Sidebar } from './sidebar.js';
 const HEARTBEAT_MS = 3000;
 const HEARTBEAT_TIMEOUT_MS = 10_000;
 
-/** Null if a login is required. Polling this also detects a lost node and a revoked session. */
+/** Returns null if a login is required. Polling this also detects an unreachable node and a revoked session. */
 async function loadIdentity(signal: AbortSignal): Promise<Identity | null> {
   try {
     return await dataOf(

@@ -7,7 +7,7 @@ import { href, navigate, type Route, useRoute } from '../state/route.js';
 import { Icon, type IconName } from '../ui/icon.js';
 import { toggleTheme } from './theme.js';
 
-/** The Streams page can search the rest. */
+/** The maximum number of streams in the selector. The others can be found on the Streams page. */
 const SELECTABLE_STREAMS = 200;
 
 export function Sidebar({ streams }: { streams: readonly StreamSummary[] }): VNode {

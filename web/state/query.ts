@@ -15,7 +15,7 @@ export function refresh(): void {
   revision.set(revision.value + 1);
 }
 
-/** After a transient failure, both are set: the last data stays on the page. */
+/** After a transient failure, both fields are set, so that the last data stays on the page. */
 export interface Query<Data> {
   readonly data?: Data;
   readonly error?: ApiError;

@@ -1,6 +1,6 @@
 type Area = 'localStorage' | 'sessionStorage';
 
-/** Browsers that block site data throw on any access. The console then forgets its state on reload. */
+/** Browsers that block site data throw on any access. The console then loses its state on reload. */
 function open(area: Area): Storage | undefined {
   try {
     return window[area];
@@ -9,7 +9,7 @@ function open(area: Area): Storage | undefined {
   }
 }
 
-/** Several clusters can share one origin behind a proxy. */
+/** Keys include the path, because several clusters can share one origin behind a proxy. */
 const keyOf = (name: string): string => `flotilla:${location.pathname}:${name}`;
 
 export function loadItem(area: Area, name: string): string | undefined {
