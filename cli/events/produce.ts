@@ -52,7 +52,6 @@ export function produceCommand(): Command {
       followLeader: false,
       // Interactive use should fail fast, but a long input should survive a restart of the whole cluster.
       timeoutMs: job.source === 'arguments' ? PROMPT_TIMEOUT_MS : LIMITS.clientTimeoutMs,
-      // Event size limits are left to the node.
     });
     process.exitCode = await new ProduceRun(client, job).run();
   });

@@ -42,8 +42,8 @@ export class BodyMemory {
 }
 
 /**
- * The memory that one body holds. Methods return a promise if the body must wait. It rejects if the wait is aborted or
- * the budget turns the request away.
+ * The memory that one body holds. Methods return a promise if the body must wait, which may reject with
+ * TOO_MANY_REQUESTS or CANCELLED.
  */
 export class BodyShare {
   private readonly budgets: readonly Budget[];
