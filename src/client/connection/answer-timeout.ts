@@ -3,8 +3,8 @@ import type { FirstContact } from './first-contact.js';
 import type { Hosts } from './hosts.js';
 
 /**
- * How long a node may take for an answer before another one is asked. Three times as long, for a while, after as many
- * in a row have taken longer as there are: then it is the network that is slow, or every node.
+ * How long to wait for a node's response before trying another node. Triples temporarily after as many consecutive
+ * timeouts as there are hosts, because then the network or the whole cluster is slow.
  */
 export class AnswerTimeout {
   private readonly hosts: Pick<Hosts, 'all'>;
@@ -23,17 +23,17 @@ export class AnswerTimeout {
     return Math.max(usualMs, this.firstContact?.minTimeoutMs ?? 0);
   }
 
-  /** The same for what only a leader can say: where that is lost, there is another one by then. */
+  /** The timeout for responses that need a leader. It is long enough for a failed leader to be replaced. */
   get leaderMs(): number {
     return this.ms * 1.5;
   }
 
-  /** A node has answered in time: it is not the network that is slow. */
+  /** Records a timely response, which shows that the network is not slow. */
   answered(): void {
     if (performance.now() >= this.lengthenedUntilMs) this.tooSlow = 0;
   }
 
-  /** A node was given up after this time. */
+  /** Records that an attempt failed after `waitedMs` without a response. */
   gaveUpAfter(waitedMs: number): void {
     if (waitedMs < this.ms) return;
     this.tooSlow++;

@@ -5,9 +5,9 @@ import { type AttemptOptions, Attempts, type ClientContext } from './attempts.js
 import { type CallOptions, linkSignals, signalOf } from './signals.js';
 
 export interface AskOptions extends AttemptOptions {
-  /** How long one attempt at a change may take; default: as long as the call has time. */
+  /** The timeout of a single write attempt. Default: the call's remaining time. */
   readonly attemptMs?: number;
-  /** Whether it goes on after a failure that the table of errors calls final. */
+  /** Whether to retry after an error that is not normally retryable. */
   readonly goesOn?: (failure: FlotillaError, waitedMs: number) => boolean;
   /** A feature that the request uses. The request is never sent to a node that is older than `since`. */
   readonly feature?: string | undefined;
@@ -18,12 +18,14 @@ export interface AskOptions extends AttemptOptions {
 /** The highest cluster version that each release supports. Earlier releases do not report one. */
 const CLUSTER_VERSIONS = { '0.2.0': 4, '0.3.0': 5 } as const;
 
-/** To ask twice is to ask once: a change whose outcome is unknown is asked for again. */
+/** Marks a call as idempotent, so it is retried after an unknown outcome. */
 export function repeatable(options: CallOptions): AskOptions {
   return { signal: signalOf(options), goesOn: ({ uncertain }) => uncertain };
 }
 
-/** Makes a call with one answer at one node after another: a change that was begun is never asked for twice. */
+/**
+ * Makes a unary call, failing over from node to node. By default, a write that may have taken effect is not retried.
+ */
 export async function askInTurn<Service extends RpcService, Name extends MethodNames<Service, false, false>>(
   context: ClientContext,
   service: Service,
@@ -51,8 +53,8 @@ export async function askInTurn<Service extends RpcService, Name extends MethodN
 }
 
 /**
- * A change that was sent to a node which is silent could neither be given up nor asked for elsewhere: so it goes to one
- * that has just answered.
+ * Checks that the node responds before a write is sent to it. A write sent to an unresponsive node would have an
+ * unknown outcome, and could not be retried on another node.
  */
 export async function requireAnswer(
   context: ClientContext,
@@ -70,7 +72,7 @@ export async function requireAnswer(
     const cause = toFlotillaError(error);
     if (cause.uncertain)
       throw new FlotillaError('UNREACHABLE', `${address} is not responding: ${cause.message}`, { cause });
-    // That is an answer, too, and what is asked for may need no credential.
+    // UNAUTHENTICATED still proves that the node responds, and the actual request may not need a credential.
     if (cause.code !== 'UNAUTHENTICATED' || feature !== undefined) throw cause;
   }
   attempts.contact();

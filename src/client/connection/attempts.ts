@@ -7,10 +7,10 @@ import type { Hosts } from './hosts.js';
 import type { IncarnationPin } from './incarnation-pin.js';
 import { pause, requireUnstopped } from './signals.js';
 
-/** What all calls of a client share. */
+/** The state shared by all calls of a client. */
 export interface ClientContext {
   readonly hosts: Hosts;
-  /** The cluster that was met first: another one is refused. */
+  /** Pins the first cluster that the client contacted. Nodes of any other cluster are rejected. */
   readonly cluster: ClusterPin;
   /** @internal Its type would pull grpc-js into the published declarations. */
   readonly pool: ConnectionPool;
@@ -19,9 +19,9 @@ export interface ClientContext {
   readonly followLeader: boolean;
   readonly compression?: boolean;
   readonly deprecated?: DeprecatedClientOptions;
-  /** A call fails after this time without getting any further … */
+  /** A call fails after this long without progress. */
   readonly timeoutMs: number;
-  /** … and after this one where no node has answered at all. */
+  /** Applies instead of `timeoutMs` if no node has responded yet. */
   readonly connectTimeoutMs: number;
   /** Aborted when the client is closed. */
   readonly closing: AbortSignal;
@@ -31,32 +31,29 @@ export interface ClientContext {
 }
 
 export interface AttemptOptions {
-  /** The call has no effect: it is made again also where it is not known what became of it. */
+  /** The call has no side effects, so it is retried even after an unknown outcome. */
   readonly isRead?: boolean;
-  /** Ends the call, beside the client's closing. */
+  /** Cancels the call, as does closing the client. */
   readonly signal?: AbortSignal | undefined;
-  /** Also ends the call: aborted when the application leaves an iteration. */
+  /** Also cancels the call. Aborted when the application exits an iteration early. */
   readonly stop?: AbortSignal | undefined;
 }
 
-/** What a call makes of a failure where the table of errors does not say it. */
+/** Overrides the default retry policy for one failure. */
 export interface Leniency {
-  /** The failure is not final, though the table says so. */
+  /** Retry even though the error is not normally retryable. */
   readonly goesOn?: boolean;
-  /** Time does not make it final either. */
+  /** Keep retrying past the call's timeout. */
   readonly isEndless?: boolean;
-  /** The call may rightly have had nothing to tell for long: its time runs from its first failure on. */
+  /** The call may legitimately be idle for a long time, so its timeout starts at the first failure. */
   readonly mayIdle?: boolean;
 }
 
-/**
- * The pause before the next attempt: doubles with each failure in a row, with jitter, so that the clients of a node
- * that went away don't return in step.
- */
+/** Exponential backoff. Jitter keeps the clients of a failed node from all reconnecting at the same time. */
 export class BackOff {
   failuresInRow = 0;
 
-  /** Counts a failure and says how long to wait after it, in milliseconds. */
+  /** Records a failure and returns the delay before the next attempt, in milliseconds. */
   nextMs(): number {
     const full = Math.min(LIMITS.clientBackoffMaxMs, LIMITS.clientBackoffMinMs * 2 ** Math.min(this.failuresInRow, 10));
     this.failuresInRow++;
@@ -69,29 +66,29 @@ export class BackOff {
 }
 
 /**
- * The attempts of one call, at one node after another: the one place where it is decided, by the table of errors, what
- * is tried again, where, when, and for how long.
+ * The retry state of one call. Decides from the error code whether to retry, on which node, after what delay and for
+ * how long. All calls share this policy.
  */
 export class Attempts {
-  /** The node to ask now. */
+  /** The node for the current attempt. */
   address: string;
   private readonly context: ClientContext;
   private readonly options: AttemptOptions;
   private readonly backOff = new BackOff();
   private readonly answerTimeout: AnswerTimeout;
   private lastProgressMs = performance.now();
-  /** Since when there are failures, after the last progress, that time makes final. */
+  /** When the timeout started to run for the failures since the last progress. */
   private runsOutSinceMs: number | undefined;
-  /** Time does not make the last failure final. */
+  /** Whether the last failure is retried without a time limit. */
   private isEndless = false;
-  /** When the node was asked that has not answered. */
+  /** When the current attempt started. Undefined once the node has responded. */
   private askedMs: number | undefined = performance.now();
   private answered = false;
-  /** What says most of why there was no success so far. */
+  /** The most informative error so far, which is reported if the call times out. */
   private reason: FlotillaError | undefined;
-  /** An attempt at a change that may have taken effect. Later refusals say nothing of it. */
+  /** The error of a write attempt that may have taken effect. Later rejections do not rule that out. */
   private doubt: FlotillaError | undefined;
-  /** The addresses at which another cluster has answered since this client's cluster last did. */
+  /** The addresses at which another cluster has responded since this client's cluster last did. */
   private foreign: Set<string> | undefined;
 
   constructor(context: ClientContext, options: AttemptOptions) {
@@ -102,28 +99,30 @@ export class Attempts {
     this.throwIfStopped();
   }
 
-  /** How long the node that is asked now may take, before another one is asked; or so many `times` as long. */
+  /**
+   * How long to wait for the current node before trying another: `times` the response timeout, capped at the call's
+   * remaining time.
+   */
   overdueMs(times = 1): number {
     return Math.ceil(Math.min(this.leftMs, times * this.answerTimeout.ms));
   }
 
   /**
-   * How long the node may take for a change: what is left of the call's time, or so many `times` the usual time of an
-   * answer. The last attempt gets that usual time, too. If it were cut short, a refusal would end as an unknown
-   * outcome.
+   * The timeout for a write attempt: the call's remaining time, capped at `times` the response timeout. Even the last
+   * attempt gets a full response timeout, because cutting it short would turn a rejection into an unknown outcome.
    */
   changeMs(times = Number.POSITIVE_INFINITY): number {
     const usualMs = this.answerTimeout.ms;
     return Math.ceil(Math.max(Math.min(this.leftMs, times * usualMs), Math.min(usualMs, this.patienceMs)));
   }
 
-  /** What is left of the call's time. */
+  /** The time remaining until the call times out. */
   private get leftMs(): number {
     if (this.isEndless) return Number.POSITIVE_INFINITY;
     return Math.max(1, (this.runsOutSinceMs ?? this.lastProgressMs) + this.patienceMs - performance.now());
   }
 
-  /** The node has answered. */
+  /** Records that the current node has responded. */
   contact(): void {
     this.answered = true;
     this.answerTimeout.answered();
@@ -131,7 +130,7 @@ export class Attempts {
     this.context.onConnected(this.address);
   }
 
-  /** The call got further: its time begins anew. Being let in again and again is no progress. */
+  /** Records progress, which restarts the call's timeout. Merely reconnecting does not count as progress. */
   progress(): void {
     this.backOff.succeeded();
     this.reason = undefined;
@@ -148,7 +147,7 @@ export class Attempts {
     requireUnstopped(this.options.stop);
   }
 
-  /** After a failed attempt: waits, and chooses the next node. Throws where the failure is final. */
+  /** Handles a failed attempt: picks the next node and backs off. Throws if the call must not be retried. */
   async failed(
     failure: FlotillaError,
     { goesOn = false, isEndless: outlastsOutages = false, mayIdle = false }: Leniency = {},
@@ -156,7 +155,7 @@ export class Attempts {
     const { hosts, closing, pool, connectTimeoutMs } = this.context;
     const { isRead = false, signal, stop } = this.options;
     this.throwIfStopped();
-    // Another host may be of the right cluster, or of a version that knows the call.
+    // Another host may belong to the right cluster, or run a version that supports the call.
     const isForeign = failure.code === 'FOREIGN_NODE' && hosts.all.length > 1;
     if (!goesOn && !isForeign && !failure.retryable && !(isRead && failure.uncertain)) throw this.final(failure);
     if (!isRead && failure.uncertain) this.doubt = failure;
@@ -167,16 +166,16 @@ export class Attempts {
     }
     if (!isForeign && !isSilence(failure)) this.answered = true;
     if (this.reason === undefined || !isSilence(failure)) this.reason = failure;
-    // Further calls do not begin with it.
+    // Make later calls start with another host.
     if (isSilence(failure)) hosts.failed(this.address);
     const isEndless = outlastsOutages && !this.isClusterReplaced(failure);
-    // The time of an outage before it does not count: the node that is back may not be as far as the others yet.
+    // A preceding outage does not count against the timeout, because a restarted node may still be catching up.
     if (!isEndless) this.runsOutSinceMs ??= this.isEndless || mayIdle ? performance.now() : this.lastProgressMs;
     this.isEndless = isEndless;
     const { retryAfterMs = 0 } = failure;
     if (!isEndless && this.leftMs <= Math.max(1, retryAfterMs))
       throw this.final(isSilence(this.reason) ? unreachableError(hosts, this.reason, this.patienceMs) : this.reason);
-    // Each node has a rate limit of its own: it is not got round by asking the next one.
+    // Rate limits are per node. Stay on this node instead of evading its limit by switching to the next.
     if (retryAfterMs === 0) this.address = (isRead ? undefined : failure.leader) ?? hosts.after(this.address);
     await pause(Math.max(retryAfterMs, this.backOff.nextMs()), [closing, signal, stop]);
     this.throwIfStopped();
@@ -199,7 +198,10 @@ export class Attempts {
     return new FlotillaError('OUTCOME_UNKNOWN', message, { cause: failure });
   }
 
-  /** Short where the addresses may be wrong altogether: no node of this cluster was ever met, or one of another is. */
+  /**
+   * The call's time limit. The shorter connect timeout applies if the addresses may be wrong: no node of this cluster
+   * has ever responded, or a node of another cluster has.
+   */
   private get patienceMs(): number {
     const { cluster, pool, timeoutMs, connectTimeoutMs } = this.context;
     const isFound =
@@ -212,12 +214,12 @@ export function clientClosed(): FlotillaError {
   return new FlotillaError('CANCELLED', 'the client is closed');
 }
 
-/** No node has said anything: what one has answered before says more. */
+/** Whether the error means that no response arrived. Any error that a node returned earlier is more informative. */
 function isSilence({ code }: FlotillaError): boolean {
   return code === 'UNREACHABLE' || code === 'DEADLINE_EXCEEDED';
 }
 
-/** The error of a call that found no node. It reports the call's time limit in place of that of one attempt. */
+/** Builds the error for a call that reached no node. It reports the time limit of the call, not of one attempt. */
 export function unreachableError(hosts: Hosts, cause: unknown, limitMs: number): FlotillaError {
   const reason = messageOf(cause)
     .replace(/^.*can't be reached: /s, '')

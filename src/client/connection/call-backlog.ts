@@ -7,8 +7,8 @@ interface StreamCalls {
 }
 
 /**
- * Decides when multiplexed calls are sent, to limit those without a first answer. Each event stream has a reserve, so
- * one that does not answer cannot block the others.
+ * Limits the number of multiplexed calls that await their first response, and queues the rest. Each event stream has
+ * reserved slots, so an unresponsive stream cannot block the others.
  */
 export class CallBacklog {
   private readonly streams = new Map<string, StreamCalls>();
@@ -29,7 +29,7 @@ export class CallBacklog {
     return true;
   }
 
-  /** Passes on the calls that may be sent now. `send` returns false if the call has been cancelled. */
+  /** Dequeues the calls that may be sent now. `send` returns false if the call has been cancelled. */
   release(send: (call: MultiplexedCall) => boolean): void {
     for (const [stream, calls] of this.streams) {
       while (calls.waiting.length > 0 && this.hasRoom(calls)) {
@@ -43,7 +43,7 @@ export class CallBacklog {
     }
   }
 
-  /** A call that was sent has been answered or cancelled. */
+  /** Frees the slot of a sent call that has received a response or was cancelled. */
   settled(stream: string): void {
     const calls = this.streams.get(stream);
     if (calls !== undefined) calls.unanswered--;

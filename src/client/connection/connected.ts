@@ -1,8 +1,8 @@
 import type { FlotillaError } from '../../base/index.js';
 
 /**
- * Resolves when the connection of a call stands. Rejects with the call's own failure, which comes at once where nothing
- * listens there, or with UNREACHABLE when an attempt takes too long.
+ * Resolves when the call's connection is established. Rejects with the call's own error, which is immediate if the port
+ * is closed, or with UNREACHABLE after the timeout.
  */
 export async function connected(
   client: { waitForReady(timeoutMs: number): Promise<void> },
@@ -13,7 +13,7 @@ export async function connected(
     if (error !== undefined) throw error;
   });
   const ready = client.waitForReady(timeoutMs);
-  // Whichever loses the race may reject later: that is no news any more.
+  // The loser of the race may reject later. Avoid an unhandled rejection.
   failed.catch(() => undefined);
   ready.catch(() => undefined);
   await Promise.race([failed, ready]);

@@ -20,7 +20,7 @@ export type Lane = 'calls' | 'reads' | 'bulk' | 'appends';
 
 export type Connection = RpcClient<typeof proto.MultiplexServiceDefinition>;
 
-/** How soon a paused or disconnected node is noticed. */
+/** Keepalive settings, which determine how quickly a paused or disconnected node is detected. */
 export const KEEPALIVE = {
   keepaliveTimeMs: LIMITS.clientKeepaliveTimeMs,
   keepaliveTimeoutMs: LIMITS.clientKeepaliveTimeoutMs,
@@ -42,7 +42,7 @@ interface Slot {
   readonly connection: Connection;
   multiplexer?: Multiplexer;
   producers?: ProduceMultiplexer;
-  /** The node does not support multiplexing; it is not asked again before this time. */
+  /** Set if the node does not support multiplexing. Multiplexing is not tried again before this time. */
   plainUntilMs?: number;
 }
 
@@ -56,7 +56,7 @@ export class ConnectionPool {
     bulk: new Map(),
     appends: new Map(),
   };
-  /** Includes those that accept no new calls and still serve earlier ones. */
+  /** Includes multiplexers that accept no new calls but still serve earlier ones. */
   private readonly multiplexers = new Set<Multiplexer | ProduceMultiplexer>();
   private readonly clients = new Set<object>();
   private readonly closing = new AbortController();
@@ -76,7 +76,7 @@ export class ConnectionPool {
     return this.slot(address, lane).connection;
   }
 
-  /** False if the node recently turned out to be too old for it. */
+  /** Returns false if the node was recently found not to support multiplexing. */
   mayMultiplex(address: string, lane: Lane): boolean {
     const untilMs = this.lanes[lane].get(address)?.plainUntilMs;
     return untilMs === undefined || performance.now() >= untilMs;
@@ -90,7 +90,8 @@ export class ConnectionPool {
     const multiplexer = new Multiplexer(address, stream);
     slot.multiplexer = multiplexer;
     keepLearning(this.context, connection, stream);
-    // The timeout starts in the next turn, because the application may spend this one issuing thousands of calls.
+    // The timeout starts on the next event loop turn, because the application may spend this one issuing thousands of
+    // calls.
     const ready = nextTurn().then(() => connected(connection, stream, connectTimeoutMs));
     void this.supervise(slot, multiplexer, multiplexer.run(ready));
     return multiplexer;
@@ -98,7 +99,7 @@ export class ConnectionPool {
 
   /**
    * Opens a Produce call, which is multiplexed if the pool is shared and the node supports it. Rejects with UNREACHABLE
-   * or the node's refusal.
+   * or the node's error.
    */
   async produce(address: string, timeoutMs: number, events: ProduceCallEvents): Promise<ProduceCall> {
     if (this.clients.size > 1 && this.mayMultiplex(address, 'appends')) {

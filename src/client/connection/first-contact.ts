@@ -13,13 +13,13 @@ interface FirstContactOptions {
 /** A failure that takes this long suggests a slow host, as opposed to a closed port. */
 const SLOW_MS = 500;
 
-/** How long a measured response time stays in force. */
+/** How long a measured response time remains valid. */
 const MEASURED_FOR_MS = 60_000;
 
 /**
- * Finds out whether hosts that have never responded are slow or silent. A call gives each host little time, so that a
- * silent one does not delay failover, and would never reach a slow one. Probes run beside the call, and give every host
- * all the time that is left.
+ * Determines whether hosts that have never responded are slow or down. Calls use a short timeout per host for fast
+ * failover, so they would never reach a slow host. Probes run in parallel with the call and give every host all of the
+ * call's remaining time.
  */
 export class FirstContact {
   private readonly options: FirstContactOptions;
@@ -41,7 +41,7 @@ export class FirstContact {
     return this.hasResponded && performance.now() < this.measured.untilMs ? Math.ceil(2 * this.measured.tookMs) : 0;
   }
 
-  /** Reports an attempt that failed after `waitedMs`, by a call that has `leftMs` to find a node. */
+  /** Records an attempt that failed after `waitedMs`, and starts probes if needed. The call has `leftMs` remaining. */
   failedAfter(waitedMs: number, leftMs: number): void {
     const { hosts, cluster } = this.options;
     if (waitedMs < SLOW_MS || leftMs <= 1 || cluster.isMet || this.hasResponded) return;

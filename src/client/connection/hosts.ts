@@ -5,15 +5,15 @@ import { checkText, checkTexts } from '../arguments.js';
 export const DEFAULT_PORT = 3000;
 
 /**
- * The nodes that a client knows: those it was given, in that order, then the members that these told of. One address is
- * preferred at any time; `failed` moves on to the next.
+ * The node addresses known to a client: the configured hosts in order, followed by discovered cluster members. One
+ * address is preferred at any time, and `failed` advances to the next.
  */
 export class Hosts {
   private readonly addresses: string[];
   private readonly givenCount: number;
   private current: string;
 
-  /** Another `Hosts` shares its addresses with the new one, but each has its own preference. */
+  /** If given another `Hosts`, shares its address list but keeps a separate preferred address. */
   constructor(hosts: string | readonly string[] | Hosts) {
     if (hosts instanceof Hosts) {
       this.addresses = hosts.addresses;
@@ -41,8 +41,8 @@ export class Hosts {
   }
 
   /**
-   * Adds a member that a node told of; what can't be an address is left out. Where there are too many, the one that was
-   * learned first makes room, unless it is in use.
+   * Adds a discovered member's address, ignoring unusable ones. If the list is full, evicts the oldest discovered
+   * address that is not the preferred one.
    */
   learn(address: string): void {
     const { addresses, preferred } = this;
@@ -55,18 +55,18 @@ export class Hosts {
     addresses.push(address);
   }
 
-  /** Makes `address` the one to try first; learns it where it is new. */
+  /** Makes `address` the one to try first, adding it if it is new. */
   prefer(address: string): void {
     this.learn(address);
     if (this.addresses.includes(address)) this.current = address;
   }
 
-  /** Goes on to the next address, unless another call has already left `address`. */
+  /** Advances to the next address, unless another call has already moved away from `address`. */
   failed(address: string): void {
     if (this.preferred === address) this.current = this.after(address);
   }
 
-  /** The address after `address` in the round, for a reader that keeps its own place. */
+  /** Returns the address after `address` in round-robin order, for callers that track their own position. */
   after(address: string): string {
     return this.addresses[(this.addresses.indexOf(address) + 1) % this.addresses.length] ?? this.preferred;
   }

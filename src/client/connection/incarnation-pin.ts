@@ -1,10 +1,10 @@
 /**
- * The incarnation of its stream that a client has met first. Ids do not say which incarnation they are of, and a stream
- * that was made anew under the same name has the same ones for other events. So each call that names an event says
- * this, and is refused by another stream.
+ * Pins the first incarnation of the stream that the client saw. Event ids do not include the incarnation, so a stream
+ * recreated under the same name reuses them for different events. Every call that refers to an event therefore sends
+ * the pinned incarnation, and a recreated stream rejects it.
  */
 export class IncarnationPin {
-  /** Empty: none was met yet. */
+  /** Empty until the client has seen an incarnation. */
   first = '';
   /** The highest event id acknowledged to this client, or empty. Ids sort as strings. */
   lastAcknowledgedId = '';
@@ -18,7 +18,7 @@ export class IncarnationPin {
     if (lastId > this.lastAcknowledgedId) this.lastAcknowledgedId = lastId;
   }
 
-  /** The client itself has deleted the stream. */
+  /** Clears the pin after this client has deleted the stream. */
   forget(): void {
     this.first = '';
     this.lastAcknowledgedId = '';

@@ -2,7 +2,7 @@ import type { proto } from '../../wire/index.js';
 import type { ClientContext } from './attempts.js';
 import { LEARN_PERIOD_MS, tryToLearn } from './member-discovery.js';
 
-/** Asks the nodes that a client meets for the other members, for when these go away. */
+/** Fetches the member list from the nodes that the client connects to, so that it can fail over to other members. */
 export class LearnedMembers {
   private readonly context: ClientContext;
   private learnAgainMs = 0;
@@ -17,7 +17,7 @@ export class LearnedMembers {
     const connection = this.context.pool.connection(address, 'calls');
     if (await tryToLearn(this.context, connection)) return;
     this.context.pool.dropIfBroken(connection);
-    // The next call asks again.
+    // Let the next call retry the discovery.
     this.learnAgainMs = 0;
   }
 

@@ -3,7 +3,7 @@ import type { RpcClient, RpcService } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
 import type { Hosts } from './hosts.js';
 
-/** New members are heard of so often: with a new connection, or over one that lasts. */
+/** How often the member list is refreshed, on new and long-lived connections alike. */
 export const LEARN_PERIOD_MS = 10_000;
 
 interface LearningContext {
@@ -11,7 +11,10 @@ interface LearningContext {
   readonly closing: AbortSignal;
 }
 
-/** A tail or a group's member may stay with one node while all others are exchanged: it asks until its call ends. */
+/**
+ * Refreshes the member list periodically until the call ends. A tail or a consumer may stay connected to one node while
+ * all the others are replaced.
+ */
 export function keepLearning(
   context: LearningContext,
   connection: Connection,
@@ -23,7 +26,7 @@ export function keepLearning(
 
 type Connection = Pick<RpcClient<RpcService>, 'unaryOf'>;
 
-/** False where the node has not said it: the addresses that are known must do. */
+/** Fetches the member list and adds its addresses to `hosts`. Returns false if the request fails. */
 export async function tryToLearn({ hosts, closing }: LearningContext, connection: Connection): Promise<boolean> {
   const call = { timeoutMs: LIMITS.clientOverdueMs, signal: closing };
   const listed = await connection

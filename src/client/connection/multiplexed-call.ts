@@ -8,7 +8,7 @@ export interface CallTerms {
   readonly action: Extract<proto.CallCommand['action'], { $case: 'get' | 'read' }>;
   /** How many bytes of responses the node may send ahead of the reader. */
   readonly windowBytes: number;
-  /** How long the node may take for its first answer. */
+  /** The timeout for the first response. */
   readonly timeoutMs: number;
 }
 
@@ -37,7 +37,7 @@ export class MultiplexedCall {
     this.carrier = carrier;
   }
 
-  /** The event stream that it reads. */
+  /** The name of the event stream that the call reads. */
   get stream(): string {
     return this.terms.action.value.stream;
   }

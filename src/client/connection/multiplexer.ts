@@ -16,7 +16,7 @@ export class Multiplexer implements CallCarrier {
   private readonly calls = new Set<MultiplexedCall>();
   private readonly sent = new Map<number, MultiplexedCall>();
   private readonly backlog = new CallBacklog();
-  /** Timeouts of the calls that have been sent and have no answer yet. */
+  /** Timeouts of the calls that have been sent and have no response yet. */
   private readonly unanswered = new Map<number, NodeJS.Timeout>();
   private readonly commands: proto.CallCommand[] = [];
   private readonly idleTimer: NodeJS.Timeout;
@@ -91,7 +91,7 @@ export class Multiplexer implements CallCarrier {
     this.clearTimeoutOf(call);
     if (response.byteLength > 0) call.push(response);
     if (!done) return;
-    // A stopping node waits for its streams to end. A starting node names its cluster only on a new stream.
+    // A stopping node waits for its streams to end. A starting node sends its cluster id only on a new stream.
     if (failure?.code === 'SHUTTING_DOWN' || failure?.code === 'NOT_READY') this.isRetired = true;
     call.end(failure && failureFromProto(failure));
     this.remove(call);
@@ -119,7 +119,7 @@ export class Multiplexer implements CallCarrier {
   private timeOut(call: MultiplexedCall): void {
     const message = `${this.address} has not answered within ${call.terms.timeoutMs} ms`;
     const failure = new FlotillaError('DEADLINE_EXCEEDED', message);
-    // Calls added to a stream that takes no writes would never be sent, and so never time out.
+    // Calls added to a stream that is not writable would never be sent, and so never time out.
     if (!this.isWritable) this.isRetired = true;
     call.cancel(failure);
     for (const waiting of this.backlog.drain(this.isWritable ? call.stream : undefined)) waiting.cancel(failure);

@@ -11,9 +11,9 @@ export interface ProduceCallEvents {
 
 /** One Produce call, on its own connection or on a shared one. */
 export interface ProduceCall {
-  /** Many other producers are waiting for answers on the same connection. */
+  /** Whether many other producers are waiting for responses on the same connection. */
   readonly isCrowded: boolean;
-  /** `written` runs when the wait for the answer begins. The caller limits the number of unanswered requests. */
+  /** `written` runs when the response timeout should start. The caller limits the number of requests in flight. */
   send(request: proto.ProduceRequest, written: () => void): void;
   /** Ends the call. Nothing is reported afterwards. */
   close(): void;

@@ -37,7 +37,7 @@ export class ProduceMultiplexer implements ProduceCarrier {
     this.address = address;
     this.stream = stream;
     this.stallTimer = setInterval(() => this.reportStall(), LIMITS.clientOverdueMs).unref();
-    // A starting node names its cluster only on a new stream.
+    // A starting node sends its cluster id only on a new stream.
     stream.onHeaders((header) => {
       if (header(CLUSTER_HEADER) === undefined) this.retire();
     });
@@ -68,7 +68,7 @@ export class ProduceMultiplexer implements ProduceCarrier {
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => {
         settle(new FlotillaError('UNREACHABLE', `${this.address} can't be reached within ${timeoutMs} ms`));
-        // Otherwise, retries would keep adding commands to a stream that may never take them.
+        // Otherwise, retries would keep adding commands to a stream that may never send them.
         this.retire();
         call.close();
       }, timeoutMs);

@@ -3,31 +3,34 @@ import { Attempts, type ClientContext, type Leniency } from './attempts.js';
 import type { ReadAttempt, Responses } from './read-transports.js';
 
 /**
- * So many times as long as other answers the begin of a read may take: its node may wait for the next leader, which is
- * elected within 1.25 election time-outs. Where a node has had that time in vain, the next one need not: a leader is
- * elected by then.
+ * The timeout for a read's first response, as a multiple of the usual response timeout. The node may be waiting for a
+ * new leader, which is elected within 1.25 election timeouts. If one node has used up this time, the next one gets only
+ * the usual timeout, because the election is over by then.
  */
 const BEGINS_WITHIN = 1.65;
 
-/** What is read over as many connections as it takes. It knows how far it has come, and asks for what is left. */
+/** A read that survives reconnects. It tracks its position and requests only the remainder. */
 export interface ResumableRead<Response, Item> {
-  /** There is nothing more to read. */
+  /** Whether there is nothing more to read. */
   readonly complete: boolean;
-  /** Asks for what is still to come. */
+  /** Requests the remainder of the read. */
   open(attempt: ReadAttempt): Responses<Response>;
-  /** Ends the read with CANCELLED. */
+  /** Aborts the read with CANCELLED. */
   readonly signal: AbortSignal | undefined;
-  /** Undefined where there is nothing to hand out. Throws where the node can't go on from here. */
+  /**
+   * Processes a response. Returns undefined if there is nothing to yield. Throws if the node cannot continue from the
+   * current position.
+   */
   take(response: Response, address: string): Item | undefined;
-  /** The node has ended the stream by itself. */
+  /** Called when the node ends the stream without an error. */
   ended?(): void;
-  /** `at once`: it asks for something else now. */
+  /** Returns how to retry, or `at once` to retry immediately because the request has changed. */
   afterFailure?(failure: FlotillaError): Leniency | 'at once';
-  /** It goes on elsewhere after this failure. */
+  /** Called when the read is about to reconnect after `cause`. */
   readonly onReconnect?: ((cause: FlotillaError) => void) | undefined;
 }
 
-/** What a callback of the application threw: no failure of the read, so it goes to the application as it is. */
+/** Wraps an error thrown by an application callback, so that it is rethrown unchanged instead of causing a retry. */
 export class CallbackFailure {
   readonly cause: unknown;
 
@@ -37,8 +40,8 @@ export class CallbackFailure {
 }
 
 /**
- * Reads a stream at one node after another. The caller's pull is what drives it: when it stops, flow control stops the
- * node. Ends with CANCELLED when the client is closed, or the read's signal or `stop` is aborted.
+ * Runs a streaming read, failing over from node to node. The read is pull-based: if the caller stops iterating, flow
+ * control pauses the node. Throws CANCELLED if the client is closed, or the read's signal or `stop` is aborted.
  */
 export async function* readInTurn<Response, Item>(
   context: ClientContext,
@@ -48,7 +51,7 @@ export async function* readInTurn<Response, Item>(
   const read = begin();
   const signals = [read.signal, stop];
   const attempts = new Attempts(context, { isRead: true, signal: read.signal, stop });
-  /** The node that has just had the time for an election. */
+  /** The node that just timed out after the extended wait for an election. */
   let waitedAt: string | undefined;
   while (!read.complete) {
     attempts.throwIfStopped();
@@ -64,7 +67,7 @@ export async function* readInTurn<Response, Item>(
         isAccepted = true;
         if (item !== undefined) {
           yield item;
-          // Only now: the time that the application takes is not the node's.
+          // Record progress after the yield, so that time spent in the application does not count against the timeout.
           attempts.progress();
         }
         attempts.throwIfStopped();

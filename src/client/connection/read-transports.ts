@@ -18,7 +18,7 @@ export interface ReadAttempt {
   readonly context: ClientContext;
   readonly address: string;
   readonly connectTimeoutMs: number;
-  /** How long the node may take to begin, once it is connected. */
+  /** How long the node may take to start responding, once it is connected. */
   readonly beginTimeoutMs: number;
   /** Any of these ends the attempt with CANCELLED. So does closing the client. */
   readonly signals: readonly (AbortSignal | undefined)[];

@@ -8,7 +8,7 @@ const REQUEST_BYTES_MAX = MESSAGE_BYTES_MAX - LIMITS.messageSlackBytes;
 
 /** The stream that carries a call. */
 export interface ProduceCarrier {
-  /** The calls with unanswered requests. */
+  /** The calls with requests in flight. */
   readonly busy: Set<SharedProduceCall>;
   /** Queues the call for a turn to send. */
   enqueue(call: SharedProduceCall): void;
@@ -21,7 +21,7 @@ export class SharedProduceCall implements ProduceCall {
   readonly events: ProduceCallEvents;
   private readonly carrier: ProduceCarrier;
   private readonly unsent: { readonly request: proto.ProduceRequest; readonly written: () => void }[] = [];
-  /** Sizes by request id. */
+  /** The sizes of the requests in flight, by request id. */
   private readonly unanswered = new Map<string, number>();
   private unansweredBytes = 0;
 
@@ -69,7 +69,7 @@ export class SharedProduceCall implements ProduceCall {
     return { bytes, written: next.written };
   }
 
-  /** The connection takes no data. Starts the producer's timeout, so that it tries another node. */
+  /** Called when the connection is not accepting data. Starts the producer's timeout, so that it tries another node. */
   stalled(): void {
     this.unsent[0]?.written();
   }

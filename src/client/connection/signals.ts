@@ -5,8 +5,8 @@ import type { MultiplexedCall } from './multiplexed-call.js';
 /** Options that every call accepts. */
 export interface CallOptions {
   /**
-   * Aborts the call with CANCELLED. A change that was already sent may still take effect. An aborted append rejects
-   * with CANCELLED only if it was definitely not appended, and otherwise with OUTCOME_UNKNOWN.
+   * Aborts the call with CANCELLED. A write that was already sent may still take effect. An aborted append rejects with
+   * CANCELLED only if it was definitely not appended, and otherwise with OUTCOME_UNKNOWN.
    */
   readonly signal?: AbortSignal | undefined;
 }
@@ -19,12 +19,12 @@ export function signalOf(options: CallOptions, check = checkCallOptions): AbortS
   return options.signal;
 }
 
-/** Throws CANCELLED where there is no need to begin. */
+/** Throws CANCELLED if the signal is already aborted. */
 export function requireUnstopped(signal: AbortSignal | undefined): void {
   if (signal?.aborted === true) throw new FlotillaError('CANCELLED', STOPPED);
 }
 
-/** An answer, or a rejection with `code` where the signal is aborted before it is there. */
+/** Waits for the promise, but rejects with `code` if the signal is aborted first. */
 export async function unlessStopped<Answer>(
   answer: Promise<Answer>,
   signal: AbortSignal | undefined,
@@ -46,7 +46,7 @@ const STOPPED = 'the call was aborted by its signal';
 
 type Signals = readonly (AbortSignal | undefined)[];
 
-/** Calls share one listener per signal, because adding a listener takes time in proportion to those already there. */
+/** Calls share one listener per signal, because adding a listener is linear in the number of existing listeners. */
 const WATCHES = new WeakMap<AbortSignal, { readonly callbacks: Set<() => void>; readonly listener: () => void }>();
 
 function watch(signal: AbortSignal, callback: () => void): void {
