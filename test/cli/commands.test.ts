@@ -217,7 +217,7 @@ test('produce exits 4 with OUTCOME_UNKNOWN if it times out after sending its eve
       /^error: the events may have been appended, or may still be: no answer within 10000 ms.* \(OUTCOME_UNKNOWN\)\n$/,
     );
   }
-  assert.deepEqual(mute.log.texts(), ['x'], 'sent again it is there once');
+  assert.deepEqual(mute.log.texts(), ['x'], 'the retried event is stored once');
   await mute.kill();
 });
 

@@ -16,7 +16,7 @@ async function largestMiB(mode: 'bounded' | 'unbounded', ...nodeOptions: readonl
 it("limits V8's young generation to two 4 MiB semi-spaces", async () => {
   const [bounded, unbounded] = await Promise.all([largestMiB('bounded'), largestMiB('unbounded')]);
   assert.equal(bounded <= 9, true, `${bounded} MiB`);
-  assert.equal(unbounded > 9, true, `${unbounded} MiB: the test makes too little to copy`);
+  assert.equal(unbounded > 9, true, `${unbounded} MiB: the fixture allocates too little`);
 });
 
 it('keeps a semi-space size set on the command line', async () => {

@@ -97,8 +97,8 @@ describe('a server process', { concurrency: 4 }, () => {
   }
 
   for (const [where, env, expected] of [
-    ['below npm, which hands Ctrl-C on, takes the same signal twice in a row for one', { npm_execpath: '/npm' }, 0],
-    ['elsewhere takes it for two', {}, 130],
+    ['treats a repeated signal as one under npm, which forwards Ctrl-C', { npm_execpath: '/npm' }, 0],
+    ['treats a repeated signal as a second one outside npm', {}, 130],
   ] as const) {
     it(where, async () => {
       const { child, closed, saw } = serve(['is signalled while it stops'], { env });

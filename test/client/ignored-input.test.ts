@@ -8,7 +8,7 @@ import { captureWarnings } from '../support/warnings.js';
 
 const EVENT = { namespace: '/a' };
 
-test('rejects an unknown key if ignoring it would drop data, a filter, a limit, a condition or a permission', async () => {
+test('rejects an unknown key that would drop data, a filter, a limit, a condition or a permission', async () => {
   const client = new FlotillaClient();
   // Nothing is sent even if a check is missing.
   await client.close();

@@ -48,7 +48,7 @@ test('closing a client releases the resources of many tails and a producer after
   const { port } = node;
   await node.kill();
   const appended = client.produce({ namespace: '/a' });
-  await until('each has tried some times', () => attempts >= 5);
+  await until('the tail has retried several times', () => attempts >= 5);
   await node.start(port);
   assert.equal((await waiting).value?.counter, 5);
   await appended;
@@ -104,9 +104,9 @@ test("a read removes its listener from the caller's signal, however it ends", as
   await assert.rejects(client.namespaces('/foo**', { signal }).next());
   client.tail({ signal });
   // Only the read that was started but neither finished nor returned keeps its listener.
-  await until('they are gone', () => listeners() === 1);
+  await until('the finished reads have removed their listeners', () => listeners() === 1);
   await client.close();
-  await until('that one is gone with its client', () => listeners() === 0);
+  await until('closing the client has removed the last listener', () => listeners() === 0);
   await node.kill();
   const other = new FlotillaClient({ hosts: node.address, connectTimeoutMs: 200 });
   await assert.rejects(other.read({ signal }).next(), { code: 'UNREACHABLE' });
@@ -152,7 +152,7 @@ test('a producer leaks no memory over tens of thousands of batches', async () =>
     left = (after - before) / BATCHES;
     before = after;
   }
-  assert.ok(left <= BATCH_LEFT_BYTES_MAX, `each batch leaves ${left} bytes`);
+  assert.ok(left <= BATCH_LEFT_BYTES_MAX, `each batch leaks ${left} bytes`);
 });
 
 test('hundreds of calls of each kind leak no handles or memory', async () => {
@@ -174,7 +174,7 @@ test('hundreds of calls of each kind leak no handles or memory', async () => {
       stop.abort();
       await drain(read).catch(() => undefined);
     },
-    'a read that is left': async () => {
+    'a read that exits early': async () => {
       for await (const event of lasting.tail({ signal })) if (event.counter > 0) break;
     },
     'an event by its id': () => lasting.get('3.1'),
@@ -200,7 +200,7 @@ test('hundreds of calls of each kind leak no handles or memory', async () => {
       left = (after - before) / ROUNDS;
       before = after;
     }
-    assert.ok(left <= LEFT_BYTES_MAX, `${what} leaves ${left} bytes`);
+    assert.ok(left <= LEFT_BYTES_MAX, `${what} leaks ${left} bytes`);
   }
   assert.equal(getEventListeners(signal, 'abort').length, 0);
 });

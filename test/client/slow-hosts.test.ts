@@ -43,7 +43,7 @@ test('every kind of first call reaches slow hosts within connectTimeoutMs', asyn
   assert.deepEqual((await Promise.all(outcomes)).flat(), []);
 });
 
-test('every kind of first call to an unresponsive host fails at connectTimeoutMs and reports that time', async (context) => {
+test('every first call to an unresponsive host fails at connectTimeoutMs and reports it', async (context) => {
   const hosts = await proxiesTo(context, 1, (proxy) => proxy.cut());
   const publish: Call = (client) => client.publish([{ namespace: '/a' }]);
   await Promise.all(

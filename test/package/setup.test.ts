@@ -195,7 +195,7 @@ test('a signal stops a running installation and releases the lock', async (conte
   assert.equal(await setup.ended, 'SIGTERM');
   assert.ok(!existsSync(checkout.path('.setup/lock')));
   rmSync(checkout.path('hold'));
-  assert.ok(!existsSync(checkout.path('node_modules')), 'npm went on');
+  assert.ok(!existsSync(checkout.path('node_modules')), 'npm kept running');
   assert.equal((await checkout.setup()).code, 0);
 });
 
@@ -275,7 +275,7 @@ class Checkout {
 async function until(condition: () => boolean): Promise<void> {
   const deadline = Date.now() + 10_000;
   while (!condition()) {
-    assert.ok(Date.now() < deadline, 'the awaited condition did not come');
+    assert.ok(Date.now() < deadline, 'timed out waiting for the condition');
     await sleep(10);
   }
 }

@@ -12,7 +12,7 @@ test('triples the timeout temporarily after as many consecutive timeouts as ther
   const timeout = new AnswerTimeout({ all: ['a:1', 'b:1'] });
   for (let outage = 0; outage < 10; outage++) {
     timeout.gaveUpAfter(USUAL_MS);
-    assert.equal(timeout.ms, USUAL_MS, 'the other node answers in time');
+    assert.equal(timeout.ms, USUAL_MS, 'the other node responds in time');
     timeout.answered();
   }
   timeout.gaveUpAfter(USUAL_MS);

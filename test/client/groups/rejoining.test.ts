@@ -90,7 +90,7 @@ function clientOf(context: TestContext, ...hosts: string[]): FlotillaClient {
   return client;
 }
 
-test('a consumer receives events through a third node when the leader and another node are unreachable', async (context) => {
+test('a consumer uses a third node when the leader and another node are unreachable', async (context) => {
   const [leaderPort, deadPort] = await freePorts(2);
   const joins: boolean[] = [];
   const done: number[] = [];
@@ -132,7 +132,7 @@ test('a consumer receives events through a third node when the leader and anothe
   assert.deepEqual(joins, [true, true, false], 'the leader itself was tried first');
 });
 
-test('a rejoining consumer requests its previous stream incarnation and fails if it no longer exists', async (context) => {
+test('a rejoining consumer fails if its previous stream incarnation no longer exists', async (context) => {
   const asked: unknown[] = [];
   const address = await serve(context, async (stream, call) => {
     call.sendHeaders();
@@ -167,10 +167,10 @@ test('a consumer that stays connected to one node discovers nodes that join late
       call.sendHeaders();
       if (members.length === 0) {
         await stream.send({ response: { $case: 'joined', value: GROUP }, incarnation: '', tracksLeases: false });
-        await until('the new connection has asked for the members', () => questions > 0);
+        await until('the new connection has requested the member list', () => questions > 0);
         members = [later];
         context.mock.timers.tick(10_000);
-        await until('it has asked again', () => questions > 1);
+        await until('the client has requested the member list again', () => questions > 1);
       }
       throw new FlotillaError('NOT_READY', 'this node was removed');
     },

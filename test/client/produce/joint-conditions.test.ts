@@ -67,7 +67,8 @@ test('batched conditional calls have the same outcomes as if each were evaluated
         decided.push(call);
       }
       if (isTaken && batch.waitingCalls.length > 1)
-        for (const call of batch.waitingCalls) assert.ok(!hold(call.conditions, log), 'no call could go in again');
+        for (const call of batch.waitingCalls)
+          assert.ok(!hold(call.conditions, log), 'every condition fails after the append');
     };
     for (const batch of batchesOf(calls)) send(batch);
     assert.deepEqual(decided, calls);

@@ -107,7 +107,7 @@ test('backs off before reconnecting to the only host', async (context) => {
 });
 
 for (const state of ['drains', 'pauses', 'connects elsewhere'] as const) {
-  test(`switches to the leader if its node rejects a batch during the dial and the client ${state}`, async (context) => {
+  test(`completes a switch to the leader after a rejection, while the client ${state}`, async (context) => {
     const scene = new Scene(context, 'a:1', 'c:1', 'b:1');
     const link = await scene.opened();
     scene.keeper.leaderKnown(link, 'b:1');
@@ -121,7 +121,7 @@ for (const state of ['drains', 'pauses', 'connects elsewhere'] as const) {
     scene.tick(LIMITS.clientListenMs);
     assert.deepEqual(scene.addresses, state === 'connects elsewhere' ? ['a:1', 'b:1', 'c:1'] : ['a:1', 'b:1']);
     if (state === 'connects elsewhere')
-      assert.equal((await scene.stands(2)).closed, true, 'the other one is of no use any more');
+      assert.equal((await scene.stands(2)).closed, true, 'the redundant link is closed');
     assert.equal(scene.keeper.open, leader);
     assert.equal(leader.closed, false);
   });
@@ -148,7 +148,7 @@ test('connects to the new leader if the leader changes during the switch', async
   assert.deepEqual(scene.addresses, ['a:1', 'b:1', 'c:1']);
 });
 
-test('tries a third node before an unreachable leader that its unresponsive node may have been waiting for', async (context) => {
+test('tries a third node if its node is unresponsive and the leader is unreachable', async (context) => {
   const scene = new Scene(context, 'a:1', 'b:1', 'c:1');
   const link = await scene.opened();
   scene.keeper.leaderKnown(link, 'b:1');

@@ -82,7 +82,7 @@ test('reports OUTCOME_UNKNOWN if an in-doubt batch is rejected, even when it is 
   assert.deepEqual(came, ['5:1', '5:1', '5:1', '5:2']);
 });
 
-test('batches sent after an unknown outcome are also unknown, until the same events are appended again', async (context) => {
+test('batches that follow an unknown outcome stay unknown until they are appended again', async (context) => {
   const { producer, came, answers } = await startProducer(context);
   answers.push('OUTCOME_UNKNOWN', 'PRODUCER_EXPIRED');
   const [one, two] = await Promise.allSettled([producer.append(events(1)), producer.append(events(2))]);
@@ -178,7 +178,7 @@ test('closing the client waits for pending appends and closes its open producers
   await assert.rejects(client.openProducer('m'), { code: 'CANCELLED' });
 });
 
-test('a batch that follows a rejected one takes over its sequence number, regardless of its own response', async (context) => {
+test('the batch after a rejected one takes over its sequence number, whatever its response', async (context) => {
   const { producer, came, answers } = await startProducer(context);
   answers.push('MESSAGE_TOO_LARGE', 'TOO_MANY_REQUESTS');
   const [refused, second] = [producer.append(events(1)), producer.append(events(2))];

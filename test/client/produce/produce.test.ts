@@ -237,7 +237,7 @@ test('waits for a leader announcement after NO_LEADER, then connects to that lea
   assert.ok(first !== undefined && second !== undefined);
   first.onBatch = () => ({ failure: { code: 'NO_LEADER' } });
   const call = clientOf([first]).produce({ namespace: '/a' });
-  await until('it has been told of the leader where it was refused', () => {
+  await until('the client has connected to the announced leader', () => {
     first.announce({ actorId: 2, address: second.address, members: [] });
     return second.received.length > 0;
   });

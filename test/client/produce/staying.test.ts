@@ -89,7 +89,7 @@ test('a producer does not switch to the leader that its unresponsive follower wa
 });
 
 for (const verdict of ['ignore', { failure: { code: 'OUTCOME_UNKNOWN' } }] as const)
-  test(`stays on a follower that becomes leader and ${verdict === 'ignore' ? 'says no more' : 'lacks an outcome'}`, async () => {
+  test(`retries on a newly elected node after ${verdict === 'ignore' ? 'a timeout' : 'OUTCOME_UNKNOWN'}`, async () => {
     const { nodes } = await cluster(3);
     const [follower, former] = nodes;
     assert.ok(follower !== undefined && former !== undefined);

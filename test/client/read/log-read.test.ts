@@ -150,7 +150,7 @@ test('readLog skips a lagging node', async (t) => {
   const behind = await nodeWith(t, log, { through: 5 });
   const parts = await copied(t, [lost.address, behind.address], {}, 20_000);
   assert.deepEqual(indexesOf(parts), [1, 2, 3, 4, 5, 6, 7, 8, 9]);
-  assert.ok(behind.requests.length > 0, 'it was asked');
+  assert.ok(behind.requests.length > 0, 'the lagging node was tried');
 });
 
 test('readLog does not retry permanent errors, and rejects an oversized checkpoint', async (t) => {

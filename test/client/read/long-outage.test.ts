@@ -26,7 +26,7 @@ test('a tail resumes after an outage that lasts longer than the call timeout', a
   const { port } = node;
   lostMs = performance.now();
   await node.kill();
-  await until('the time of a call is over', () => attempts > 1);
+  await until('the call timeout has elapsed', () => attempts > 1);
   log.append(EVENT, 1);
   let refusals = 0;
   node.onRead = () => {
@@ -34,7 +34,7 @@ test('a tail resumes after an outage that lasts longer than the call timeout', a
     if (refusals++ === 0) throw new FlotillaError('POSITION_MISMATCH', 'start_after: past the end');
   };
   await node.start(port);
-  await until('it has the next event', () => counter === 2);
+  await until('the tail has received the next event', () => counter === 2);
   assert.ok(refusals > 1);
 });
 

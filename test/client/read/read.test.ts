@@ -301,10 +301,10 @@ test('a resumed backwards read ends at the oldest retained event if events were 
   const down = (to: number): number[] => upTo(41 - to, to).reverse();
   for (const [options, asked] of [[{}, 1] as const, [{ startAfter: '4.1' }, 2] as const]) {
     const { stood, ...read } = await readOver((at) => Math.min(at, 40), options);
-    assert.deepEqual(read, { given: down(stood), asked }, 'all that it had still to give is gone');
+    assert.deepEqual(read, { given: down(stood), asked }, 'all remaining events were deleted');
   }
   const { stood, ...read } = await readOver(() => 8, { startAt: '4.1' });
-  assert.deepEqual(read, { given: down(9), asked: 2 }, `from ${stood} on, where it was to end is gone`);
+  assert.deepEqual(read, { given: down(9), asked: 2 }, `after resuming at ${stood}, the lower bound was deleted`);
 });
 
 test('a read that counts from the end keeps its original end after a failover', async () => {

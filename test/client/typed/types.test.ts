@@ -30,13 +30,13 @@ async function appends(client: FlotillaClient, id: string): Promise<void> {
   });
   // @ts-expect-error No such namespace.
   await typed.produce({ namespace: '/order/7/placed', data });
-  // @ts-expect-error Any text may be a namespace that is not defined.
+  // @ts-expect-error An arbitrary string may not be a defined namespace.
   await typed.produce({ namespace: id, data });
-  // @ts-expect-error The data is that of another namespace.
+  // @ts-expect-error The data belongs to another namespace.
   await typed.append([{ namespace: '/orders/7/paid', data }]);
-  // @ts-expect-error The same where the id is not known yet.
+  // @ts-expect-error The data belongs to another namespace, even if the id is not a literal.
   await typed.append([{ namespace: `/orders/${id}/paid`, data }]);
-  // @ts-expect-error A field of the data has another type.
+  // @ts-expect-error A field has the wrong type.
   await typed.produce({ namespace: '/orders/7/placed', data: { customer: 'ann', total: '42' } });
   // @ts-expect-error The data is missing.
   await typed.produce({ namespace: '/customers/ann' });
@@ -74,7 +74,7 @@ async function groups(client: FlotillaClient): Promise<void> {
   await billing.run(async (delivery) => {
     const { id } = delivery.event.params;
     await delivery.respond([{ namespace: `/orders/${id}/paid`, data: { by: 'card' } }]);
-    // @ts-expect-error The data is that of another namespace.
+    // @ts-expect-error The data belongs to another namespace.
     await delivery.respond([{ namespace: `/orders/${id}/paid`, data: delivery.event.data }]);
   });
 }
@@ -109,6 +109,6 @@ async function changingSchemas(client: FlotillaClient): Promise<void> {
 }
 
 function wrongDefinitions(): void {
-  // @ts-expect-error This is no schema.
+  // @ts-expect-error The value is not a schema.
   defineEvents({ '/orders': 'object' });
 }

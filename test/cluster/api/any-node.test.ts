@@ -98,10 +98,10 @@ test(
         if (outcome?.$case === 'failure') refusals.push(outcome.value.code);
       },
     });
-    await until('a third is done', () => seen.size > EVENTS / 3);
+    await until('a third of the events are processed', () => seen.size > EVENTS / 3);
     await leader.kill('SIGKILL');
     await until(
-      'all are done',
+      'all events are processed',
       async () => {
         const { group } = await groups
           .unary('getGroup', { stream: '', name: 'billing' })
@@ -114,9 +114,10 @@ test(
     const answers = await follower.dump(proto.Consistency.CONFIRMED);
     const done = answers.filter(({ namespace }) => namespace === '/done');
     const asked = answers.filter(({ namespace }) => /^\/orders\/.*7$/.test(namespace));
-    assert.equal(asked.length, done.length, 'each is answered once');
+    assert.equal(asked.length, done.length, 'each event has one response');
     assert.ok(receipts.length > 0);
-    for (const { firstId } of receipts) assert.match(firstId, new RegExp(`0000${follower.actor}$`), 'taken in there');
+    for (const { firstId } of receipts)
+      assert.match(firstId, new RegExp(`0000${follower.actor}$`), 'the id names the receiving node');
     assert.ok(member.joins >= 2 && member.ends.length > 0);
   }),
 );
@@ -138,9 +139,9 @@ test(
 
     const leaving = holds(follower);
     const paused = holds(follower);
-    await until('they hold their events', async () => (await figures())?.inFlight === 100);
+    await until('both consumers hold their events', async () => (await figures())?.inFlight === 100);
     await leaving.stop();
-    await until('the leader knows that one has left', async () => {
+    await until('the leader has noticed that one consumer left', async () => {
       const now = await figures();
       return now?.members.length === 1 && now.inFlight === 50;
     });
@@ -154,10 +155,13 @@ test(
         return {};
       },
     });
-    await until('the other one has done all', async () => done.size === 200 && (await figures())?.lag === 0);
+    await until(
+      'the other consumer has processed all events',
+      async () => done.size === 200 && (await figures())?.lag === 0,
+    );
     follower.resume();
     // The consumer is either still connected or rejoins.
-    await until('both are members', async () => (await figures())?.members.length === 2);
+    await until('both consumers have joined', async () => (await figures())?.members.length === 2);
     await follower.kill('SIGTERM');
     assert.ok(paused.ends.some(({ code }) => code === 'SHUTTING_DOWN'));
     await Promise.all([paused.stop(), working.stop()]);
@@ -179,16 +183,16 @@ test(
     await groups.unary('createGroup', { stream: '', name: 'billing', settings, start: undefined });
     const figures = async () => (await groups.unary('getGroup', { stream: '', name: 'billing' })).group;
     const slow = new PlainMember({ address: follower.address, group: 'billing', credit: 1000, stopsReading: true });
-    await until('it has read something', () => slow.received > 0);
+    await until('the slow consumer has received an event', () => slow.received > 0);
     const working = new PlainMember({ address: other.address, group: 'billing' });
-    const held = await until('the other one has done the rest', async () => {
+    const held = await until('the other consumer has processed the rest', async () => {
       const { inFlight = 0, acknowledged = 0 } = (await figures()) ?? {};
       return inFlight + acknowledged === LARGE_EVENTS && acknowledged === working.received ? inFlight : undefined;
     });
-    context.diagnostic(`${held} events of ${LARGE_BYTES} bytes are on their way to the slow one`);
+    context.diagnostic(`${held} events of ${LARGE_BYTES} bytes are in flight to the slow consumer`);
     assert.ok(held * LARGE_BYTES < 10 * 1024 * 1024);
     await slow.stop();
-    await until('and then what the slow one held', () => working.received === LARGE_EVENTS);
+    await until('the events of the slow consumer are redelivered', () => working.received === LARGE_EVENTS);
     await working.stop();
   }),
 );

@@ -37,7 +37,7 @@ test(
       ['first', 'last'],
     );
     for (const [position, { index, term }] of (await logEnds(cluster)).entries()) {
-      const begun = present(ends[position], 'each node was asked before');
+      const begun = present(ends[position], 'each node was queried before');
       const entries = index - begun.index;
       // Each new leader appends one entry at the start of its term.
       const most = 2 + term - begun.term;
@@ -48,7 +48,7 @@ test(
       assert.doesNotMatch(
         readFileSync(node.logPath, 'utf8'),
         /"level":"(error|fatal)"/,
-        'a caller mistake is none of the node',
+        'a bad request must not be logged as a node error',
       );
     }
   }),

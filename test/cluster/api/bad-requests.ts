@@ -37,13 +37,13 @@ const BAD_NAMESPACES = {
   'a blank namespace': ' \u2003 ',
   'a namespace with NUL': '/a\0b',
   'a namespace with a line break': '/a\nb',
-  'a namespace of the system': '/$status/x',
+  'a system namespace': '/$status/x',
   'a namespace of 1,025 bytes': `/${'é'.repeat(512)}`,
   'a namespace of ten thousand characters': 'n'.repeat(10_000),
 };
 
 const BAD_GLOBS = {
-  'a glob with ** behind a name': '/foo**',
+  'a glob with ** after a name': '/foo**',
   'a glob with ** before a name': '/**foo',
   'a glob with three stars': '/***',
   'a glob with an open class': '[unclosed',
@@ -104,11 +104,11 @@ function badAppends(): BadRequest[] {
       bytes: appendRequest({ events: [event], packed }),
       says: /^events and packed: /,
     },
-    inPacked('a packed body with another checksum', { checksum: (packed.checksum ^ 1) >>> 0 }),
-    inPacked('a packed body with another count', { count: 2 }),
-    inPacked('a packed body of no events', { count: 0 }),
-    inPacked('a packed body that is cut off', { body: packed.body.subarray(0, -1) }),
-    inPacked('a packed body of nothing', { body: new Uint8Array(0) }),
+    inPacked('a packed body with a wrong checksum', { checksum: (packed.checksum ^ 1) >>> 0 }),
+    inPacked('a packed body with a wrong count', { count: 2 }),
+    inPacked('a packed body with no events', { count: 0 }),
+    inPacked('a truncated packed body', { body: packed.body.subarray(0, -1) }),
+    inPacked('an empty packed body', { body: new Uint8Array(0) }),
     {
       name: 'an unknown stream',
       bytes: appendRequest({ stream: 'nosuch', events: [event] }),
@@ -156,17 +156,17 @@ function badReads(): BadRequest[] {
     ),
     ...Object.entries(BAD_IDS).map(([name, startAfter]) => of(`after ${name}`, { startAfter }, /^start_after: /)),
     of(
-      'after the event, but of another actor',
+      'after an id with the wrong actor',
       { startAfter: '1.2' },
       /^start_after: .* no event 0000000000000000000100002;/,
       mismatch,
     ),
-    of('after an event that is not there', { startAfter: '2.1' }, /^start_after: /, mismatch),
+    of('after a missing event', { startAfter: '2.1' }, /^start_after: /, mismatch),
     of('after the last possible event', { startAfter: '9007199254740991.65535' }, /^start_after: /, mismatch),
     of('of another incarnation', { incarnation: 'f'.repeat(32) }, /^incarnation: /, mismatch),
     of('with a negative limit', { limit: -1 }, /^limit: -1 /),
     of('with an unknown consistency', { consistency: 99 as proto.Consistency }, /^consistency: 99 /),
-    of('by a bad name of a channel', { channel: 'a/b' }, /^channel: /),
+    of('by an invalid channel name', { channel: 'a/b' }, /^channel: /),
     of('by a channel and a glob', { channel: 'orders', glob: '/a' }, /^channel: cannot be combined with a glob/),
     of('by an unknown channel', { channel: 'orders' }, /channel "orders" not found/, NOT_FOUND),
     of('of an unknown stream', { stream: 'nosuch' }, /nosuch/, NOT_FOUND),
@@ -199,14 +199,14 @@ function badChannels(): BadRequest[] {
       /^filter: 33 terms exceed/,
     ),
     {
-      name: 'an unknown channel is asked for',
+      name: 'getting an unknown channel',
       method: 'ChannelService/GetChannel',
       bytes: encode(proto.GetChannelRequest, { stream: '', name: 'orders' }),
       says: /channel "orders" not found/,
       ...NOT_FOUND,
     },
     {
-      name: 'an unknown channel is deleted',
+      name: 'deleting an unknown channel',
       method: 'ChannelService/DeleteChannel',
       bytes: encode(proto.DeleteChannelRequest, { stream: '', name: 'orders' }),
       says: /channel "orders" not found/,
@@ -222,7 +222,7 @@ function badGroups(): BadRequest[] {
     says: RegExp,
     code?: string,
   ): BadRequest => ({
-    name: `a group: ${name}`,
+    name: `a consumer group: ${name}`,
     method: 'GroupService/CreateGroup',
     bytes: encode(proto.CreateGroupRequest, {
       ...{ stream: '', name: 'billing', settings: undefined, start: undefined },
@@ -248,11 +248,11 @@ function badGroups(): BadRequest[] {
   });
   return [
     create('with a name of 51 characters', { name: 'g'.repeat(51) }, /^name: /),
-    ...Object.entries(BAD_IDS).map(([name, id]) => create(`behind ${name}`, after(id), /^start\.after_id: /)),
-    create('behind an event of another actor', after('1.2'), /^start\.after_id: /, 'POSITION_MISMATCH'),
-    create('behind an event that is not there', after('2.1'), /^start\.after_id: /, 'POSITION_MISMATCH'),
+    ...Object.entries(BAD_IDS).map(([name, id]) => create(`starting after ${name}`, after(id), /^start\.after_id: /)),
+    create('starting after an id with the wrong actor', after('1.2'), /^start\.after_id: /, 'POSITION_MISMATCH'),
+    create('starting after a missing event', after('2.1'), /^start\.after_id: /, 'POSITION_MISMATCH'),
     create('since a time before 1970', since(-1), /^start\.since_ms: -1 /),
-    create('since a time that is none', since(2 ** 53 - 1), /^start\.since_ms: /),
+    create('since an invalid time', since(2 ** 53 - 1), /^start\.since_ms: /),
     create(
       'with too many events in flight',
       { settings: { ...settings, ...bounds, maxInFlight: 65_537 } },
@@ -264,7 +264,7 @@ function badGroups(): BadRequest[] {
       /^settings\.order: 9 /,
     ),
     {
-      name: 'an unknown group is changed',
+      name: 'changing an unknown consumer group',
       method: 'GroupService/SetGroup',
       bytes: encode(proto.SetGroupRequest, { stream: '', name: 'billing', settings: undefined }),
       says: /group "billing" not found/,
@@ -286,7 +286,7 @@ function badGroups(): BadRequest[] {
     },
     list('with a bad glob', { globs: ['/a', '/foo**'] }, /^globs\[1\]: /),
     list('with a negative limit', { limit: -1 }, /^limit: -1 /),
-    list('behind a copy that is none', { afterCopyId: '7654' }, /^after_copy_id: /),
+    list('after an invalid copy id', { afterCopyId: '7654' }, /^after_copy_id: /),
     { ...list('of an unknown group', {}, /group "billing" not found/), ...NOT_FOUND },
     ...(['ReplayParked', 'DropParked'] as const).map((method) => ({
       name: `${method} of an unknown group`,
@@ -310,7 +310,7 @@ function badTraces(): BadRequest[] {
   return [
     ...Object.entries(BAD_IDS).map(([name, id]) => of(`of ${name}`, { id }, /^id: /)),
     of('without an id', { id: '' }, /^id: /),
-    of('of an event that is not there', { id: '2.1' }, /^id: the stream has no event /, 'NOT_FOUND'),
+    of('of a missing event', { id: '2.1' }, /^id: the stream has no event /, 'NOT_FOUND'),
     of('with a negative depth', { depth: -1 }, /^depth: -1 /),
     of('with a negative limit', { limit: -1 }, /^limit: -1 /),
     of('of an unknown stream', { stream: 'nosuch' }, /nosuch/, 'NOT_FOUND'),
@@ -321,14 +321,14 @@ function badTraces(): BadRequest[] {
 function badBytes(): BadRequest[] {
   const namespace = (...text: number[]): Uint8Array => bytesOf(0x12, text.length + 2, 0x0a, text.length, ...text);
   return [
-    { name: 'bytes that are no protobuf', bytes: bytesOf(0xff, 0xff, 0xff, 0xff), says: /./ },
+    { name: 'invalid protobuf', bytes: bytesOf(0xff, 0xff, 0xff, 0xff), says: /./ },
     {
-      name: 'an event with the lone end of a group',
+      name: 'an event with an unmatched end-group tag',
       bytes: bytesOf(0x12, 4, 0x0a, 1, 0x61, 0x0c),
       says: /well-formed.*unmatched end-group tag/,
     },
     {
-      name: 'an event with a field that ends behind it',
+      name: 'an event with a field that overruns it',
       bytes: bytesOf(0x12, 3, 0x0a, 2, 0x61, 0x12, 0),
       says: /well-formed/,
     },
@@ -337,24 +337,24 @@ function badBytes(): BadRequest[] {
       bytes: bytesOf(0x0a, 0x81, 0x80, 0x80, 0x80, 0x10, 0x61),
       says: /well-formed.*32 bits/,
     },
-    { name: 'a message that is cut off', bytes: bytesOf(0x12, 0x7f, 0x0a), says: /./ },
-    { name: 'a text that is not UTF-8', bytes: namespace(0x2f, 0xff, 0xfe), says: /./ },
-    { name: 'a text with half a surrogate pair', bytes: namespace(0x2f, 0xed, 0xa0, 0x80), says: /./ },
+    { name: 'a truncated message', bytes: bytesOf(0x12, 0x7f, 0x0a), says: /./ },
+    { name: 'a string that is not UTF-8', bytes: namespace(0x2f, 0xff, 0xfe), says: /./ },
+    { name: 'a string with half a surrogate pair', bytes: namespace(0x2f, 0xed, 0xa0, 0x80), says: /./ },
     { name: 'a stream name that is not UTF-8', bytes: bytesOf(0x0a, 2, 0xc3, 0x28), says: /./ },
     {
-      name: 'a read of bytes that are no protobuf',
+      name: 'a read of invalid protobuf',
       method: 'EventService/Read',
       bytes: bytesOf(0x0a, 0xff, 0x01),
       says: /./,
     },
     {
-      name: 'a produce of bytes that are no protobuf',
+      name: 'a produce of invalid protobuf',
       method: 'EventService/Produce',
       bytes: bytesOf(0x0a, 0xff, 0x01),
       says: /./,
     },
     {
-      name: 'a message that is larger than any may be',
+      name: 'a message above the size limit',
       bytes: appendRequest({ events: [newEvent({ namespace: '/bad', data: new Uint8Array(24 * 1024 * 1024) })] }),
       status: 'RESOURCE_EXHAUSTED',
       code: 'MESSAGE_TOO_LARGE',

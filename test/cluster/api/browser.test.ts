@@ -62,7 +62,7 @@ test("a browser's EventSource and WebSocket receive each event once even if thei
     // The summary goes last because every report shows the last line of a failure.
     const state = (): string =>
       `${browser.stderr}\nEventSource ${heard.source.length}, WebSocket ${heard.socket.length}; ${heard.troubles}`;
-    await until('a node without its cluster has refused the page', () => heard.troubles.length > 0, { state });
+    await until('the forming node has rejected the page', () => heard.troubles.length > 0, { state });
     await cluster.start();
     const client = cluster.client();
     const ids: string[] = [];
@@ -71,7 +71,7 @@ test("a browser's EventSource and WebSocket receive each event once even if thei
     };
     const hearsAll = async (): Promise<void> => {
       const hasAll = (): boolean => Math.min(heard.source.length, heard.socket.length) >= ids.length;
-      await until('the page has heard all events', hasAll, { state });
+      await until('the page has received all events', hasAll, { state });
       assert.deepEqual([heard.source, heard.socket], [ids, ids]);
     };
     await produce();

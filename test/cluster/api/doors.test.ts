@@ -136,14 +136,14 @@ const WAYS_OUT: Readonly<Record<string, (place: Place, ids: readonly string[]) =
   async *ids({ url }, ids) {
     for (const id of ids) yield JSON.parse(await http(`${url}/events/${id}`));
   },
-  async *'an event stream'({ url }, ids) {
+  async *'server-sent events'({ url }, ids) {
     const text = await http(`${url}/events?limit=${ids.length}`, { accept: 'text/event-stream' });
     for (const line of text.split(/[\r\n]/)) if (line.startsWith('data: ')) yield JSON.parse(line.slice(6));
   },
   async *'a websocket'({ url }) {
     for await (const { events = [] } of answersTo(url, { op: 'subscribe', id: 'all' })) yield* events;
   },
-  async *'a group'({ client }) {
+  async *'a consumer group'({ client }) {
     for await (const { event } of client.group('members', { order: 'all' })) yield event.toJSON();
   },
   async *pulls({ client, url }) {
@@ -156,7 +156,7 @@ const WAYS_OUT: Readonly<Record<string, (place: Place, ids: readonly string[]) =
   async *'a webhook'({ client }, ids) {
     const receiver = await Receiver.start();
     const { secret } = await client.webhook('hook').create({ url: receiver.url });
-    await until('all have come', () => receiver.requests.length >= ids.length);
+    await until('all events have arrived', () => receiver.requests.length >= ids.length);
     await receiver.stop();
     for (const request of receiver.requests) yield verified(request, secret);
   },

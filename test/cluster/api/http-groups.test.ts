@@ -65,7 +65,7 @@ test(
         const deliveries = await worker.pull();
         const jobs = deliveries.map(({ event }) => Number(event.data));
         for (const job of jobs) {
-          assert.ok(!done.has(job), `event ${job} came again`);
+          assert.ok(!done.has(job), `event ${job} was redelivered`);
           const before = Array.from(
             { length: Math.floor(job / NAMESPACES) },
             (_, turn) => job - (turn + 1) * NAMESPACES,

@@ -170,7 +170,7 @@ async function ask(
   const schemas: Record<string, Schema> = answer.ok
     ? { 'application/json': operation.answer ?? NOTHING, ...operation.otherAnswers }
     : { 'application/problem+json': PROBLEM };
-  const schema = schemas[type] ?? assert.fail(`it answers with ${type}`);
+  const schema = schemas[type] ?? assert.fail(`undocumented content type ${type}`);
   if (type === STREAM_TYPE) {
     await answer.body?.cancel();
     return { status, text: '' };
@@ -249,7 +249,7 @@ test(
     };
     await Promise.all(Array.from({ length: AT_ONCE }, inTurn));
     context.diagnostic(JSON.stringify(Object.fromEntries(statuses)));
-    assert.ok((statuses.get(200) ?? 0) > REQUESTS / 10, 'many are right');
+    assert.ok((statuses.get(200) ?? 0) > REQUESTS / 10, 'enough requests succeed');
     assert.ok(node.running);
   }),
 );

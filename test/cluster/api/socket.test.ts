@@ -38,7 +38,7 @@ test(
         node.start();
       }
     }
-    await until('all events are heard', () => heard.length >= EVENTS);
+    await until('all events are received', () => heard.length >= EVENTS);
     isOver = true;
     for (const socket of sockets) socket.terminate();
     assert.ok(sockets.size > 1, 'the connection broke');

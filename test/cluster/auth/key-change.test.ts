@@ -57,7 +57,7 @@ test(
     const everywhere = async (status: number, credential: string): Promise<void> => {
       for (const { actor } of cluster.nodes)
         await until(
-          `node ${actor} says ${status}`,
+          `node ${actor} returns ${status}`,
           async () => (await statusWith(cluster, actor, credential)) === status,
         );
     };
@@ -100,10 +100,10 @@ test(
     const { secret } = await cluster.client({ ca, identity }).access.createKey('shop', WRITER);
     await Promise.all(cluster.running.map((node) => node.kill()));
     away.start();
-    await until('it answers', () => away.http('/livez'));
+    await until('the node responds', () => away.http('/livez'));
     assert.equal(await statusWith(cluster, 3, secret), 503);
     await cluster.start();
-    await until('it takes the key', async () => (await statusWith(cluster, 3, secret)) === 200);
-    await until('it refuses others', async () => (await statusWith(cluster, 3, 'wrong')) === 401);
+    await until('the node accepts the key', async () => (await statusWith(cluster, 3, secret)) === 200);
+    await until('the node rejects an unknown key', async () => (await statusWith(cluster, 3, 'wrong')) === 401);
   }),
 );

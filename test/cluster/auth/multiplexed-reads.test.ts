@@ -28,7 +28,7 @@ test(
       await assert.rejects(writer.get(firstId), { code: 'PERMISSION_DENIED' });
       await assert.rejects(writer.read().next(), { code: 'PERMISSION_DENIED' });
       for (const method of ['Get', 'Read'])
-        await until('the refusal is logged', () =>
+        await until('the denial is logged', () =>
           new RegExp(`key writer.*EventService/${method}`).test(cluster.logs()),
         );
     });

@@ -50,7 +50,7 @@ for (const isSecure of [false, true])
       await producers.progress(50);
       await producers.stop();
 
-      assert.equal(cluster.running.length, 3, 'no node has ended');
+      assert.equal(cluster.running.length, 3, 'no node has exited');
       const after = await Promise.all(cluster.nodes.map((node) => node.clusterStatus()));
       const terms = (statuses: readonly proto.GetStatusResponse[]): number =>
         Math.max(...statuses.flatMap(({ nodes }) => nodes.map(({ term }) => term)));
@@ -59,7 +59,7 @@ for (const isSecure of [false, true])
         after.map(({ nodes }) => nodes.map(({ actorId: actor }) => actor).sort()),
         before.map(({ nodes }) => nodes.map(({ actorId: actor }) => actor).sort()),
       );
-      assert.ok(!cluster.logs().includes('quarantining it and rejoining the cluster'), 'nobody set data aside');
+      assert.ok(!cluster.logs().includes('quarantining it and rejoining the cluster'), 'no node quarantined its data');
       producers.verify(await cluster.equalDumps());
     }),
   );

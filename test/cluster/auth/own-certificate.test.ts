@@ -72,11 +72,11 @@ test("clients get the operator's certificate, and peers get the cluster's", asyn
 
   issue('second');
   process.kill(node.pid, 'SIGHUP');
-  await until('the new one is shown', async () => (await shown()).every((name) => name === 'second'));
-  assert.notEqual(await serialNumberForNodes(), before, 'that for nodes is renewed as well');
+  await until('the new certificate is served', async () => (await shown()).every((name) => name === 'second'));
+  assert.notEqual(await serialNumberForNodes(), before, 'the peer certificate is renewed too');
   writeFileSync(keyFile, 'no key');
   process.kill(node.pid, 'SIGHUP');
-  await until('the log says what is wrong', () => /--tls-key: .*the old one stays in use/.test(cluster.logs()));
+  await until('the error is logged', () => /--tls-key: .*the old one stays in use/.test(cluster.logs()));
   assert.deepEqual(await shown(), ['second', 'second', 'second', 'second']);
   await client.produce({ namespace: '/after' });
   assert.equal((await tail.next()).value?.namespace, '/after', 'no connection was dropped');

@@ -60,7 +60,7 @@ test('node and API key rate limits', async (context) => {
     const ids = (await Promise.all(calls)).flatMap((receipt) => receipt.ids());
     const tookMs = performance.now() - beginMs;
     assert.deepEqual([ids.length, ids], [50, ids.toSorted()]);
-    assert.ok(tookMs >= 1_400, `50 events at 20 a second, of which 20 at once, took ${tookMs} ms`);
+    assert.ok(tookMs >= 1_400, `50 events at 20 per second with a burst of 20 took ${tookMs} ms`);
   });
 
   await context.test(

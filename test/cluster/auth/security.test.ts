@@ -112,7 +112,7 @@ test('a secured cluster', async (context) => {
     const ended = [namespacesRead(gone, { tail: true }), gone.group('g').run(() => undefined)].map((call) =>
       assert.rejects(call, { code: 'UNAUTHENTICATED' }),
     );
-    await until('its member has joined', async () => (await admin.groups())[0]?.members.length === 1);
+    await until('the consumer has joined', async () => (await admin.groups())[0]?.members.length === 1);
     await admin.access.revokeKey('gone');
     await Promise.all(ended);
     assert.deepEqual(

@@ -34,7 +34,7 @@ test('users and tokens', async (context) => {
   };
   const everywhere = async (token: string, isGood: boolean): Promise<void> => {
     for (const node of cluster.nodes)
-      await until(`node ${node.actor} ${isGood ? 'takes' : 'refuses'} the token`, async () => {
+      await until(`node ${node.actor} ${isGood ? 'accepts' : 'rejects'} the token`, async () => {
         const url = `https://127.0.0.1:${node.port + 1000}/v1/streams/default/events`;
         const { status } = await getOverTls(url, [ca], { authorization: `Bearer ${token}` });
         return (status === 401) !== isGood;
@@ -78,7 +78,11 @@ test('users and tokens', async (context) => {
     await access.revokeKey('shop');
     await everywhere(narrow.token, false);
     await access.createKey('shop', [permission(ACTIONS)]);
-    await assert.rejects(namespacesRead(narrow.token), { code: 'UNAUTHENTICATED' }, 'the new key has its name only');
+    await assert.rejects(
+      namespacesRead(narrow.token),
+      { code: 'UNAUTHENTICATED' },
+      'a reused key name does not revive tokens',
+    );
   });
 
   await context.test('an open call ends when its token expires', async () => {

@@ -29,7 +29,7 @@ test(
       where: ['data.total >= 100'],
       ignoreCase: true,
     });
-    assert.deepEqual(await client.channel('big-orders').create(filter), created, 'it is there');
+    assert.deepEqual(await client.channel('big-orders').create(filter), created, 'creation is idempotent');
     await assert.rejects(client.channel('big-orders').create({ glob: '/other' }), {
       code: 'ALREADY_EXISTS',
       message: /channel "Big-Orders" already exists with a different filter/,
@@ -51,7 +51,7 @@ test(
     const ended = Promise.allSettled(endings);
     await produce(0);
     const wanted = Array.from({ length: EVENTS - 100 }, (_, n) => n + 100);
-    await until('all subscribers have all', () => seen.every(({ length }) => length >= wanted.length));
+    await until('every subscriber has all events', () => seen.every(({ length }) => length >= wanted.length));
     for (const totals of seen)
       assert.deepEqual(
         totals.toSorted((left, right) => left - right),
@@ -63,7 +63,7 @@ test(
     await leader.kill('SIGKILL');
     leader.start();
     await produce(1000);
-    await until('they go on through the death of a leader', () => seen.every(({ length }) => length >= 500));
+    await until('the subscribers continue after the leader dies', () => seen.every(({ length }) => length >= 500));
 
     await client.channel('BIG-ORDERS').delete();
     // A recreated channel is a different channel, so existing subscribers must not switch to it.
@@ -87,7 +87,7 @@ test(
     assert.ok(away !== undefined && other !== undefined);
     await away.kill('SIGKILL');
     const madeBy = Number((await other.status())?.commitIndex);
-    await until('the records are gone', async () => {
+    await until('the records are compacted', async () => {
       await client.append([{ namespace: '/filler', data: Buffer.alloc(512 * 1024) }]);
       const streams = await Promise.all(
         cluster.running.map(({ address }) => cluster.client({ hosts: address }).stream()),
@@ -110,7 +110,7 @@ test(
     const backup = join(cluster.dataDir, '..', 'backup');
     const backedUp = await cluster.command(away, ['backup', backup, '--json']);
     assert.equal(backedUp.code, 0, backedUp.stderr);
-    assert.ok(JSON.parse(backedUp.stdout).firstIndex > madeBy, 'the backup has it in its checkpoint');
+    assert.ok(JSON.parse(backedUp.stdout).firstIndex > madeBy, 'the channel is in the checkpoint of the backup');
 
     await Promise.all(cluster.nodes.map((node) => node.kill('SIGKILL')));
     rmSync(cluster.dataDir, { recursive: true });
@@ -135,7 +135,7 @@ test(
     // Each call opens its own connection. On a slow machine, hundreds at once would exceed the connect timeout.
     while (names.length > 0) await Promise.all(names.splice(0, 16).map((name) => client.channel(name).create()));
     await assert.rejects(client.channel('more').create(), { code: 'LIMIT_REACHED', message: /256 channels/ });
-    assert.equal((await client.channel('CHANNEL-7').create()).name, 'channel-7', 'that one is there');
+    assert.equal((await client.channel('CHANNEL-7').create()).name, 'channel-7', 'an existing channel is not rejected');
     await client.channel('channel-7').delete();
     await client.channel('more').create();
     assert.equal((await client.channels()).length, LIMITS.channels);

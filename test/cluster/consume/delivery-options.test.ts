@@ -118,7 +118,7 @@ test('retention reports the scheduled events that it removes', async () => {
   const client = await newStream('short');
   await client.append([HOUR_MS, 0, HOUR_MS, HOUR_MS].map((delayMs) => ({ namespace: '/a', delayMs })));
   await client.setStream({ maxEvents: 1, maxAgeMs: 2 * HOUR_MS });
-  await until('it is logged', () => /"events":2,.*retention removed scheduled events/.test(cluster.logs()));
+  await until('the removal is logged', () => /"events":2,.*retention removed scheduled events/.test(cluster.logs()));
   const metrics = (await node.http('/metrics'))?.text ?? '';
   assert.match(metrics, /^flotilla_scheduled_events_removed_total 2$/m);
   assert.match(metrics, /^flotilla_scheduled_events\{stream="short"\} 1$/m);
@@ -162,7 +162,7 @@ test('webhooks send custom headers without revealing them, and ids that differ b
   const changed = await http('PATCH', 'two/webhooks/w', { timeoutMs: 5000 });
   assert.deepEqual([changed.headerNames, changed.uniqueIds], [['Authorization', 'X-Tenant'], true]);
   const receipts = await Promise.all([one, two].map((client) => client.produce({ namespace: '/a' })));
-  await until('both have arrived', () => receiver.ids.length === 2);
+  await until('both requests have arrived', () => receiver.ids.length === 2);
   assert.deepEqual(receiver.ids.toSorted(), receipts.map(({ incarnation, id }) => `${incarnation}-${id}`).toSorted());
   for (const request of receiver.requests) {
     assert.equal(request.headers.authorization, authorization);
@@ -174,7 +174,7 @@ test('webhooks send custom headers without revealing them, and ids that differ b
   await assert.rejects(one.webhook('w').set({ url: url.replace('http', 'https') }), { message: /another origin/ });
   await cli('one', 'webhook', 'set', 'w', '--clear-headers', '--no-unique-ids');
   const { id } = await one.produce({ namespace: '/a' });
-  const last = await until('it has arrived', () => receiver.requests.find((request) => request.id === id));
+  const last = await until('the request has arrived', () => receiver.requests.find((request) => request.id === id));
   assert.equal(last.headers.authorization, undefined);
   await receiver.stop();
 });

@@ -54,7 +54,7 @@ test(
     const again = new Map<string, number>();
     for await (const { event, attempt } of group) if (again.set(event.text(), attempt).size === 3) break;
     assert.equal(again.get('0'), 2);
-    assert.equal(await acknowledged(group), 2, 'the last one was left');
+    assert.equal(await acknowledged(group), 2, 'the last event is unacknowledged');
   }),
 );
 
@@ -86,13 +86,13 @@ test(
     const loop = group.deliveries();
     assert.equal((await loop.next()).value?.event.text(), '0');
     const waiting = loop.next();
-    await until('the first is done', async () => (await acknowledged(group)) === 1);
+    await until('the first event is acknowledged', async () => (await acknowledged(group)) === 1);
     await loop.return();
     assert.deepEqual(await waiting, { done: true, value: undefined });
 
     const other = group.deliveries();
     const next = assert.rejects(other.next(), { code: 'NOT_FOUND' });
-    await until('it is a member', async () => (await group.info()).members.length === 1);
+    await until('the consumer has joined', async () => (await group.info()).members.length === 1);
     await group.delete();
     await next;
     await assert.rejects(group.deliveries({ prefetch: -1 }).next(), /^FlotillaError: prefetch: -1/);
@@ -165,14 +165,14 @@ test(
     await group.create();
     for (let at = 1; at <= 20; at++) await client.produce({ namespace: '/a', data: String(at) });
     await client.setStream({ maxEvents: 3 });
-    await until('the others are given up', async () => (await client.stream()).events === 3);
+    await until('retention has deleted the older events', async () => (await client.stream()).events === 3);
     const stop = new AbortController();
     const seen: string[] = [];
     const member = group.run(({ event }) => seen.push(event.text()), { signal: stop.signal });
-    await until('the group is done', async () => (await group.info()).lag === 0);
+    await until('the group has caught up', async () => (await group.info()).lag === 0);
     assert.deepEqual([seen, (await group.info()).skipped], [['18', '19', '20'], 17]);
     await group.reset({ after: '18.1' });
-    await until('the group is done again', async () => (await group.info()).lag === 0);
+    await until('the group has caught up again', async () => (await group.info()).lag === 0);
     stop.abort();
     await member;
     assert.deepEqual(seen.slice(3), ['19', '20']);

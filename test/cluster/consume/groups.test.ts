@@ -63,19 +63,19 @@ test(
     const group = members(cluster, 4, { glob: '/orders/*' }, async ({ event, attempt }, member) => {
       at.add(member);
       if (attempt === 1 && !done.has(event.id)) {
-        assert.ok(event.counter > (last.get(event.namespace) ?? 0), `${event.id} comes behind a later one`);
+        assert.ok(event.counter > (last.get(event.namespace) ?? 0), `${event.id} was delivered out of order`);
         last.set(event.namespace, event.counter);
       }
       await new Promise((resolve) => setTimeout(resolve, 1));
       done.set(event.id, (done.get(event.id) ?? 0) + 1);
     });
-    await until('a third is done', () => done.size > EVENTS / 3);
+    await until('a third of the events are processed', () => done.size > EVENTS / 3);
     const leader = await cluster.leader();
     await leader.kill('SIGKILL');
     leader.start();
-    await until('all are done', () => done.size === EVENTS, { state: () => String(done.size) });
+    await until('all events are processed', () => done.size === EVENTS, { state: () => String(done.size) });
     const client = cluster.client();
-    const info = await until('the group knows it', async () => {
+    const info = await until('the group has no lag', async () => {
       const found = await client.group('billing').info();
       return found.lag === 0 && found.inFlight === 0 ? found : undefined;
     });
@@ -98,15 +98,15 @@ test(
       await delivery.respond([{ namespace: '/invoices', data: delivery.event.text() }]);
     });
     const client = cluster.client();
-    await until('half of them are answered', async () => (await countOf(cluster, '/invoices')) > 150);
+    await until('half of the events have a response', async () => (await countOf(cluster, '/invoices')) > 150);
     await (await cluster.leader()).kill('SIGKILL');
-    await until('all are answered', async () => (await countOf(cluster, '/invoices')) >= 300);
+    await until('all events have a response', async () => (await countOf(cluster, '/invoices')) >= 300);
     await group.stop();
     assert.ok(failures > 0);
     const parents = new Set<string | undefined>();
     for await (const { parentId } of client.read({ glob: '/invoices' })) parents.add(parentId);
     assert.equal(parents.size, 300);
-    assert.equal(await countOf(cluster, '/invoices'), 300, 'none is there twice');
+    assert.equal(await countOf(cluster, '/invoices'), 300, 'no response is duplicated');
   }),
 );
 
@@ -122,7 +122,7 @@ test(
       seen.push(event.text());
       if (event.text() === '7') throw new Error('no such order');
     });
-    await until('all are done', async () => (await client.group('billing').info()).lag <= 1);
+    await until('all events are processed', async () => (await client.group('billing').info()).lag <= 1);
     assert.deepEqual(
       seen.filter((text) => text === '7'),
       ['7', '7', '7'],
@@ -136,7 +136,7 @@ test(
     assert.equal(parked.metadata.get('parked-attempts'), '3');
 
     await client.group('billing').reset({ after: String(parked.metadata.get('parked-id')) });
-    await until('they come again', () => seen.length > 150);
+    await until('the events are redelivered', () => seen.length > 150);
     await client.group('billing').delete();
     await assert.rejects(group.ended, { code: 'NOT_FOUND' });
   }),
@@ -160,7 +160,7 @@ test(
     await cluster.client().group('work').resume();
     const rest = await run('consume', '-g', 'work', '-n', '/orders/1*', '--json');
     const ids = `${printed}${rest}`.trimEnd().split('\n');
-    assert.equal(new Set(ids).size, 11, 'all of them, none twice');
+    assert.equal(new Set(ids).size, 11, 'each event is printed once');
     assert.match(await run('group', 'list'), /^GROUP +LAG +IN FLIGHT.*BACKLOG\nwork +\d+ +0 +0 +11 +0 +0 +0 +0\n$/);
     assert.match(await run('group', 'reset', 'work', '--to', 'end'), /^group +work\nfilter .*\norder .*\nlag +0\n/);
     const other = await flotilla(['-H', cluster.node(1).address, 'consume', '-g', 'work', '-n', '/others']);

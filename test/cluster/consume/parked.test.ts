@@ -33,7 +33,7 @@ test(
         },
         { signal: stop.signal, concurrency: 50, onFailure: () => undefined },
       );
-    await until('all are parked', async () => (await group.info()).parked === EVENTS);
+    await until('all events are parked', async () => (await group.info()).parked === EVENTS);
     isBroken = false;
 
     // Replays 100 events at a time while successive leaders are killed.
@@ -53,7 +53,7 @@ test(
       replayed += await replay;
     }
     assert.ok(replayed >= EVENTS - 100 * unknown);
-    await until('all are answered', async () => {
+    await until('all events have a response', async () => {
       const { lag, inFlight, acknowledged } = await group.info();
       return inFlight === 0 && lag <= 2 * EVENTS && acknowledged === EVENTS;
     });
@@ -61,7 +61,7 @@ test(
     await member;
     const answered: string[] = [];
     for await (const { parentId = '' } of client.read({ glob: '/invoices' })) answered.push(parentId);
-    assert.equal(answered.length, EVENTS, 'each has its effect once');
+    assert.equal(answered.length, EVENTS, 'each event has one response');
     assert.equal(new Set(answered).size, EVENTS);
     assert.equal((await group.info()).parked, 0);
   }),
@@ -84,7 +84,7 @@ test(
     await run('group', 'create', 'work', '--order', 'all', '--start', 'beginning');
     const stop = new AbortController();
     const member = client.group('work').run((delivery) => delivery.park('no such thing'), { signal: stop.signal });
-    await until('all are parked', async () => (await client.group('work').info()).parked === 3);
+    await until('all events are parked', async () => (await client.group('work').info()).parked === 3);
     assert.match(
       await run('group', 'show', 'work'),
       /^group +work\nfilter +-n '.*'\norder +all\n(.*\n)+parked +3\n(.*\n)+\nMEMBER +IN FLIGHT\n127\.0\.0\.1:\d+ +0\n$/,

@@ -33,7 +33,7 @@ test(
           startAfter = firstId;
         }
       }
-      context.diagnostic(`${reads} reads, beside ${others.acknowledged.size} events of others`);
+      context.diagnostic(`${reads} reads during ${others.acknowledged.size} concurrent writes`);
     } finally {
       await others.stop();
       for (const client of clients) client.close();

@@ -42,7 +42,7 @@ test(
         stalled.push(readNothing(node, { tail: reader % 2 === 0, packed: reader % 4 < 2 }));
       }
       await until(
-        'the node serves all of them',
+        'the node serves all readers',
         async () => (await metric(node, 'flotilla_read_streams')) === STALLED_READERS,
       );
       await othersAreServed(cluster, client, data);
@@ -58,7 +58,7 @@ test(
       for (const session of stalled) session.destroy();
       client.close();
     }
-    await until('their reads are over', async () => (await metric(node, 'flotilla_read_streams')) === 0);
+    await until('all reads have ended', async () => (await metric(node, 'flotilla_read_streams')) === 0);
   }),
 );
 
@@ -72,7 +72,7 @@ test(
     await tail.next();
     const node = cluster.node(1);
     let sent = -1;
-    await until('the node sends no more', async () => {
+    await until('the node has stopped sending', async () => {
       const before = sent;
       sent = await metric(node, 'flotilla_events_out_total');
       return sent === before;
@@ -80,7 +80,7 @@ test(
     context.diagnostic(`${sent} events of 1 MiB were sent`);
     for (let read = 1; read < 45; read++) assert.equal((await tail.next()).value?.counter, read + 1);
     await tail.return();
-    assert.ok(sent < 15, `${sent} MiB are with the client, or on their way`);
+    assert.ok(sent < 15, `${sent} MiB are buffered or in flight`);
   }),
 );
 

@@ -72,7 +72,7 @@ test(
     await assert.rejects(client.trace(order.id), { code: 'POSITION_REMOVED' });
     const { root } = await client.trace(last.id, { up: true });
     assert.deepEqual([root.namespace, root.children[0]?.id], ['/steps/2', last.id]);
-    assert.notEqual(root.parentId, undefined, 'what caused it is not there any more, and still has its name');
+    assert.notEqual(root.parentId, undefined, 'the id of the deleted parent is kept');
     cluster.requireMovingLoops();
   }),
 );

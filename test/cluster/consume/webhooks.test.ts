@@ -26,13 +26,13 @@ test(
     const { secret } = await client.webhook('shop').create({ url: receiver.url, glob: '/orders/**' });
     const kills = [30, 80];
     for (const count of kills) {
-      await until(`${count} have come`, () => receiver.requests.length >= count);
+      await until(`${count} requests have arrived`, () => receiver.requests.length >= count);
       const leader = await cluster.leader();
       await leader.kill('SIGKILL');
       leader.start();
       await cluster.ready();
     }
-    await until('all have come', () => new Set(receiver.ids).size === ids.length, {
+    await until('all events have arrived', () => new Set(receiver.ids).size === ids.length, {
       state: () => `${receiver.requests.length}\n${cluster.logs()}`,
     });
     // A killed leader may not have recorded its last delivery, so each kill can repeat one event.
@@ -41,7 +41,7 @@ test(
     assert.ok(receiver.requests.length <= ids.length + kills.length, `${receiver.requests.length} requests`);
     assert.equal(receiver.mostAtOnce, 1);
     for (const request of receiver.requests) verified(request, secret);
-    const attempts = await until('the last one is written down', async () => {
+    const attempts = await until('the last attempt is recorded', async () => {
       const found = await client.webhook('shop').attempts();
       return found.length >= ids.length ? found : undefined;
     });
@@ -71,17 +71,20 @@ test(
     const webhook = client.webhook('shop');
     const backoff = { backoffMs: 5, backoffMaxMs: 50, maxDeliveries: 1000 };
     await webhook.create({ url: receiver.url, ...backoff, timeoutMs: 300, maxRedirects: 1 });
-    await until('most have come', () => receiver.ids.includes(last));
+    await until('most events have arrived', () => receiver.ids.includes(last));
     const { port } = receiver;
     await receiver.stop();
-    const away = await until('it is missed', async () => (await webhook.attempts({ limit: 1 }))[0]?.status === 0);
+    const away = await until(
+      'a connection failure is recorded',
+      async () => (await webhook.attempts({ limit: 1 }))[0]?.status === 0,
+    );
     assert.ok(away);
     const back = await Receiver.start(undefined, port);
-    await until('all have come', () => back.ids.at(-1) === ids.at(-1));
+    await until('all events have arrived', () => back.ids.at(-1) === ids.at(-1));
 
     const inOrder = [...receiver.ids, ...back.ids].filter((id, at, all) => id !== all[at - 1]);
     assert.deepEqual(inOrder, ids);
-    const attempts = await until('the last one is written down', async () => {
+    const attempts = await until('the last attempt is recorded', async () => {
       const found = (await webhook.attempts()).toReversed();
       return found.at(-1)?.eventId === ids.at(-1) ? found : undefined;
     });
@@ -91,7 +94,7 @@ test(
     assert.deepEqual(statusesOf(hanging), [0, 204]);
     assert.deepEqual(statusesOf(leading), [0, 204]);
     const [first, second] = attempts.filter(({ eventId }) => eventId === busy);
-    assert.ok(Number(second?.at) - Number(first?.at) >= 1000, 'it waits as long as it is asked to');
+    assert.ok(Number(second?.at) - Number(first?.at) >= 1000, 'Retry-After is honored');
     const errors = attempts.filter(({ error }) => error !== '').map(({ error }) => error);
     assert.equal(errors[0], 'no answer within 300 ms');
     assert.match(errors[1] ?? '', /^127\.0\.0\.2 is not a public address/);
@@ -123,7 +126,7 @@ test(
     const webhook = client.webhook('shop');
     const { secret } = await webhook.create({ url: receiver.url, backoffMs: 5, timeoutMs: 1000, maxRedirects: 1 });
     const goOnUntil = (holds: (lag: number) => boolean): Promise<boolean> =>
-      until('the webhook gets on', async () => {
+      until('the webhook makes progress', async () => {
         const { pausedFor, lag } = await webhook.info();
         if (pausedFor !== '') await webhook.resume();
         return holds(lag);
@@ -163,7 +166,7 @@ test(
     const receiver = await Receiver.start(({ id }) => wrong.find(([each]) => each === id)?.[1] ?? 200);
     const webhook = client.webhook('shop');
     const paused = () =>
-      until('it pauses', async () => {
+      until('the webhook is paused', async () => {
         const { pausedFor } = await webhook.info();
         return pausedFor === '' ? undefined : pausedFor;
       });
@@ -177,19 +180,19 @@ test(
 
     wrong = [[ids[7], 503]];
     await webhook.set({ onUndeliverable: 'pause' });
-    assert.notEqual((await webhook.info()).pausedFor, '', 'a change alone does not let it go on');
+    assert.notEqual((await webhook.info()).pausedFor, '', 'changing a setting does not resume the webhook');
     await webhook.resume();
     assert.equal(await paused(), `event ${ids[7]} was not delivered in 3 attempts; last error: status 503`);
     wrong = [[ids[7], 503]];
     await webhook.resume();
-    await until('it has all its attempts again', () => receiver.ids.filter((id) => id === ids[7]).length === 6);
+    await until('the event has used all attempts again', () => receiver.ids.filter((id) => id === ids[7]).length === 6);
     await paused();
     wrong = [];
     await client.group('shop').replayParked();
     await webhook.resume();
-    await until('all have come', () => receiver.ids.includes(ids[8] ?? '') && receiver.ids.at(-1) !== ids[7]);
-    await until('nothing is left', async () => (await webhook.info()).parked === 0);
-    assert.equal(receiver.ids.filter((id) => id === ids[2]).length, 4, 'what was parked came once more');
+    await until('all events have arrived', () => receiver.ids.includes(ids[8] ?? '') && receiver.ids.at(-1) !== ids[7]);
+    await until('no event is parked', async () => (await webhook.info()).parked === 0);
+    assert.equal(receiver.ids.filter((id) => id === ids[2]).length, 4, 'the parked event was sent once more');
     assert.equal(receiver.mostAtOnce, 1);
     await receiver.stop();
   }),
@@ -205,21 +208,21 @@ test(
     const webhook = client.webhook('shop');
     const created = await Promise.allSettled([1, 2, 3].map(() => webhook.create({ url: receiver.url })));
     const secrets = created.flatMap((each) => (each.status === 'fulfilled' ? each.value.secret : []));
-    assert.equal(secrets.length, 1, 'of several at the same time one is made, and only its secret is told');
+    assert.equal(secrets.length, 1, 'only one concurrent create succeeds and returns a secret');
     const answer = async (count: number): Promise<void> => {
-      await until(`${count} have come`, () => held.length === count);
+      await until(`${count} requests have arrived`, () => held.length === count);
       held[count - 1]?.();
     };
-    await until('one has come', () => held.length === 1);
+    await until('the first request has arrived', () => held.length === 1);
     await webhook.set({ timeoutMs: 9000 });
     await answer(1);
-    await until('the next one has come', () => held.length === 2);
+    await until('the second request has arrived', () => held.length === 2);
     await webhook.pause();
     await answer(2);
-    await until('it is written down', async () => (await webhook.attempts()).length === 2);
+    await until('the attempt is recorded', async () => (await webhook.attempts()).length === 2);
     await webhook.resume();
     await answer(3);
-    await until('nothing is left', async () => (await webhook.info()).lag === 0);
+    await until('the webhook has caught up', async () => (await webhook.info()).lag === 0);
     assert.deepEqual(receiver.ids, ids);
     assert.equal(receiver.mostAtOnce, 1);
     for (const request of receiver.requests) verified(request, secrets[0] ?? '');
@@ -247,18 +250,18 @@ test(
 
     const next = (await run('rotate-secret', 'shop')).trimEnd();
     await client.produce({ namespace: '/a', data: 'signed with both' });
-    const both = await until('it has come', () => receiver.requests[1]);
+    const both = await until('the request has arrived', () => receiver.requests[1]);
     for (const each of [secret, next]) verified(both, each);
     const last = (await run('rotate-secret', 'shop', '--overlap', '0')).trimEnd();
     await client.produce({ namespace: '/a', data: 'signed with one' });
-    const one = await until('it has come', () => receiver.requests[2]);
+    const one = await until('the request has arrived', () => receiver.requests[2]);
     verified(one, last);
     for (const each of [secret, next]) assert.throws(() => verified(one, each), /No matching signature/);
 
     const elsewhere = await Receiver.start(() => 500);
     await run('set', 'shop', '--url', elsewhere.url, '--backoff', '5ms', '--order', 'none');
     await client.produce({ namespace: '/a', data: 'elsewhere' });
-    await until('it has come', () => elsewhere.requests.length >= 2);
+    await until('the retry has arrived', () => elsewhere.requests.length >= 2);
     assert.match(
       await run('attempts', 'shop', '-l', '1'),
       /^\S+Z {2}0*300001 {2}\d+ {2}500 {2}\d+ ms {2}status 500\n$/,

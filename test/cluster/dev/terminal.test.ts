@@ -45,7 +45,7 @@ test('the keys partition, heal, kill, restart and quit', async (context) => {
 
   terminal.write('h');
   await until(
-    'it has caught up',
+    'the node has caught up',
     async () => Number(await shows(terminal, '> \\d up \\w+ \\d+ (\\d+) ok')) >= logIndex,
   );
   assert.equal((await minority.get(id)).text(), 'missed');

@@ -17,8 +17,7 @@ const CALM_MS = 100;
 const CALM_SPREAD_MS = 500;
 
 test(
-  'links are cut, slowed and reset, nodes paused, killed and stopped, all at random: nothing acknowledged is ' +
-    'lost, no consistent read is stale, and it recovers',
+  'random network and process faults cause no lost writes or stale consistent reads, and the cluster recovers',
   withReadyCluster({ proxies: true }, async (cluster, context) => {
     context.diagnostic(`CHAOS_SEED=${SEED}`);
     const newest = new Newest();
@@ -86,7 +85,7 @@ class Faults {
   }
 
   oneOf<Choice>(choices: readonly Choice[]): Choice {
-    return present(choices[Math.floor(this.random() * choices.length)], 'there is something to choose from');
+    return present(choices[Math.floor(this.random() * choices.length)], 'there is at least one choice');
   }
 
   get network(): Cluster['network'] {
@@ -163,7 +162,7 @@ function tell(
 ): void {
   context.diagnostic([...counts].map(([name, count]) => `${count} ${name}`).join(', '));
   for (const { acknowledged, refused, unknown } of producers)
-    context.diagnostic(`${acknowledged.size} events acknowledged, ${refused.size} refused, ${unknown.size} unknown`);
+    context.diagnostic(`${acknowledged.size} events acknowledged, ${refused.size} rejected, ${unknown.size} unknown`);
   context.diagnostic(
     `reads answered ${readers.map(({ answered }) => answered).join(', ')}; not answered ${refusedReads.join(', ')}`,
   );

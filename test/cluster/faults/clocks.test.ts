@@ -26,7 +26,7 @@ async function fill(cluster: Cluster): Promise<void> {
   await cluster.start();
   const [first] = cluster.nodes;
   assert.ok(first !== undefined);
-  await until('the age is bounded', async () => (await show(cluster, first)).settings.maxAgeMs === 60 * MINUTE_MS);
+  await until('the age limit is set', async () => (await show(cluster, first)).settings.maxAgeMs === 60 * MINUTE_MS);
   await append(cluster, first, EVENTS);
   for (const node of cluster.nodes) await node.kill('SIGTERM');
 }
@@ -49,7 +49,7 @@ async function letRetentionLook(cluster: Cluster, leader: ClusterNode): Promise<
   await append(cluster, leader, 10);
   for (const node of cluster.nodes)
     await until(
-      `node ${node.actor} has given up something`,
+      `node ${node.actor} has deleted events`,
       async () => Number((await show(cluster, node)).firstId?.slice(0, 20)) > 1,
       {
         state: () => cluster.logs(),
@@ -68,8 +68,7 @@ async function consumeUntilNow(cluster: Cluster, node: ClusterNode): Promise<{ t
 }
 
 test(
-  'a leader whose clock is 30 days ahead gives up nothing that is minutes old, stamps with the time of the ' +
-    'others, and says that it is off',
+  'a leader whose clock is 30 days ahead expires no recent events, uses cluster time, and reports the skew',
   withCluster({ args: ['--max-age', '1h'] }, async (cluster) => {
     await fill(cluster);
     for (const node of cluster.nodes) shift(node, node.actor === 3 ? DAYS_30_MS : 0);
@@ -89,9 +88,9 @@ test(
       const found = await consumeUntilNow(cluster, node);
       assert.equal(found.length, EVENTS + 5, `node ${node.actor}, until now`);
       const offMs = Math.max(...found.slice(-10).map(({ timestamp }) => Math.abs(Date.parse(timestamp) - Date.now())));
-      assert.ok(offMs < SLACK_MS, `events of the wrong leader are stamped ${offMs} ms off`);
+      assert.ok(offMs < SLACK_MS, `the timestamps of the skewed leader are off by ${offMs} ms`);
     }
-    await until('the wrong node says so', async () => {
+    await until('the skewed node reports its skew', async () => {
       const { status, text } = (await wrong.http('/readyz')) ?? {};
       return status === 200 && /this node's clock is 30(\.0)? days ahead/.test(text ?? '');
     });
@@ -104,8 +103,7 @@ test(
 );
 
 test(
-  'a cluster of one starts with its clock 30 days ahead: nothing is given up, and once the clock is right again ' +
-    'what came before now is found',
+  'a single node that starts 30 days ahead expires nothing, and time filters work once its clock is fixed',
   withCluster({ nodes: 1, args: ['--max-age', '1h'] }, async (cluster) => {
     await fill(cluster);
     const node = cluster.node(1);
@@ -117,7 +115,10 @@ test(
     shift(node, 0);
     await cluster.start();
     await append(cluster, node, 1);
-    await until('what is too many is given up', async () => (await show(cluster, node)).events === EVENTS + 5);
+    await until(
+      'retention has deleted the excess events',
+      async () => (await show(cluster, node)).events === EVENTS + 5,
+    );
     assert.equal((await consumeUntilNow(cluster, node)).length, EVENTS + 5);
   }),
 );

@@ -70,8 +70,7 @@ async function whole(
 }
 
 test(
-  'damage in one node of three, and a disk that was rolled back: no event is wrong or missing, and the node is ' +
-    'whole again by itself',
+  'a node recovers automatically from corruption or a rolled-back disk, with no wrong or missing events',
   withReadyCluster({ args: ARGS }, async (cluster) => {
     const [one, two] = [cluster.node(1), cluster.node(2)];
     const client = cluster.client();
@@ -109,7 +108,7 @@ test(
     rmSync(folderOf(cluster, two), { recursive: true });
     cpSync(yesterday, folderOf(cluster, two), { recursive: true });
     two.start();
-    await until('node 2 begins anew', () => wrote(two, 'rejoining the cluster'));
+    await until('node 2 resyncs', () => wrote(two, 'rejoining the cluster'));
     await whole(cluster, client, two, 320);
   }),
 );
@@ -172,11 +171,11 @@ test(
       rmSync(join(folderOf(cluster, node), 'identity'));
       await cluster.start();
       assert.ok(readdirSync(folderOf(cluster, node)).includes('damaged-1'));
-      await until('the node names the streams that have lost their majority', async () =>
+      await until('the node reports the streams that have lost their majority', async () =>
         named.test(await readiness()),
       );
     }
-    await until('its log names them', () => named.test(readFileSync(node.logPath, 'utf8')));
+    await until('the node logs the streams', () => named.test(readFileSync(node.logPath, 'utf8')));
 
     const rescue = join(cluster.dataDir, '..', 'rescue');
     cpSync(join(folderOf(cluster, node), 'damaged-1'), join(rescue, `node-${actor}`, 'groups'), { recursive: true });
@@ -191,7 +190,9 @@ test(
     assert.equal((await run(['export', '--stream', 'rescued'])).trimEnd().split('\n').length, 3);
 
     for (const name of ['logs', 'pair-b']) await cluster.client().deleteStream(name);
-    await until('both folders may go', async () => /damaged-1 uses disk.*damaged-2 uses disk/.test(await readiness()));
+    await until('both directories can be deleted', async () =>
+      /damaged-1 uses disk.*damaged-2 uses disk/.test(await readiness()),
+    );
     for (const name of ['damaged-1', 'damaged-2']) rmSync(join(folderOf(cluster, node), name), { recursive: true });
     await until('the warnings end', async () => (await readiness()).trim() === '{"ready":true,"reasons":[]}');
   }),
@@ -216,17 +217,19 @@ test(
     };
     for (const count of [100, 200, 300]) {
       await produce(client, 100);
-      await until('the node has them', async () => (await eventsOn(node)) === count);
+      await until('the node has the events', async () => (await eventsOn(node)) === count);
     }
     await node.kill('SIGTERM');
     flipInTheMiddle(recordsFile(databaseOf(cluster, node, 'sealed', 2)));
     await cluster.start();
     await until('the node has all events again', async () => (await eventsOn(node)) === 300);
-    await until('it says so', () => readFileSync(node.logPath, 'utf8').includes('a corrupt segment was rebuilt'));
+    await until('the repair is logged', () =>
+      readFileSync(node.logPath, 'utf8').includes('a corrupt segment was rebuilt'),
+    );
 
     const before = await storedBytes();
     assert.equal((await cluster.command(node, ['stream', 'set', '--stream', 'orders', '--max-events', '10'])).code, 0);
-    await until('ten are left', async () => (await eventsOn(node)) === 10);
-    await until('segments have gone', async () => (await storedBytes()) < before);
+    await until('ten events are left', async () => (await eventsOn(node)) === 10);
+    await until('segments are deleted', async () => (await storedBytes()) < before);
   }),
 );

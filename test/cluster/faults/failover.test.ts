@@ -10,8 +10,7 @@ const KILLS = scaled(2, 10);
 const WORKERS = 8;
 
 test(
-  'the leader is killed again and again under a producer: it goes on, nothing acknowledged is lost, nothing ' +
-    'comes twice',
+  'a producer continues through repeated leader kills without lost or duplicate events',
   withReadyCluster({}, async (cluster, context) => {
     const client = cluster.client();
     const producers = new RecordedProducers((event) => client.produce(event), { workers: WORKERS, isPaced: true });
@@ -34,7 +33,7 @@ test(
     await producers.stop();
     const dump = await cluster.equalDumps();
     producers.verify(dump);
-    assert.equal(producers.refused.size + producers.unknown.size, 0, 'the client goes on by itself');
+    assert.equal(producers.refused.size + producers.unknown.size, 0, 'the client retries automatically');
     assert.equal(dump.length, producers.acknowledged.size);
   }),
 );
@@ -62,7 +61,7 @@ test(
     const byId = new Map(dump.map(({ id, data }) => [id, data]));
     for (const [position, id] of printed.entries()) assert.equal(byId.get(id), `line ${position}`, id);
     assert.deepEqual(printed, [...printed].sort(), 'the ids are in the order of the lines');
-    assert.equal(dump.length, all, 'no line is there twice');
+    assert.equal(dump.length, all, 'no line is duplicated');
     assert.ok(await followsEveryNode(cluster, dump.length));
   }),
 );

@@ -93,7 +93,7 @@ test(
       }
       racing.abort();
       await Promise.all([producers.stop(), raced]);
-      await until('the group is done', async () => (await client.group('work').info()).lag === 0, {
+      await until('the group has caught up', async () => (await client.group('work').info()).lag === 0, {
         timeoutMs: 300_000,
       });
       working.abort();
@@ -108,7 +108,7 @@ test(
     assert.deepEqual(tailed, idsOf(dump, /./));
     const settled: string[] = [];
     for await (const { parentId = '' } of client.read({ glob: ['/answers', '/$parked/**'] })) settled.push(parentId);
-    assert.deepEqual(settled.toSorted(), idsOf(dump, /^\/(event|seats)/), 'each event has one answer or parked copy');
+    assert.deepEqual(settled.toSorted(), idsOf(dump, /^\/(event|seats)/), 'each event has one response or parked copy');
     const ordered = new Set(idsOf(dump, /^\/event/));
     assert.deepEqual(
       settled.filter((id) => ordered.has(id)),
@@ -117,6 +117,6 @@ test(
     );
     const { acknowledged, parked } = await client.group('work').info();
     assert.equal(acknowledged + parked, settled.length);
-    context.diagnostic(`${ordered.size} events, ${winners.length} races, ${acknowledged} answers, ${parked} parked`);
+    context.diagnostic(`${ordered.size} events, ${winners.length} races, ${acknowledged} responses, ${parked} parked`);
   }),
 );

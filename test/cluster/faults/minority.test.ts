@@ -53,7 +53,7 @@ describe('two of three nodes are killed', { concurrency: true }, () => {
           const stored = new Set((await cluster.equalDumps()).map(({ data }) => data));
           for (const { data, outcome } of [...writes.early, ...writes.late]) {
             if (outcome === 'acknowledged') assert.ok(stored.has(data), `${data} was acknowledged`);
-            else if (outcome.retryable) assert.ok(!stored.has(data), `${data} was refused: ${outcome.message}`);
+            else if (outcome.retryable) assert.ok(!stored.has(data), `${data} was rejected: ${outcome.message}`);
           }
         } finally {
           client.close();

@@ -25,7 +25,7 @@ interface Sighting {
 }
 
 describe('a one-way partition of a follower causes no election and does not stop writes', () => {
-  for (const direction of ['can not be heard', 'can not hear'] as const)
+  for (const direction of ['cannot send', 'cannot receive'] as const)
     test(
       `a follower that ${direction} does not disrupt the leader, and catches up afterwards`,
       withReadyCluster({ proxies: true }, async (cluster, context) => {
@@ -35,7 +35,7 @@ describe('a one-way partition of a follower causes no election and does not stop
         const before = await leader.status();
         const { sightings, afterwards } = await writeThroughCut(cluster, context, cut, direction);
         const terms = new Set(sightings.map(({ term }) => term));
-        assert.deepEqual([...terms], [Number(before?.term)], 'no term was begun');
+        assert.deepEqual([...terms], [Number(before?.term)], 'the term is unchanged');
         const leaders = new Set(
           sightings.filter(({ role }) => role === proto.NodeRole.LEADER).map(({ actor }) => actor),
         );
@@ -43,7 +43,7 @@ describe('a one-way partition of a follower causes no election and does not stop
         assert.deepEqual(
           afterwards,
           { leader: leader.actor, term: Number(before?.term) },
-          'its return disturbs nobody',
+          'healing causes no election',
         );
       }),
     );
@@ -55,7 +55,7 @@ describe('a one-way partition of a follower causes no election and does not stop
  * stays stable.
  */
 describe('a one-way partition of the leader causes exactly one leader change', () => {
-  for (const direction of ['can not be heard', 'can not hear'] as const)
+  for (const direction of ['cannot send', 'cannot receive'] as const)
     test(
       `a leader that ${direction} is replaced once and does not disrupt its successor`,
       withReadyCluster({ proxies: true }, async (cluster, context) => {
@@ -76,9 +76,9 @@ describe('a one-way partition of the leader causes exactly one leader change', (
         assert.notEqual(
           sightings.filter(({ actor }) => actor === former.actor).at(-1)?.role,
           proto.NodeRole.LEADER,
-          'it has stepped down',
+          'the former leader has stepped down',
         );
-        assert.deepEqual(afterwards, { leader: first.actor, term: first.term }, 'its return disturbs nobody');
+        assert.deepEqual(afterwards, { leader: first.actor, term: first.term }, 'healing causes no election');
       }),
     );
 });
@@ -95,7 +95,7 @@ async function writeThroughCut(
   cluster: Cluster,
   context: TestContext,
   cut: ClusterNode,
-  direction: 'can not be heard' | 'can not hear',
+  direction: 'cannot send' | 'cannot receive',
 ): Promise<Story> {
   const client = cluster.client();
   let lastMs = performance.now();
@@ -113,11 +113,11 @@ async function writeThroughCut(
   await producers.progress(50);
   longestMs = 0;
   const cutMs = performance.now();
-  if (direction === 'can not be heard') cluster.network.silence(cut.actor);
+  if (direction === 'cannot send') cluster.network.silence(cut.actor);
   else cluster.network.deafen(cut.actor);
   const sightings: Sighting[] = [];
   await until(
-    'the cut has lasted',
+    'the partition has lasted long enough',
     async () => {
       sightings.push(...(await look(cluster, cutMs)));
       return performance.now() - cutMs >= CUT_MS;
@@ -127,7 +127,7 @@ async function writeThroughCut(
   await producers.progress(20);
   const behind = await cut.status();
   cluster.network.heal();
-  await until('the node that was cut off has caught up', async () => {
+  await until('the partitioned node has caught up', async () => {
     const [own, leaders] = [await cut.status(), await (await cluster.leader()).status()];
     return (
       own !== undefined &&
@@ -142,7 +142,7 @@ async function writeThroughCut(
   const afterwards = { leader: leader.actor, term: Number((await leader.status())?.term) };
   // Runs last because comparing this much data blocks this process, which also runs the proxies.
   producers.verify(await cluster.equalDumps());
-  assert.equal(producers.refused.size + producers.unknown.size, 0, 'the client goes on by itself');
+  assert.equal(producers.refused.size + producers.unknown.size, 0, 'the client retries automatically');
   context.diagnostic(
     `${producers.acknowledged.size} events acknowledged; longest time between two acknowledgements ` +
       `${Math.round(longestMs)} ms; ` +

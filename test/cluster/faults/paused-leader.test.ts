@@ -40,12 +40,9 @@ test(
     const successor = await leaderAmong(others);
     const hammering = readers.find(({ node }) => node === paused);
     assert.ok(hammering !== undefined);
-    await until(
-      'reads wait at the paused node that must see what its successor acknowledged, and the pause has lasted',
-      () => {
-        return hammering.waitFor(before + 1) >= READS_AFTERWARDS / 2 && performance.now() - pausedMs >= PAUSE_MS;
-      },
-    );
+    await until('the pause has elapsed, and reads that must see newer writes are waiting on the paused node', () => {
+      return hammering.waitFor(before + 1) >= READS_AFTERWARDS / 2 && performance.now() - pausedMs >= PAUSE_MS;
+    });
     const answeredBefore = hammering.answered;
     paused.resume();
     await hammering.answers(READS_AFTERWARDS);

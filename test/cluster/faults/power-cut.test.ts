@@ -10,8 +10,7 @@ const ROUNDS = scaled(3, 20);
 const WORKERS = 16;
 
 test(
-  `all three are killed at once during writes, ${ROUNDS} times: everything acknowledged is there, in order, the ` +
-    'same on all',
+  `killing all three nodes ${ROUNDS} times during writes loses or reorders no acknowledged event`,
   // The short election timeout only speeds up the rounds. The guarantees do not depend on it.
   withReadyCluster({ args: ['--election-timeout', '400ms'] }, async (cluster, context) => {
     const client = cluster.client({ timeoutMs: 60_000 });
@@ -24,11 +23,7 @@ test(
       await Promise.all(cluster.nodes.map((node) => node.kill('SIGKILL')));
       await cluster.start();
       const dump = await cluster.node((round % 3) + 1).dump(proto.Consistency.CONFIRMED);
-      assert.deepEqual(
-        dump.slice(0, before.length),
-        before,
-        `round ${round + 1}: what was there before is there as it was`,
-      );
+      assert.deepEqual(dump.slice(0, before.length), before, `round ${round + 1}: the earlier events are unchanged`);
       for (const [data, { id, counter }] of acknowledged) {
         assert.deepEqual([dump[counter - 1]?.id, dump[counter - 1]?.data], [id, data], `round ${round + 1}`);
       }
@@ -38,7 +33,7 @@ test(
     await producers.stop();
     const dump = await cluster.equalDumps();
     producers.verify(dump);
-    assert.equal(producers.refused.size + producers.unknown.size, 0, 'the client goes on by itself');
-    context.diagnostic(`${dump.length} events, ${dump.length - producers.acknowledged.size} of them there twice`);
+    assert.equal(producers.refused.size + producers.unknown.size, 0, 'the client retries automatically');
+    context.diagnostic(`${dump.length} events, ${dump.length - producers.acknowledged.size} of them duplicates`);
   }),
 );

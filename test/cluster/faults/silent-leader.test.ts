@@ -7,7 +7,7 @@ import { withReadyCluster } from '../../support/processes/cluster.js';
 // The leader stays unavailable until every call has succeeded without it. `npm run faults -- leader` measures the gaps.
 for (const [what, outage] of Object.entries(LEADER_OUTAGES))
   test(
-    `no client call waits for a leader ${what}`,
+    `no client call waits for a leader that ${what}`,
     withReadyCluster({ proxies: outage.isCut === true }, async (cluster, context) => {
       const gaps = await gapsDuring(cluster, outage, {});
       for (const [client, byCall] of Object.entries(gaps)) {

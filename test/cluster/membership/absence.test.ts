@@ -32,14 +32,14 @@ test(
       (await client.status()).find(({ actorId }) => actorId === gone.actor)?.away;
     assert.equal(await isAway(), false);
     await gone.kill('SIGKILL');
-    await until('it counts as away', isAway);
+    await until('the member is marked as away', isAway);
     await hasItsShare(cluster, client);
     for (const { name, actorIds } of await client.streams())
       if (name !== 'default') assert.deepEqual(actorIds, [1, 3, 4], name);
     await allProgress();
 
     gone.start();
-    await until('it is back', async () => (await isAway()) === false);
+    await until('the member is back', async () => (await isAway()) === false);
     await hasItsShare(cluster, client);
     await allProgress();
     await Promise.all(producers.map((producer) => producer.stop()));
@@ -77,7 +77,10 @@ test(
     const [actor = 0, ...others] = (await client.createStream('alone', { replicas: 1 })).actorIds;
     assert.deepEqual(others, []);
     const drained = cluster.node(actor);
-    await until('it leads', async () => (await client.transferLeadership(actor).catch(() => undefined)) === actor);
+    await until(
+      'the member leads',
+      async () => (await client.transferLeadership(actor).catch(() => undefined)) === actor,
+    );
     const producers = new RecordedProducers((event) => client.produce(event), { workers: 2, isPaced: true });
     await producers.progress(10);
 
@@ -106,10 +109,10 @@ test(
     await cluster.ready();
     assert.equal((await drained.status())?.drained, true);
     assert.equal((await drain(cluster, drained, '--end')).code, 0);
-    await until('it leads its share', async () => ((await drained.status())?.ledStreams ?? 0) > 1);
+    await until('the member leads its share', async () => ((await drained.status())?.ledStreams ?? 0) > 1);
     await producers.stop();
     producers.verify(await cluster.equalDumps());
-    assert.equal(producers.refused.size, 0, 'a hand-over refuses nothing');
+    assert.equal(producers.refused.size, 0, 'a leadership transfer rejects no write');
   }),
 );
 

@@ -7,8 +7,7 @@ import { freePorts } from '../../support/processes/free-ports.js';
 import { until } from '../../support/until.js';
 
 test(
-  'each member is started at another port, one after the other, while producers write: nothing acknowledged is ' +
-    'lost, and clients find the new ones',
+  'members restart on new ports one by one under load without loss, and clients discover the new addresses',
   withReadyCluster({}, async (cluster) => {
     // The client knows only the original addresses, all of which will be replaced.
     const client = cluster.client();
@@ -92,7 +91,7 @@ async function knowsEverybody(cluster: Cluster): Promise<void> {
   await cluster.ready();
   for (const node of cluster.nodes) {
     await until(
-      `node ${node.actor} knows where all are`,
+      `node ${node.actor} knows all addresses`,
       async () => {
         const { nodes } = await node.clusterStatus();
         return nodes.every(({ actorId, address, reachable }) => reachable && address === cluster.node(actorId).address);

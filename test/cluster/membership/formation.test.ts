@@ -50,7 +50,7 @@ describe('forming a cluster', { concurrency: 2 }, () => {
       for (const node of cluster.nodes) node.start();
       for (const [position, moment] of moments.entries()) {
         const victim = cluster.node(position + 1);
-        await until(`node ${victim.actor} is at its moment`, () => moment(victim));
+        await until(`node ${victim.actor} has reached its stage`, () => moment(victim));
         await victim.kill('SIGKILL');
         victim.start();
       }
@@ -77,8 +77,7 @@ describe('forming a cluster', { concurrency: 2 }, () => {
   );
 
   test(
-    'a restart with the peers spelled differently, or named incompletely, finds the same cluster and its events; ' +
-      'a majority is enough',
+    'a majority restarts as the same cluster even if its peer lists are incomplete or spelled differently',
     withReadyCluster({}, async (cluster) => {
       await isOneCluster(cluster, [1, 2, 3]);
       const before = await cluster.equalDumps();
@@ -114,7 +113,7 @@ test(
     );
     two.start();
     await waitsFor(one, [three]);
-    await until('the way out is told', async () =>
+    await until('the node suggests cluster form', async () =>
       (await one.readiness())?.reasons.some((reason) =>
         reason.endsWith(`flotilla cluster form --without ${three.address}`),
       ),
@@ -141,7 +140,7 @@ test(
 );
 
 async function waitsFor(node: ClusterNode, missing: readonly ClusterNode[]): Promise<void> {
-  await until(`node ${node.actor} names whom it waits for`, async () => {
+  await until(`node ${node.actor} reports the missing founders`, async () => {
     const health = await node.readiness();
     return (
       health?.status === 503 &&

@@ -10,8 +10,7 @@ import { freePort } from '../../support/processes/free-ports.js';
 import { until } from '../../support/until.js';
 
 test(
-  'grown from one to five, shrunk to three, and every node replaced, while producers write: nothing acknowledged ' +
-    'is lost',
+  'growing from one to five nodes, shrinking to three and replacing every node under load loses no event',
   withCluster({ nodes: 8 }, async (cluster, context) => {
     const [first, ...others] = cluster.nodes;
     assert.ok(first !== undefined);
@@ -55,7 +54,7 @@ test(
       [6, 7, 8],
     );
     producers.verify(await cluster.equalDumps());
-    assert.equal(producers.refused.size, 0, 'a change of the members refuses nothing');
+    assert.equal(producers.refused.size, 0, 'a membership change rejects no write');
     // The same cluster must come back after a restart.
     await Promise.all(cluster.running.map((node) => node.kill('SIGKILL')));
     for (const actor of [6, 7, 8]) cluster.node(actor).start();
@@ -113,11 +112,11 @@ test(
     assert.deepEqual([removed.code, removed.stdout], [0, 'actor 3 is removed; voters: 1, 2\n'], removed.stderr);
     three.start();
     const says = /this node was removed from the cluster/;
-    await until('node 3 says that it was removed', async () =>
+    await until('node 3 reports its removal', async () =>
       (await three.readiness())?.reasons.some((reason) => says.test(reason)),
     );
     assert.match(three.lastLogLines(), says);
-    await assert.rejects(three.dump(), { code: 'NOT_READY', message: says }, 'what it has may be old');
+    await assert.rejects(three.dump(), { code: 'NOT_READY', message: says }, 'its data may be stale');
     assert.deepEqual(await three.kill('SIGTERM'), { code: 0, signal: null });
 
     const produced = await cluster.command(one, ['produce', '-n', '/after', '-d', 'x']);
@@ -154,7 +153,7 @@ test(
       socket.destroy();
     }).listen(gone.port, '127.0.0.1');
     context.after(() => listener.close());
-    await until('it is dialled while it is a member', () => dialledMs > 0);
+    await until('the node is dialed while it is a member', () => dialledMs > 0);
     const isLeftAlone = async (): Promise<void> => {
       const sinceMs = performance.now();
       const isQuiet = async (): Promise<boolean> => {
@@ -271,7 +270,7 @@ async function leaves(cluster: Cluster, actor: number): Promise<void> {
   assert.ok(asked !== undefined);
   const { code, stderr } = await remove(cluster, asked, actor);
   assert.equal(code, 0, stderr);
-  await until(`node ${actor} says that it was removed`, async () =>
+  await until(`node ${actor} reports its removal`, async () =>
     (await cluster.node(actor).readiness())?.reasons.some((reason) => reason.startsWith('this node was removed')),
   );
   assert.deepEqual(await cluster.node(actor).kill('SIGTERM'), { code: 0, signal: null });

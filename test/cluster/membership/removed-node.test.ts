@@ -30,7 +30,7 @@ test(
 
     await cluster.client({ hosts: leader.address }).removeMember(node.actor);
     // The node reports its removal first, and stops serving once its peers reject it.
-    const refusal = await until('the node refuses reads', async () => {
+    const refusal = await until('the node rejects reads', async () => {
       assert.ok(node.running, node.lastLogLines());
       const response = await node.http('/v1/streams/default/events');
       return response !== undefined && REMOVED.test(response.text) && response;

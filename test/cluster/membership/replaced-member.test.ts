@@ -39,8 +39,7 @@ async function leads(client: FlotillaClient, node: ClusterNode): Promise<void> {
 }
 
 test(
-  'a member that was away takes part again, whoever leads, and elects the replaced one where only that has what ' +
-    'was committed',
+  'a returning member follows a replaced voter, and elects it if only that voter has all committed entries',
   withReadyCluster({ nodes: 5 }, async (cluster) => {
     const [one, two, three, four, five] = [1, 2, 3, 4, 5].map((actor) => cluster.node(actor));
     assert.ok(
@@ -69,7 +68,7 @@ test(
     three.start();
     five.start();
     await cluster.ready([three, four, five]);
-    assert.equal((await cluster.leader()).actor, 4, 'only it has everything');
+    assert.equal((await cluster.leader()).actor, 4, 'only node 4 has the whole log');
     await produce('by a majority of three and five, which were away, and four');
     await Promise.all([one, two].map((node) => node.start()));
     await cluster.ready();

@@ -19,8 +19,7 @@ const NEWER = TODAY + 1;
 const speaking = (highest: number): readonly string[] => [VERSIONED_NODE, String(highest)];
 
 test(
-  'nodes are upgraded one after the other while producers write: the new version is active with the last, ' +
-    'nothing is lost, and there is no way back',
+  'a rolling upgrade under load loses nothing, activates the new version last, and then prevents downgrades',
   withCluster({}, async (cluster) => {
     for (const node of cluster.nodes) node.program = speaking(TODAY);
     await cluster.start();
@@ -52,7 +51,7 @@ test(
 
     const [one, two] = [cluster.node(1), cluster.node(2)];
     await restartedAs(one, speaking(TODAY));
-    assert.equal((await one.end()).code, 1, 'an older program does not go on');
+    assert.equal((await one.end()).code, 1, 'an older version exits');
     assert.match(
       one.lastLogLines(),
       new RegExp(

@@ -41,7 +41,7 @@ test(
 for (const isRolledBack of [false, true]) {
   const title = isRolledBack
     ? 'the cluster that a8c31cb formed after a failed upgrade to ad8c9e0 is migrated'
-    : 'data of a8c31cb that ad8c9e0 has quarantined is put back';
+    : 'data of a8c31cb that ad8c9e0 has quarantined is restored';
   test(
     title,
     withCluster({ nodes: 2 }, async (cluster) => {

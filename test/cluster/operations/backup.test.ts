@@ -36,7 +36,7 @@ test(
     await producers.progress(200);
     const second = await backUp();
     assert.ok(second.lastCounter > first.lastCounter);
-    assert.equal(second.addedRecords, second.lastIndex - first.lastIndex, 'only what is new has come');
+    assert.equal(second.addedRecords, second.lastIndex - first.lastIndex, 'only new records were copied');
     await producers.stop();
     const before = (await cluster.equalDumps()).slice(0, second.lastCounter);
     const verified = await flotilla(['restore', backup, '--verify-only']);
@@ -63,7 +63,7 @@ test(
     three.peers = [one.address];
     for (const node of [two, three]) node.start();
     await cluster.ready();
-    await until('all vote', async () => {
+    await until('all nodes are voters', async () => {
       const { nodes } = await one.clusterStatus();
       return (
         nodes.length === 3 &&
@@ -73,7 +73,7 @@ test(
     assert.deepEqual(await cluster.equalDumps(), before);
     const producer = new FlotillaClient({ hosts: [three.address] });
     const receipt = await producer.produce({ namespace: '/after', data: 'x' });
-    assert.equal(Number(receipt.id.slice(0, 20)), second.lastCounter + 1, 'counters go on');
+    assert.equal(Number(receipt.id.slice(0, 20)), second.lastCounter + 1, 'counters continue');
     await producer.close();
 
     // The restored stream is a new incarnation, so it cannot continue the old backup.

@@ -41,25 +41,25 @@ test('invalid server command lines exit 2 and name the option', async (context) 
   await refuseAll(context, {
     'actor id 0': { args: ['-d', folder, '--actor-id', '0'], code: 2, says: /--actor-id.*65535/ },
     'actor id 65536': { args: ['-d', folder, '--actor-id', '65536'], code: 2, says: /--actor-id.*65535/ },
-    'an actor id that is none': { args: ['-d', folder, '-A', 'one'], code: 2, says: /-A|--actor-id/ },
+    'a non-numeric actor id': { args: ['-d', folder, '-A', 'one'], code: 2, says: /-A|--actor-id/ },
     'peers without an actor id': { args: ['-d', folder, '--peer-addr', '127.0.0.1:3001'], code: 2, says: /--actor-id/ },
     'a peer without a port': { args: ['-d', folder, ...peer, 'localhost'], code: 2, says: /--peer-addr.*HOST:PORT/ },
-    'a peer with a port that is none': {
+    'a peer with an invalid port': {
       args: ['-d', folder, ...peer, 'localhost:65536'],
       code: 2,
       says: /--peer-addr/,
     },
-    'a peer that is an URL': { args: ['-d', folder, ...peer, 'http://localhost:3001'], code: 2, says: /--peer-addr/ },
+    'a peer that is a URL': { args: ['-d', folder, ...peer, 'http://localhost:3001'], code: 2, says: /--peer-addr/ },
     'port 65536': { args: ['-d', folder, '-p', '65536'], code: 2, says: /--port/ },
-    'a port below none': { args: ['-d', folder, '--port=-1'], code: 2, says: /--port/ },
-    'a configuration that is not there': { args: ['--config', join(folder, 'none.yaml')], code: 2, says: /none\.yaml/ },
-    'a configuration that is a folder': { args: ['--config', folder], code: 2, says: /--config|config/ },
-    'a configuration that is no YAML': { args: ['--config', join(folder, 'bad.yaml')], code: 2, says: /bad\.yaml/ },
+    'a negative port': { args: ['-d', folder, '--port=-1'], code: 2, says: /--port/ },
+    'a missing configuration file': { args: ['--config', join(folder, 'none.yaml')], code: 2, says: /none\.yaml/ },
+    'a configuration that is a directory': { args: ['--config', folder], code: 2, says: /--config|config/ },
+    'a configuration with invalid YAML': { args: ['--config', join(folder, 'bad.yaml')], code: 2, says: /bad\.yaml/ },
     'a configuration with an unknown key': { args: ['--config', join(folder, 'unknown.yaml')], code: 2, says: /prot/ },
     'an unknown flag': { args: ['--datadir', folder], code: 2, says: /--datadir/ },
     'an unknown flag of serve': { args: ['serve', '--prot', '1'], code: 2, says: /--prot/ },
     'an unknown command': { args: ['produse', '-n', '/a'], code: 2, says: /produse.*produce/ },
-    'a level that is none': { args: ['-d', folder, '-L', 'loud'], code: 2, says: /-L|--log/ },
+    'an invalid log level': { args: ['-d', folder, '-L', 'loud'], code: 2, says: /-L|--log/ },
   });
 });
 
@@ -67,14 +67,14 @@ test('invalid client command lines exit 2 and name the option', async (context) 
   await refuseAll(context, {
     'no namespace': { args: ['produce', '-d', 'x'], code: 2, says: /--namespace/ },
     'a blank namespace': { args: ['produce', '-n', ' '], code: 2, says: /--namespace/ },
-    'a namespace of the system': { args: ['produce', '-n', '/$x'], code: 2, says: /--namespace/ },
+    'a system namespace': { args: ['produce', '-n', '/$x'], code: 2, says: /--namespace/ },
     'a namespace of ten thousand characters': {
       args: ['produce', '-n', 'n'.repeat(10_000)],
       code: 2,
       says: /--namespace.*1024/,
     },
-    'a parent that is no id': { args: ['produce', '-n', '/a', '-P', '7654'], code: 2, says: /--parent/ },
-    'a glob with ** behind a name': { args: ['consume', '-n', '/foo**'], code: 2, says: /--namespace.*character 5/ },
+    'an invalid parent id': { args: ['produce', '-n', '/a', '-P', '7654'], code: 2, says: /--parent/ },
+    'a glob with ** after a name': { args: ['consume', '-n', '/foo**'], code: 2, says: /--namespace.*character 5/ },
     'a glob of ten thousand characters': {
       args: ['consume', '-n', `${'a*'.repeat(5000)}b`],
       code: 2,
@@ -83,7 +83,7 @@ test('invalid client command lines exit 2 and name the option', async (context) 
     'a position without an actor': { args: ['consume', '-s', '4.'], code: 2, says: /--start-after/ },
     'a position of actor 65536': { args: ['consume', '-s', '1.65536'], code: 2, says: /--start-after/ },
     'a negative limit': { args: ['consume', '--limit', '-1'], code: 2, says: /--limit/ },
-    'a limit that is no number': { args: ['consume', '-l', 'ten'], code: 2, says: /--limit/ },
+    'a non-numeric limit': { args: ['consume', '-l', 'ten'], code: 2, says: /--limit/ },
     'port 65536 of a client': { args: ['consume', '-p', '65536'], code: 2, says: /--port/ },
     'a stream name with a slash': { args: ['consume', '--stream', 'a/b'], code: 2, says: /--stream/ },
     'an unknown flag of a client': { args: ['consume', '--tial'], code: 2, says: /--tial/ },
@@ -132,12 +132,12 @@ test(
           code: 1,
           says: new RegExp(`${taken}.*--http-port`),
         },
-        'the folder of another node, copied': {
+        'a copy of the directory of another node': {
           args: ['-d', copied, ...port, '--actor-id', '4', ...peers],
           code: 1,
           says: /folder of actor 1, not of actor 4/,
         },
-        'no peers, and an actor that the directory lacks': {
+        'no peers, and an actor with no data in the directory': {
           args: ['-d', dataDir, ...port, '--actor-id', '9'],
           code: 1,
           says: /holds the data of actors 1, 2 but not of actor 9/,

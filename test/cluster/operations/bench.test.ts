@@ -30,7 +30,7 @@ test(
         const temporary = cluster.client({
           stream: await until('the stream exists', async () => (await streams())[1]),
         });
-        await until('it has events', async () => (await temporary.stream()).events > 0);
+        await until('the stream has events', async () => (await temporary.stream()).events > 0);
         running.kill(signal);
         assert.equal((await running.result()).code, 130, running.stderr);
         assert.deepEqual(await streams(), ['default']);

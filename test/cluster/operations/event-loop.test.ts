@@ -182,7 +182,7 @@ test(
     } finally {
       client.close();
     }
-    await until('its reads are over', async () =>
+    await until('all reads have ended', async () =>
       /^flotilla_read_streams 0$/m.test((await node.http('/metrics'))?.text ?? ''),
     );
   }),

@@ -49,7 +49,7 @@ test(
 
     // Without a recovery the node must wait, because it cannot know what the others have committed.
     three.start();
-    await until('node 3 misses the others', async () =>
+    await until('node 3 reports that it has no leader', async () =>
       (await three.readiness())?.reasons.some((reason) => reason.includes('no leader is known')),
     );
     await three.kill('SIGTERM');
@@ -111,7 +111,7 @@ test(
     for (const node of [one, four]) await votes(three, node.actor);
     const again = new FlotillaClient({ hosts: [one.address] });
     const receipt = await again.produce({ namespace: '/after', data: 'x' });
-    assert.equal(Number(receipt.id.slice(0, 20)), before.length + 1, 'counters go on');
+    assert.equal(Number(receipt.id.slice(0, 20)), before.length + 1, 'counters continue');
     await again.close();
     assert.deepEqual((await cluster.equalDumps()).slice(0, before.length), before);
 
@@ -121,7 +121,7 @@ test(
     cpSync(join(kept, 'node-1'), folderOf(cluster, 1), { recursive: true });
     one.start();
     await until(
-      'the former member is refused',
+      'the former member is rejected',
       () => /belongs to cluster [0-9a-f]{32}, this node to/.test(one.lastLogLines()),
       {
         state: () => cluster.logs(),
@@ -171,7 +171,7 @@ async function incarnationOf(node: ClusterNode): Promise<string> {
   } finally {
     client.close();
   }
-  return assert.fail('a read begins with what it stands on');
+  return assert.fail('the read sent no started message');
 }
 
 const READ_NOTHING = readRequest({ limit: 1, consistency: proto.Consistency.LOCAL });

@@ -39,7 +39,7 @@ test(
     await orders.setStream({ maxEvents: 500, schemas: { '/typed/**': { type: 'object' } } });
     await orders.channel('threes').create({ glob: '/orders/3' });
     await orders.webhook('shop').create({ url: 'https://127.0.0.1:1/hook', glob: '/none' });
-    await until('old segments are gone', async () => (await orders.stream()).beginIndex > 0);
+    await until('old segments are deleted', async () => (await orders.stream()).beginIndex > 0);
     // Stops further deletions, so that both streams have the same events.
     await orders.setStream({ maxEvents: null, maxAgeMs: 86_400_000 });
     const group = ['consume', '-g', 'workers', '--stream', 'orders', '-l', '100'];
@@ -116,14 +116,14 @@ test(
     });
 
     const nameTaken = async (): Promise<unknown> =>
-      await until('its name is taken', async () => (await client.streams()).length === 2);
+      await until('the name is reserved', async () => (await client.streams()).length === 2);
     const broken = interruptedBy(async () => {
       // If the name were reserved only after the caller failed, it would be mistaken for the next restore's.
       await nameTaken();
       throw new Error('the backup is gone');
     });
     await assert.rejects(client.restoreLog('copy', broken), /the backup is gone/);
-    await until('nothing is left of it', async () => (await client.streams()).length === 1);
+    await until('the partial stream is deleted', async () => (await client.streams()).length === 1);
 
     const [other] = await cluster.followers();
     assert.ok(other !== undefined);
@@ -142,7 +142,7 @@ test(
     await cluster.ready();
     const ofOther = cluster.client({ hosts: other.address, stream: 'copy' });
     assert.deepEqual(await eventsIn(ofOther), expected);
-    await until('it has three groups', () => other.storedGroups().length === 3);
+    await until('the node has three Raft groups', () => other.storedGroups().length === 3);
   }),
 );
 

@@ -58,7 +58,7 @@ test(
       assert.equal(value('flotilla_streams_without_leader'), 0);
       assert.equal(ofDefault('flotilla_raft_term'), Number((await leader.status())?.term));
       assert.equal(ofDefault('flotilla_raft_leader_known'), 1);
-      assert.equal(value('flotilla_events_in_total'), EVENTS, 'each node counts what it took in itself');
+      assert.equal(value('flotilla_events_in_total'), EVENTS, 'each node counts the events that it received');
       assert.ok(value('flotilla_events_in_bytes_total') > EVENTS * 10);
       assert.ok(value('flotilla_events_out_total') >= EVENTS);
       assert.ok(ofDefault('flotilla_raft_commit_index') >= 1);
@@ -84,12 +84,11 @@ test(
 );
 
 test(
-  'health: live at once; ready only in a cluster with a leader, and until then with the name of who is missing; ' +
-    'not any more while stopping',
+  'a node is live at once, and ready only with a leader; until then it reports the missing founders',
   withCluster({}, async (cluster) => {
     const [first, second, third] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     first.start();
-    await until('node 1 says whom it waits for', async () => {
+    await until('node 1 reports the missing founders', async () => {
       const health = await first.readiness();
       return (
         health?.status === 503 &&
@@ -104,7 +103,7 @@ test(
     assert.equal((await first.http('/nothing'))?.status, 404);
 
     await Promise.all([second.kill(), third.kill()]);
-    await until('node 1 knows that nobody leads', async () => {
+    await until('node 1 reports that it has no leader', async () => {
       const health = await first.readiness();
       return health?.status === 503 && health.reasons.includes('no leader is known');
     });
@@ -190,7 +189,7 @@ async function scrapeOf(node: ClusterNode): Promise<Scrape> {
     if (help !== null) helped.add(String(help[1]));
     else if (type !== null) kinds.set(String(type[1]), String(type[2]));
     else if (sample !== null) samples.set(`${sample[1]}${sample[2] ?? ''}`, Number(sample[3]));
-    else assert.fail(`a line that is no line of the format: ${line}`);
+    else assert.fail(`invalid line: ${line}`);
   }
   for (const family of kinds.keys()) assert.ok(helped.has(family), `${family} has no help`);
   return {

@@ -11,8 +11,7 @@ import { scaled } from '../../support/scale.js';
 import { until } from '../../support/until.js';
 
 test(
-  'SIGTERM to the leader under load: it ends with 0, its leadership is handed over, the client goes on, ' +
-    'nothing has an unknown outcome',
+  'on SIGTERM under load, the leader transfers leadership and exits 0, leaving no unknown outcome',
   withReadyCluster({}, async (cluster, context) => {
     const client = cluster.client();
     const gaps = new Gaps();
@@ -38,13 +37,13 @@ test(
       await producers.progress(100);
       context.diagnostic(`stopped after ${tookMs} ms; longest gap between acknowledgements ${gaps.longestMs} ms`);
       const [, afterSignal = ''] = readFileSync(leader.logPath, 'utf8').slice(logged).split('"msg":"stopping"');
-      assert.match(afterSignal, /"role":"follower"/, 'it saw its successor stand before it ended');
+      assert.match(afterSignal, /"role":"follower"/, 'the node stepped down before it exited');
       leader.start();
       await cluster.ready();
     }
     await producers.stop();
     producers.verify(await cluster.equalDumps());
-    assert.equal(producers.refused.size + producers.unknown.size, 0, 'a polite stop leaves no outcome unknown');
+    assert.equal(producers.refused.size + producers.unknown.size, 0, 'a graceful shutdown leaves no outcome unknown');
   }),
 );
 
@@ -54,7 +53,7 @@ for (const signal of ['SIGTERM', 'SIGINT'] as const) {
     withCluster({}, async (cluster) => {
       const node = cluster.node(1);
       node.start();
-      await until('it listens', async () => (await node.readiness())?.status === 503);
+      await until('the node listens', async () => (await node.readiness())?.status === 503);
       assert.deepEqual(await node.kill(signal), { code: 0, signal: null }, node.lastLogLines());
     }),
   );
@@ -85,7 +84,9 @@ test('SIGTERM to npx flotilla consume --tail leaves no orphan', async (context) 
     });
     context.after(killCommands);
     assert.equal((await cluster.command(cluster.node(1), ['produce', '-n', mark, '-d', 'ahoy'])).code, 0);
-    await until('it follows', () => launcher.stdout.includes('ahoy'), { state: () => launcher.stderr });
+    await until('the tail has printed the event', () => launcher.stdout.includes('ahoy'), {
+      state: () => launcher.stderr,
+    });
     launcher.kill('SIGTERM');
     await until('all processes are gone', () => processesOn(mark).length === 0, {
       state: () => processesOn(mark).join('\n'),

@@ -52,7 +52,7 @@ test('the status log records client and node activity, but no secrets', async (c
     /^\/\$status\/administration CreateApiKey .*"principal":"the holder of the cluster key".*"name":"part"/m,
     /^\/\$status\/administration RemoveMember .*"actorId":3/m,
   ];
-  await until('all of it is told', async () => {
+  await until('all entries are logged', async () => {
     told.length = 0;
     try {
       for await (const event of log.read({ glob: '/$status/**' }))
@@ -66,6 +66,6 @@ test('the status log records client and node activity, but no secrets', async (c
   });
   const text = told.join('\n');
   for (const each of [password, 'a wrong password', token, apiKey, secret]) assert.ok(!text.includes(each));
-  assert.doesNotMatch(text, /"principal":"actor/, 'what the log itself does is not told');
+  assert.doesNotMatch(text, /"principal":"actor/, 'the status log does not record its own activity');
   await assert.rejects(log.produce({ namespace: '/$status/logins' }), { code: 'INVALID_ARGUMENT' });
 });

@@ -99,7 +99,7 @@ for (const [role, init] of [
 test('a node survives a process pause that is longer than the watchdog timeout', async () => {
   await withNode('briefly', args, async (node) => {
     process.kill(node.pid, 'SIGUSR2');
-    await until('its main thread has work for a second', () =>
+    await until('the main thread is busy for a second', () =>
       readFileSync(node.logPath, 'utf8').includes('stands still'),
     );
     node.pause();
@@ -114,7 +114,7 @@ test('a node survives a process pause that is longer than the watchdog timeout',
 test('a node without a watchdog hangs until it is killed', async () => {
   await withNode('JavaScript', ['--watchdog-timeout', '0'], async (node) => {
     process.kill(node.pid, 'SIGUSR2');
-    await until('it does not answer', async () => (await node.readiness()) === undefined);
+    await until('the node stops responding', async () => (await node.readiness()) === undefined);
     assert.ok(node.running);
     assert.deepEqual(await node.kill('SIGKILL'), { code: null, signal: 'SIGKILL' });
   });

@@ -40,7 +40,7 @@ test(
     assert.equal(results.filter(({ won }) => won).length, NAMES);
     const stored = new Map<string, number>();
     for await (const event of cluster.client().read({ glob: '/users/*' })) {
-      assert.ok(!stored.has(event.namespace), `${event.namespace} is there twice`);
+      assert.ok(!stored.has(event.namespace), `${event.namespace} is duplicated`);
       stored.set(event.namespace, Number(event.text()));
     }
     for (const name of names) assert.equal(stored.get(`/users/${name}`), winners.get(name), name);

@@ -40,7 +40,7 @@ async function listen(client: FlotillaClient, options: ReadOptions = {}): Promis
 /** Asserts that the tail received these events once and in order. Allows gaps if it has reconnected. */
 async function hears(listening: Listening, texts: readonly string[]): Promise<void> {
   const last = texts.at(-1) ?? '';
-  await until(`${last} is heard`, () => listening.hasMoved || listening.heard.includes(last));
+  await until(`${last} is received`, () => listening.hasMoved || listening.heard.includes(last));
   const heard = listening.heard.filter((text) => texts.includes(text));
   assert.deepEqual(heard, listening.hasMoved ? texts.filter((text) => heard.includes(text)) : texts);
 }
@@ -57,7 +57,7 @@ test('non-durable events reach only their subscribers, in order and on any node'
   ]);
   const [follower] = await cluster.followers();
   const publisher = cluster.client({ hosts: follower?.address, ca, identity });
-  assert.equal(await publisher.publish([{ namespace: '/a/1' }]), 0, 'nobody listens');
+  assert.equal(await publisher.publish([{ namespace: '/a/1' }]), 0, 'there are no subscribers');
 
   const at = (actor: number) => ({ hosts: cluster.node(actor).address, ca });
   const all = await Promise.all([1, 2, 3].map((actor) => listen(cluster.client({ ...at(actor), identity }))));
@@ -83,7 +83,7 @@ test('non-durable events reach only their subscribers, in order and on any node'
   await admin.transferLeadership(follower?.actor);
   const namespaces = ['/a/again', '/b/again'];
   const listeners = [...all, part, some];
-  await until('all listen under another leader', async () => {
+  await until('all tails receive events from the new leader', async () => {
     await publisher.publish(namespaces.map((namespace) => ({ namespace, type: 'moved', data: 'again' })));
     // A tail may receive the event and then lose its node, if that node learned of the new leader too late.
     return listeners.every(({ heard, isMoving }) => heard.includes('again') && !isMoving);
@@ -92,16 +92,16 @@ test('non-durable events reach only their subscribers, in order and on any node'
   await publishAndHear(100);
   const { id } = await admin.produce({ namespace: '/a/1', data: 'stored' });
   for (const each of [...all, part, deaf])
-    await until('all hear what is stored', () => each.heard.includes(`${id}stored`));
+    await until('all tails receive the durable event', () => each.heard.includes(`${id}stored`));
   assert.deepEqual(deaf.heard, [`${id}stored`]);
-  assert.equal((await admin.stream()).events, 2, 'nothing of it is stored');
+  assert.equal((await admin.stream()).events, 2, 'no non-durable event is stored');
 
   const leader = await cluster.leader();
   const silent = cluster.nodes.find((node) => node !== follower && node !== leader);
   // The earlier tails may have left a node that was briefly slow.
   for (const { actor } of cluster.nodes) await listen(cluster.client({ ...at(actor), identity }));
   silent?.pause();
-  assert.equal(await publisher.publish([{ namespace: '/a/1' }]), 2, 'a node that does not answer holds nobody up');
+  assert.equal(await publisher.publish([{ namespace: '/a/1' }]), 2, 'an unresponsive node does not block a publish');
   silent?.resume();
   await cluster.ready();
 
@@ -136,14 +136,14 @@ test(
         return held;
       })
       .catch(({ code }) => code);
-    await until('it listens', () => isListening);
+    await until('the reader has subscribed', () => isListening);
     const client = cluster.client();
     const data = Buffer.alloc(512 * 1024, 'x');
     const published = 64;
     for (let position = 1; position <= published; position++)
       await client.publish([{ namespace: `/${position}`, data }]);
     goOn();
-    await until('it has caught up', () => heard.at(-1) === `/${published}`);
+    await until('the reader has caught up', () => heard.at(-1) === `/${published}`);
     leaving.abort();
     assert.equal(await reading, 'CANCELLED');
     reader.close();
@@ -181,7 +181,7 @@ test(
     await until('the websocket has caught up', () => messages.length === 2);
     const consuming = cluster.command(node, ['consume', '-t', '--non-durable', '--json', '-l', '1']);
     const event = { namespace: '/a', data: 'x', durable: false };
-    await until('the command listens, too', async () => {
+    await until('the subscribers receive an event', async () => {
       const { stdout } = await cluster.command(node, ['produce', '--non-durable', '-n', '/other', '-d', 'x']);
       assert.equal(stdout, 'Successfully produced 1 events to /other; nodes with subscribers: 1\n');
       return text.includes('/other');
@@ -189,8 +189,8 @@ test(
 
     assert.deepEqual(await post([event, event]), [200, '{"nodes":1}\n']);
     socket.send(JSON.stringify({ op: 'publish', ref: '7', events: [event] }));
-    await until('all of them are heard', () => messages.length === 5 || text.split('"/a"').length === 4);
-    await until('the answer has come', () => messages.some((each) => JSON.stringify(each).includes('published')));
+    await until('all events are received', () => messages.length === 5 || text.split('"/a"').length === 4);
+    await until('the response has arrived', () => messages.some((each) => JSON.stringify(each).includes('published')));
     await post({ namespace: '/stored' });
     assert.equal((await consuming).code, 0);
     leaving.abort();

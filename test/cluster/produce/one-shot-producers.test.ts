@@ -117,7 +117,7 @@ test(
 
     /** Counts events by their ids, because retention deletes old ones. */
     const requireEachOnce = async (node: ClusterNode): Promise<void> => {
-      assert.equal(await append(node, last), lastId, 'one that is known has its first id');
+      assert.equal(await append(node, last), lastId, 'a known producer gets its original id');
       const forgotten = oneShot(0, Math.ceil(performance.now() - beginMs));
       await assert.rejects(append(node, forgotten), { code: 'PRODUCER_EXPIRED' });
       const client = new FlotillaClient({ hosts: node.address });
@@ -151,7 +151,7 @@ test(
     const startMs = performance.now();
     await cluster.start();
     context.diagnostic(`all nodes are ready again after ${Math.round(performance.now() - startMs)} ms`);
-    await until('the node that was away has got a snapshot', async () =>
+    await until('the restarted node has received a snapshot', async () =>
       /^flotilla_peer_messages_received_total\{type="snapshot"\} [1-9]/m.test(
         (await away.http('/metrics'))?.text ?? '',
       ),
@@ -162,7 +162,7 @@ test(
     const dump = await cluster.equalDumps();
     assert.ok(
       dump.every(({ data }) => data !== 'one-shot 0'),
-      'the forgotten one is not there anew',
+      'the evicted producer appended no duplicate',
     );
     const bytes = cluster.nodes.map((node) => stateBytes(cluster, node));
     context.diagnostic(`the state takes ${bytes.join(', ')} bytes`);

@@ -60,7 +60,7 @@ test(
       assert.ok(acknowledged > 0);
       const unknown = outcomes[at]?.filter((code) => code === 'OUTCOME_UNKNOWN').length ?? 0;
       const stored = parseEventId(lastId, 'id').counter - 1;
-      assert.ok(acknowledged <= stored && stored <= acknowledged + unknown, 'no refused event was stored');
+      assert.ok(acknowledged <= stored && stored <= acknowledged + unknown, 'no rejected event was stored');
     }
   }),
 );

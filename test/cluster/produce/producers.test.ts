@@ -16,8 +16,7 @@ const KILLS = Number(process.env['PRODUCER_KILLS'] ?? 2);
 const DIAL_THROUGH = fileURLToPath(new URL('../../support/faults/dial-through.cjs', import.meta.url));
 
 test(
-  'a process that produces without asking for anything: leaders are killed, every third answer is lost, and each ' +
-    'event is there once',
+  'a default producer stores each event once while leaders are killed and every third response is lost',
   withReadyCluster({}, async (cluster, context) => {
     const droppers = await Promise.all(cluster.nodes.map(({ port }) => AnswerDropper.to(port, { every: 3 })));
     context.after(() => Promise.all(droppers.map((dropper) => dropper.close())));
@@ -53,8 +52,8 @@ test(
     const { code, stderr } = await command.result();
     assert.equal(code, 0, stderr);
     const dropped = droppers.reduce((sum, dropper) => sum + dropper.dropped, 0);
-    context.diagnostic(`${sent} events, ${dropped} answers lost`);
-    assert.ok(dropped > KILLS, `${dropped} answers were lost`);
+    context.diagnostic(`${sent} events, ${dropped} responses lost`);
+    assert.ok(dropped > KILLS, `${dropped} responses were lost`);
     const dump = await cluster.equalDumps();
     assert.deepEqual(
       dump.map(({ id, data }) => `${id} ${data}`),
@@ -64,8 +63,7 @@ test(
 );
 
 test(
-  'named producers: the leader is killed, and then all nodes are, and every event is there once, at the id that ' +
-    'was told',
+  'named producers store each event once, at its acknowledged id, when the leader or all nodes are killed',
   withReadyCluster({}, async (cluster) => {
     // No outcome may be unknown, however busy the machine is.
     const client = cluster.client({ timeoutMs: 60_000 });
@@ -89,7 +87,7 @@ test(
     assert.equal(producers.refused.size + producers.unknown.size, 0);
     const dump = await cluster.equalDumps();
     producers.verify(dump);
-    assert.equal(dump.length, producers.acknowledged.size, 'nothing is there twice');
+    assert.equal(dump.length, producers.acknowledged.size, 'no event is duplicated');
   }),
 );
 
@@ -113,8 +111,7 @@ test(
 );
 
 test(
-  'over plain gRPC: a stamp is refused where it makes no sense, with the field, and answered with the first ids ' +
-    'where it does',
+  'over plain gRPC, an invalid stamp is rejected with its field, and a repeated one gets the original ids',
   withReadyCluster({}, async (cluster) => {
     const [client, opened] = [cluster.node(1).connect(), await openAtLeader(cluster)];
     const append = async (producer: Partial<Stamp>, data = 'x'): Promise<string> => {

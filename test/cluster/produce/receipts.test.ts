@@ -10,8 +10,7 @@ const HELD_MS = 300;
 const RECEIPTS = scaled(2, 5);
 
 test(
-  'a receipt says that two of three disks have synced the event: where two are slow, none comes before the first ' +
-    'of them',
+  'a receipt waits until two of three disks have synced the event, even if two are slow',
   withCluster({}, async (cluster, context) => {
     for (const node of [cluster.node(1), cluster.node(2)]) {
       node.program = ['--require', PRELOAD, COMMAND];

@@ -34,7 +34,7 @@ test(
       return namespaces;
     };
     // The parked copy is appended asynchronously.
-    await until('the parked copy is there', async () => (await found()).length === 3);
+    await until('the parked copy is appended', async () => (await found()).length === 3);
     assert.deepEqual(await found(), ['/a', '/b', '/$parked/readers/a']);
 
     assert.match((await run('show', 'ledger')).stdout, /^writer +books$/m);

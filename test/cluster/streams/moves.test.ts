@@ -65,7 +65,7 @@ test(
       }
     }
     const refused = producers.reduce((sum, producer) => sum + producer.refused.size + producer.unknown.size, 0);
-    context.diagnostic(`${refused} events were refused, or have an unknown outcome`);
+    context.diagnostic(`${refused} events were rejected or have an unknown outcome`);
     assert.equal(refused, 0);
   }),
 );

@@ -21,8 +21,8 @@ test(
       await client.deleteStream('next');
       return actorIds.includes(3);
     };
-    await until('the leader has new figures, and chooses node 3', goesToThree, { everyMs: 500, timeoutMs: 20_000 });
-    assert.deepEqual(await client.balanceStreams(), [], 'bytes move nothing');
+    await until('the leader has the new sizes and chooses node 3', goesToThree, { everyMs: 500, timeoutMs: 20_000 });
+    assert.deepEqual(await client.balanceStreams(), [], 'size differences cause no moves');
   }),
 );
 
@@ -50,7 +50,7 @@ async function withoutShareOfThree(cluster: Cluster): Promise<FlotillaClient> {
 
 async function killThree(cluster: Cluster, client: FlotillaClient): Promise<void> {
   await cluster.node(3).kill('SIGKILL');
-  await until('node 3 is missed', async () => (await client.status()).some(({ reachable }) => !reachable));
+  await until('node 3 is unreachable', async () => (await client.status()).some(({ reachable }) => !reachable));
 }
 
 test(

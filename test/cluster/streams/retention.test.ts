@@ -13,12 +13,11 @@ const KEPT = 300;
 const EVENT = { namespace: '/kept', data: Buffer.alloc(2000, 'x') };
 
 test(
-  'what a stream keeps is changed while producers write: all nodes begin with the same event and give disk back, ' +
-    'and a node that was away gets a snapshot',
+  'lowering retention under load trims all nodes alike and frees disk, and a lagging node gets a snapshot',
   withCluster({ args: ['--segment-bytes', '1MiB', '--max-events', '100000'] }, async (cluster, context) => {
     await cluster.start();
     await until(
-      'the first leader has made the settings',
+      'the first leader has applied the settings',
       async () => (await show(cluster, cluster.node(1))).settings.maxEvents === 100_000,
     );
     const client = cluster.client();
@@ -39,7 +38,7 @@ test(
     assert.equal(JSON.parse(set.stdout).settings.maxEvents, KEPT);
     for (const node of cluster.running)
       await until(
-        'old segments are gone',
+        'old segments are deleted',
         async () => (await show(cluster, node)).beginIndex > 0 && (await segmentsOf(cluster, node)) <= 3,
       );
     writing = false;
@@ -58,8 +57,8 @@ test(
     const received = /^flotilla_peer_messages_received_total\{type="snapshot"\} ([1-9]\d*)/m.exec(
       (await away.http('/metrics'))?.text ?? '',
     );
-    assert.ok(received !== null, 'the node that was away has not been sent a snapshot');
-    context.diagnostic(`pieces of a snapshot that came to the node that was away: ${received[1]}`);
+    assert.ok(received !== null, 'the restarted node has not received a snapshot');
+    context.diagnostic(`snapshot chunks received by the restarted node: ${received[1]}`);
     assert.ok((await segmentsOf(cluster, away)) <= 3);
     const events = await cluster.equalDumps();
     assert.equal(events.length, KEPT);
@@ -85,7 +84,7 @@ test(
     assert.equal((await tail.next()).value?.text(), 'first');
     const next = tail.next();
     for (let count = 0; count < 30; count++) await client.produce(EVENT);
-    await until('it is removed', async () => (await show(cluster, node)).events === 10);
+    await until('the event is deleted', async () => (await show(cluster, node)).events === 10);
     await node.kill('SIGTERM');
     node.start();
     await client.produce({ namespace: '/rare', data: 'second' });

@@ -50,7 +50,11 @@ test(
   withReadyCluster({ nodes: 5 }, async (cluster, context) => {
     const { node, events, streams } = await outside(cluster, context);
     const { receipt } = await events.unary('append', appended(STREAM, 'one', 'two'));
-    assert.equal(receipt?.firstId, `${'1'.padStart(20, '0')}${String(node.actor).padStart(5, '0')}`, 'taken in there');
+    assert.equal(
+      receipt?.firstId,
+      `${'1'.padStart(20, '0')}${String(node.actor).padStart(5, '0')}`,
+      'the id names the receiving node',
+    );
 
     const producing = events.duplex('produce');
     const answers: proto.ProduceResponse[] = [];
@@ -63,7 +67,7 @@ test(
           ? []
           : [`${requestId} ${outcome?.$case === 'failure' ? outcome.value.code : outcome?.$case}`],
       );
-    await until('each batch is answered', () => settled().length === 4);
+    await until('each batch has a response', () => settled().length === 4);
     assert.deepEqual(settled().toSorted(), ['1 receipt', '2 receipt', '3 receipt', '4 NOT_FOUND']);
     producing.end();
     await over;
@@ -154,9 +158,9 @@ test(
     const leader = await leaderOf(STREAM, holders);
     await leader.kill('SIGKILL');
     await produce(texts.slice(100));
-    await until('the tail has all', () => tailed.length >= texts.length);
+    await until('the tail has all events', () => tailed.length >= texts.length);
     assert.deepEqual(tailed, texts);
-    await until('the member has all', () => seen.size === texts.length);
+    await until('the consumer has all events', () => seen.size === texts.length);
     stop.abort();
     await tail;
     await member.stop();
@@ -221,7 +225,7 @@ test(
     const answers: proto.ProduceResponse[] = [];
     const over = producing.receive((answer) => void answers.push(answer)).catch(() => undefined);
     void producing.send({ ...appended(STREAM, 'one'), requestId: '1' });
-    const { outcome } = await until('the batch is answered', () => answers[0], { timeoutMs: 3000 });
+    const { outcome } = await until('the batch has a response', () => answers[0], { timeoutMs: 3000 });
     assert.equal(outcome?.$case === 'failure' && outcome.value.code, 'NO_LEADER');
     await over;
   }),

@@ -57,7 +57,7 @@ test(
       const there = cluster.client({ hosts: node.address, stream: 'orders' });
       await assert.rejects(there.produce({ namespace: '/late' }), { code: 'NOT_FOUND' });
       await assert.rejects(textsIn(there), { code: 'NOT_FOUND' });
-      await until(`the groups of node ${node.actor} are those of the cluster`, () =>
+      await until(`node ${node.actor} has deleted its replica`, () =>
         node.storedGroups().every((group) => group === '0' || group === '1'),
       );
     }
@@ -89,7 +89,7 @@ test(
     assert.deepEqual(await textsIn(there), ['second']);
     assert.equal((await there.stream()).incarnation, second.incarnation);
     assert.deepEqual(await there.streams(), await client.streams());
-    await until('its groups are those of the others', () => away.storedGroups().join() === '0,1,3');
+    await until('the node has the same Raft groups as the others', () => away.storedGroups().join() === '0,1,3');
   }),
 );
 
@@ -131,7 +131,7 @@ test(
     };
     void member.send({ request: { $case: 'join', value }, credit: 1 });
     await assert.rejects(
-      member.receive(() => assert.fail('it has joined')),
+      member.receive(() => assert.fail('the consumer has joined')),
       { code: 'POSITION_MISMATCH' },
     );
   }),
@@ -255,7 +255,7 @@ test(
     await until('no replica lags', async () => (await lags()).every((lag) => lag === 0));
     await lost.kill('SIGKILL');
     for (let entries = 0; entries < 5; entries++) await client.produce({ namespace: '/a' });
-    await until('the lost one lags', async () => (await lags()).join() === '0,0,5');
+    await until('the killed node lags', async () => (await lags()).join() === '0,0,5');
     const { stdout } = await cluster.command(leader, ['stream', 'show']);
     assert.match(stdout, new RegExp(`^replica +actor ${leader.actor}, leader$`, 'm'));
     assert.match(stdout, new RegExp(`^replica +actor ${lost.actor}, follower, lag 5$`, 'm'));
@@ -277,7 +277,9 @@ test(
     const args = ['--require', asTerminal, COMMAND, 'stream', 'delete', 'orders', '-p', String(cluster.node(1).port)];
     const answered = async (keys: string): Promise<CommandResult> => {
       const command = new CommandProcess(process.execPath, args);
-      await until('it asks', () => command.stderr.includes('Delete stream orders with all its events? [y/N] '));
+      await until('the command asks for confirmation', () =>
+        command.stderr.includes('Delete stream orders with all its events? [y/N] '),
+      );
       command.write(keys);
       return await command.result();
     };
