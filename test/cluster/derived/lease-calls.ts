@@ -11,7 +11,7 @@ export interface LeaseCalls {
   update(instance: string, epoch: number, more?: Partial<proto.UpdateProjectionRequest>): Promise<proto.Projection>;
 }
 
-/** Single calls for the projection `p` through one node. Leases last an hour, and nothing renews them. */
+/** Makes individual calls for projection `p` through one node. Leases last an hour and are never renewed. */
 export async function leaseCalls(
   context: TestContext,
   cluster: Cluster,

@@ -101,7 +101,7 @@ test('a standby takes over from a revoked key', async (context) => {
   await standby.stop();
 });
 
-test('a password change and a deletion release the silent lease of a user', async (context) => {
+test("changing a user's password or deleting the user releases the user's idle lease", async (context) => {
   const { admin, callsWith } = await setUp(context);
   const password = 'a long password';
   await admin.access.createUser('ann', password, CONSUMER);
