@@ -1,4 +1,4 @@
-/** Tells when batches are under way, and no answer has come for too long. */
+/** Fires when batches are in flight and no response has arrived for too long. */
 export class AnswerWatch {
   private readonly overdueMs: () => number;
   private readonly onOverdue: () => void;
@@ -10,26 +10,26 @@ export class AnswerWatch {
     this.onOverdue = onOverdue;
   }
 
-  /** Half of the time is over, however often it was extended. */
+  /** Whether half of the original timeout has elapsed, regardless of extensions. */
   get isLate(): boolean {
     return performance.now() >= this.lateFromMs;
   }
 
-  /** The connection has taken a batch: an answer is to come within `ms`. */
+  /** Starts the timer, unless it is running. Called when a batch has been written to the connection. */
   readonly begin = (ms = this.overdueMs()): void => {
     if (this.timer !== undefined) return;
     this.lateFromMs = performance.now() + ms / 2;
     this.wait(ms);
   };
 
-  /** The leader is at work on what is under way: the time begins anew. */
+  /** Restarts a running timer, because the leader is still working on the batches in flight. */
   extend(): void {
     if (this.timer === undefined) return;
     clearTimeout(this.timer);
     this.wait(this.overdueMs());
   }
 
-  /** An answer has come, or none is waited for any more. */
+  /** Stops the timer when a response arrives or none is expected any longer. */
   end(): void {
     clearTimeout(this.timer);
     this.lateFromMs = Number.POSITIVE_INFINITY;
@@ -38,7 +38,8 @@ export class AnswerWatch {
 
   private wait(ms: number): void {
     this.timer = setTimeout(() => {
-      // Answers may have come while this process was busy: they are read before the second half is over.
+      // Wait in two halves, so that responses that arrived while the event loop was blocked are read before the
+      // timeout.
       this.timer = setTimeout(() => {
         this.end();
         this.onOverdue();

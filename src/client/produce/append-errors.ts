@@ -14,7 +14,7 @@ export function unknownOutcome({ number }: Batch, isNamed: boolean, why: string,
   return new FlotillaError('OUTCOME_UNKNOWN', `${what}: ${why}`, { cause });
 }
 
-/** For a call that is not sent because it has too little time left. `last` is the failure that delayed it, if any. */
+/** The error for a call that has too little time left to be sent. `last` is the failure that delayed it, if any. */
 export function tooLateToSend(last: FlotillaError | undefined): FlotillaError {
   const why = last === undefined ? 'events are produced faster than the cluster commits them' : last.message;
   const code = last === undefined ? 'TOO_MANY_REQUESTS' : last.retryable ? last.code : 'UNREACHABLE';

@@ -45,7 +45,7 @@ const checkExpectedLast = optionsCheck<ExpectedLast>(
   { echoed: [...EVENT_KEYS, 'dataBase64'] },
 );
 
-/** Throws INVALID_ARGUMENT, which names the option. */
+/** Converts the options to append conditions. Throws INVALID_ARGUMENT naming the invalid option. */
 export function conditionsOf(options: AppendConditions, stream?: string): ConditionTerms[] {
   checkAppendOptions(options, 'options', stream);
   const { expectNone, after, expectLast = [] } = options;

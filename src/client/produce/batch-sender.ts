@@ -25,12 +25,12 @@ import { SendPace } from './send-pace.js';
 import { SignalledCalls } from './signalled-calls.js';
 
 /**
- * Batches, sends, and settles. What is produced within one turn of the event loop, and whatever waits while the window
- * of batches in flight is full, goes into the next batch: no timer ever lingers. A named producer's batches are its
- * calls.
+ * Groups calls into batches, sends them and settles the calls. A batch contains the calls made in one event loop turn,
+ * plus any that queued up while the in-flight window was full. There is no linger timer. For a named producer, each
+ * call is one batch.
  *
- * Order: batches are sent in the order of their calls. After the first one that has to be sent again nothing else is
- * sent on that link; when all in flight are answered, those to be sent again go first, in their old order.
+ * Batches are sent in call order. Once a batch needs a retry, nothing more is sent on that link. After all batches in
+ * flight have a response, the retries are sent first, in their original order.
  */
 export class BatchSender implements ProduceLinkEvents {
   readonly pending: PendingBatches;
@@ -42,14 +42,14 @@ export class BatchSender implements ProduceLinkEvents {
   private readonly signalled = new SignalledCalls((calls) => this.stopped(calls));
   private readonly pace: SendPace;
   private readonly compression: CompressionGate | undefined;
-  /** Batches lost their numbers. To keep the order, nothing is sent until those in flight are answered. */
+  /** Set when batches lose their sequence numbers. To preserve order, sending pauses until none are in flight. */
   private awaitsAnswers = false;
   private pumpScheduled = false;
-  /** Calls were given up since the last pump. */
+  /** Whether any call was abandoned since the last pump. */
   private hasGivenUp = false;
   private lastError: FlotillaError | undefined;
   private deadlineTimer: NodeJS.Timeout | undefined;
-  /** Settled when every call has its answer. */
+  /** Created by `close`, and resolved once every call has settled. */
   private closing: Deferred<void> | undefined;
 
   constructor(context: ClientContext, callsPerBatch: number, numberingOf: (pending: PendingBatches) => Numbering) {
@@ -73,7 +73,10 @@ export class BatchSender implements ProduceLinkEvents {
     );
   }
 
-  /** Takes in the events of one call; they are appended together or not at all. Throws where that can't be. */
+  /**
+   * Queues the events of one call, to be appended atomically. Throws if the producer is closed, the signal is aborted
+   * or the queue is full.
+   */
   submit(
     events: readonly NewEvent[],
     bytes: number,
@@ -92,7 +95,7 @@ export class BatchSender implements ProduceLinkEvents {
     return call.promise;
   }
 
-  /** Takes nothing more in, waits until every call has its answer, and disconnects. */
+  /** Stops accepting calls, waits for the pending ones to settle, and disconnects. */
   async close(): Promise<void> {
     this.closing ??= deferred<void>();
     if (this.pending.isEmpty) this.closing.resolve();
@@ -143,7 +146,7 @@ export class BatchSender implements ProduceLinkEvents {
     this.news.told(link, { address, isThisNode });
     if (!hasChanged) this.answers.extend();
     if (!hasChanged || this.pending.inFlightCount === 0) return;
-    // The node has passed on what is in flight to the former leader, which may never answer.
+    // The node forwarded the batches in flight to the former leader, which may never respond.
     this.answers.end();
     this.answers.begin(LIMITS.clientFormerLeaderMs);
   }
@@ -165,7 +168,7 @@ export class BatchSender implements ProduceLinkEvents {
     return batch;
   }
 
-  /** Another node is asked: what is in flight goes there under its old numbers, and is in the stream once. */
+  /** Fails over to another node. The batches in flight are resent with the same sequence numbers and deduplicated. */
   private overdue(): void {
     const link = this.keeper.current;
     if (link === undefined || this.pending.inFlightCount === 0 || this.goesToSuccessor(link)) return;
@@ -173,7 +176,10 @@ export class BatchSender implements ProduceLinkEvents {
     else this.giveUp(link, `has not answered for ${this.keeper.overdueMs} ms`);
   }
 
-  /** What is in flight went to a leader that has been replaced since. Its successor may be the link's own node. */
+  /**
+   * If the batches in flight went to a leader that has since been replaced, reconnects to the new leader and returns
+   * true. The new leader may be the node that the link is connected to.
+   */
   private goesToSuccessor(link: ProduceLink): boolean {
     const leader = this.news.successor(link);
     if (leader === undefined) return false;
@@ -182,7 +188,10 @@ export class BatchSender implements ProduceLinkEvents {
     return true;
   }
 
-  /** A leader that has lost its place while it owed an answer for long is cut off: one that hands over is quick. */
+  /**
+   * Drops the link and returns true if its node lost leadership while a response was late. Such a node is probably
+   * partitioned, because a leadership transfer is quick.
+   */
   private leavesLateLeader(link: ProduceLink): boolean {
     if (!this.news.isAtLeader(link) || !this.answers.isLate || this.context.hosts.all.length === 1) return false;
     this.giveUp(link, 'lost leadership before responding');
@@ -196,8 +205,8 @@ export class BatchSender implements ProduceLinkEvents {
   }
 
   /**
-   * Sends at the end of this turn, when everything that the turn produces is there: also what callers produce on
-   * hearing of the receipts before it.
+   * Sends at the end of this event loop turn, so that the batch includes every call made in it, including those made in
+   * reaction to earlier receipts.
    */
   private schedule(): void {
     if (this.pumpScheduled) return;
@@ -240,13 +249,13 @@ export class BatchSender implements ProduceLinkEvents {
   }
 
   private connectingFailed(error: FlotillaError): void {
-    // What a node answered says more than that another one can't be reached.
+    // An error returned by one node is more informative than another node being unreachable.
     if (error.code === 'UNREACHABLE') this.lastError ??= error;
     else this.lastError = error;
     if (isRefusal(error)) this.refusedStream([], error);
   }
 
-  /** They had no answer, and are sent again. */
+  /** Handles batches whose responses were lost and that will be resent. */
   private lostAnswers(lost: readonly Batch[], error: FlotillaError): void {
     if (error.retryable || error.code === 'FOREIGN_NODE') return;
     for (const batch of lost) if (batch.number !== undefined) this.markUncertain(batch, error);
@@ -260,12 +269,12 @@ export class BatchSender implements ProduceLinkEvents {
   }
 
   /**
-   * The node ended the whole stream because of one of its batches. Sent again one by one, the batch to blame gets the
-   * error, and no other.
+   * Handles a node rejecting the whole produce stream because of one batch. The batches are resent one at a time, so
+   * that only the offending one gets the error.
    */
   private refusedStream(lost: readonly Batch[], error: FlotillaError): void {
     const [only] = lost;
-    // It was refused before the first batch: for its stream, or as a whole.
+    // No batch was in flight, so the rejection applies to the event stream or to the call as a whole.
     if (only === undefined) this.rejectAll(error);
     else if (lost.length === 1) this.refused(only, error);
     else {
@@ -274,16 +283,16 @@ export class BatchSender implements ProduceLinkEvents {
     }
   }
 
-  /** A batch was refused for what it is, or for its number. True where it is sent again. */
+  /** Handles a batch rejected for its content or its sequence number. Returns true if the batch will be resent. */
   private refused(batch: Batch, error: FlotillaError): boolean {
     if (isOfAnotherIncarnation(error) && !this.numbering.isNamed) {
-      // All that waits was meant for the old stream. What is produced after this error goes to the new one.
+      // All pending calls were meant for the old incarnation. Calls made after this error go to the new one.
       this.rejectAll(error);
       this.numbering.beginAnew();
       return false;
     }
     if (batch.maybeProposed && !NOT_THERE.has(error.code)) {
-      // Other refusals of the second attempt say nothing of the first.
+      // With any other code, a rejected retry does not prove that the first attempt failed.
       this.pending.reject(batch, this.unknown(batch, `the retry was rejected: ${error.message}`, error));
       this.givenUp([batch]);
       return false;
@@ -303,12 +312,12 @@ export class BatchSender implements ProduceLinkEvents {
     }
     const parts = batch.split(error);
     if (parts.length === 1) this.pending.reject(batch, error);
-    // One of the calls is to blame; alone, it gets its own answer.
+    // One of the calls caused the rejection. Splitting the batch isolates it, so that only that call fails.
     else this.pending.drop(batch, parts);
     return false;
   }
 
-  /** Their callers do not wait any longer. */
+  /** Abandons calls whose signal was aborted. */
   private stopped(calls: Iterable<PendingCall>): void {
     const errorFor = (batch: Batch | undefined): FlotillaError =>
       batch !== undefined && (batch.maybeProposed || batch.requestId !== 0)
@@ -319,7 +328,7 @@ export class BatchSender implements ProduceLinkEvents {
     this.schedule();
   }
 
-  /** One timer for all calls: their deadlines come in the order in which they were made. */
+  /** Fails the calls that have timed out. One timer is enough, because deadlines are in call order. */
   private expire(): void {
     const nowMs = performance.now();
     const next = this.pending.expire(nowMs, (batch) => this.timeOut(batch));
@@ -329,8 +338,8 @@ export class BatchSender implements ProduceLinkEvents {
   }
 
   /**
-   * Batches of which all callers have given up. One that may be in the stream is sent on as long as other batches wait
-   * behind it, which can't go in without it.
+   * Drops batches whose callers have all stopped waiting. A batch that may have been appended is still retried while
+   * later batches are pending, because they cannot be appended without it.
    */
   private dropAbandoned(): void {
     this.hasGivenUp = false;
@@ -349,7 +358,10 @@ export class BatchSender implements ProduceLinkEvents {
     this.givenUp(abandoned);
   }
 
-  /** What waits behind a batch of a named producer that was given up is not sent: its number is not settled. */
+  /**
+   * Handles abandoned batches. For a named producer, their sequence numbers are unresolved, so all later calls are
+   * rejected.
+   */
   private givenUp(batches: readonly Batch[]): void {
     if (!this.numbering.isNamed) {
       this.numbering.giveUp(batches);

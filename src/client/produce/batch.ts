@@ -5,23 +5,25 @@ import { JointConditions } from './joint-conditions.js';
 import type { BatchNumber } from './producer-identity.js';
 import { Receipt } from './receipt.js';
 
-/** Stands in until the promise has handed out its own functions: one for all, for there are many calls. */
+/** A placeholder until the promise executor runs. Shared to avoid an allocation per call. */
 const NOT_YET = (): void => undefined;
 
-/** A batch whose conditions are broken is cut into so many: each of 256 calls has its answer after three more tries. */
+/**
+ * The number of parts that a batch is split into after CONDITION_FAILED. Each of 256 calls gets its result within three
+ * more attempts.
+ */
 const BROKEN_PARTS = 8;
 
-/** One `produce` or `append` that has not been answered: its events are appended together or not at all. */
+/** A pending `produce` or `append` call. Its events are appended atomically. */
 export class PendingCall {
   readonly events: readonly NewEvent[];
-  /** About what the events take up in an encoded batch. */
+  /** The approximate encoded size of the events. */
   readonly bytes: number;
   readonly deadlineMs: number;
-  /** What must hold for them to be appended. */
   readonly conditions: readonly ConditionTerms[];
   readonly promise: Promise<Receipt>;
   settled = false;
-  /** Undefined before it was ever to be sent. */
+  /** Undefined until the call is assigned to a batch. */
   batch: Batch | undefined;
   private resolvePromise: (receipt: Receipt) => void = NOT_YET;
   private rejectPromise: (error: FlotillaError) => void = NOT_YET;
@@ -42,7 +44,7 @@ export class PendingCall {
     });
   }
 
-  /** False where the caller has had an answer before. */
+  /** Resolves or rejects the call. Returns false if it was already settled. */
   settle(answer: Receipt | FlotillaError): boolean {
     if (this.settled) return false;
     this.settled = true;
@@ -52,17 +54,17 @@ export class PendingCall {
   }
 }
 
-/** Calls that travel together: one encoded body, one outcome. */
+/** Calls that are sent together, with one encoded body and one outcome. */
 export class Batch {
-  /** Of the attempt that has no answer yet; 0: none is under way. */
+  /** The request id of the attempt in flight, or 0 if there is none. */
   requestId = 0;
-  /** When its latest attempt was sent, on the monotonic clock. */
+  /** When the latest attempt was sent, on the monotonic clock. */
   sentMs = 0;
-  /** What became of an attempt is unknown: the events may be in the stream. */
+  /** Whether an attempt had an unknown outcome, so the events may have been appended. */
   maybeProposed = false;
-  /** It gets one when it is sent, and keeps it while it may be in the stream under it. */
+  /** Assigned when the batch is sent, and kept as long as the batch may have been appended with it. */
   number: BatchNumber | undefined;
-  /** It was sent more than once under its number. */
+  /** Whether the batch was sent more than once with its current sequence number. */
   wasRepeated = false;
   private calls: readonly PendingCall[];
   private packedBody: PackedBody | undefined;
@@ -82,7 +84,10 @@ export class Batch {
     if (!isCompressed(this.packed.body)) this.packedBody = compressBody(this.packed);
   }
 
-  /** All of its calls have some, or none has. Those of a single call keep the places by which a refusal names them. */
+  /**
+   * Either all calls in a batch have conditions or none does. A single call's conditions are not merged, so that the
+   * indexes in a rejection match the caller's.
+   */
   get conditions(): readonly ConditionTerms[] {
     const own = this.calls[0]?.conditions ?? [];
     if (own.length === 0 || this.calls.length === 1) return own;
@@ -101,15 +106,15 @@ export class Batch {
     return this.calls.some((call) => !call.settled);
   }
 
-  /** Some of its callers wait, and at `nowMs` none will any more. */
+  /** Whether the batch has pending calls and all of them expire by `nowMs`. */
   expiresBefore(nowMs: number): boolean {
     const { waitingCalls } = this;
     return waitingCalls.length > 0 && waitingCalls.every(({ deadlineMs }) => deadlineMs <= nowMs);
   }
 
   /**
-   * Leaves out the calls that have been told that they failed. Not where an attempt may have been appended: what is
-   * sent again is the very same then.
+   * Removes the calls that have already failed. Does nothing if an attempt may have been appended, because the retry
+   * must then be identical.
    */
   dropSettledCalls(): void {
     if (this.maybeProposed) return;
@@ -119,7 +124,7 @@ export class Batch {
     this.packedBody = undefined;
   }
 
-  /** Each call gets its own part of the receipt. Throws INTERNAL where the receipt is for something else. */
+  /** Resolves each call with its part of the receipt. Throws INTERNAL if the receipt's event count does not match. */
   acknowledge(receipt: proto.Receipt, onSettled: (call: PendingCall) => void): void {
     const { count } = this.packed;
     if (receipt.count !== count)
@@ -142,9 +147,9 @@ export class Batch {
   }
 
   /**
-   * Its calls in several batches, or in the only one that there can be, for where one of them was refused. Where the
-   * refusal names an event, such as `events[3]`, the call of that one is alone. Else it is after a few steps: each
-   * halves the batch, or cuts it finer where many of its calls may be to blame.
+   * Splits a rejected batch to isolate the offending call. A batch of one call yields one part. If the error names an
+   * event, such as `events[3]`, that event's call gets a separate batch. Otherwise the batch is bisected, or split more
+   * finely after CONDITION_FAILED, which many calls may have caused.
    */
   split({ code, message }: FlotillaError): Batch[] {
     const isBroken = code === 'CONDITION_FAILED';
@@ -157,7 +162,7 @@ export class Batch {
       .map((calls) => new Batch(calls));
   }
 
-  /** Position of the call that has an event; -1: there is no such event. */
+  /** Returns the index of the call that contains the event at `position`, or -1 if it is out of range. */
   private callOf(position: number): number {
     let end = 0;
     return this.calls.findIndex(({ events }) => {
@@ -177,12 +182,12 @@ export class Batch {
   }
 }
 
-/** Where so many things are cut into equal parts. */
+/** Returns the boundaries that split `count` items into equal parts. */
 function cutsOf(count: number, parts: number): number[] {
   return Array.from({ length: parts - 1 }, (_, cut) => Math.ceil(((cut + 1) * count) / parts));
 }
 
-/** Of positions in a batch those that are a call's, counted from its first event. */
+/** Selects the batch positions that belong to one call, and makes them relative to its first event. */
 function positionsWithin(positions: readonly number[], begin: number, count: number): number[] {
   if (positions.length === 0) return [];
   return positions.map((position) => position - begin).filter((position) => position >= 0 && position < count);

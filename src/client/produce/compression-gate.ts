@@ -22,7 +22,9 @@ export class CompressionGate {
     this.onChecked = onChecked;
   }
 
-  /** Asks the node if a check is due. Returns whether to wait for `onChecked`, which only the first check requires. */
+  /**
+   * Queries the node if a check is due. Returns whether to wait for `onChecked`, which only the first check requires.
+   */
   mustWait(address: string, nowMs: number): boolean {
     if (!this.isOpen && nowMs >= this.nextCheckMs) void this.check(address);
     return this.checks === 0;

@@ -63,17 +63,17 @@ export function checkEventKeys(input: unknown, field: string): asserts input is 
   (isRead ? checkKeysOfRead : checkKeys)(input, field);
 }
 
-/** Columns that an event has beside its data, in bytes, about. */
+/** The approximate per-event overhead of an encoded batch, in bytes. */
 const COLUMN_BYTES = 16;
 
 const NO_DATA = new Uint8Array(0);
 
-/** What any node may take; what the one at hand takes, it says itself. */
+/** The highest limit that a node can be configured with. Each node enforces its actual limit. */
 const LARGEST = { eventDataBytes: LIMITS.eventDataBytesMax };
 
 /**
- * Checks an event and makes it ready to be encoded; `parentId` is its parent, unless it has another. Throws
- * INVALID_ARGUMENT or MESSAGE_TOO_LARGE, which name `field`.
+ * Validates an event and prepares it for encoding. `parentId` is the default parent. Throws INVALID_ARGUMENT or
+ * MESSAGE_TOO_LARGE naming `field`.
  */
 export function toNewEvent(input: EventInput, field: string, parentId?: EventId): NewEvent {
   checkInput(input, field);
@@ -94,14 +94,14 @@ export function toNewEvent(input: EventInput, field: string, parentId?: EventId)
   return Object.assign(event, scheduleFrom(input.deliverAt, input.delayMs, field));
 }
 
-/** {@link toNewEvent} for each; an error names the event as `events[3]`. */
+/** Applies {@link toNewEvent} to each input. An error identifies the event by index, such as `events[3]`. */
 export function toNewEvents(inputs: readonly EventInput[], parentId?: EventId): NewEvent[] {
   if (!Array.isArray(inputs)) throw invalidArgument('events: must be an array');
   const events: NewEvent[] = [];
   try {
     for (const input of inputs) events.push(toNewEvent(input, 'event', parentId));
   } catch {
-    // The name with its number is made only for the one event that needs it: this throws the same again.
+    // Build the indexed field name only for the invalid event. Validating it again throws the same error.
     const position = events.length;
     toNewEvent(inputs[position], `events[${position}]`);
     throw new FlotillaError('INTERNAL', `events[${position}]: validation gave inconsistent results`);
@@ -109,7 +109,9 @@ export function toNewEvents(inputs: readonly EventInput[], parentId?: EventId): 
   return events;
 }
 
-/** About what the events of one call take up in a batch. Throws where they are none, or more than a batch may have. */
+/**
+ * Returns the approximate encoded size of a call's events. Throws if there are none or they exceed the batch limits.
+ */
 export function checkCallSize(events: readonly NewEvent[]): number {
   const count = events.length;
   let bytes = 0;
@@ -127,7 +129,7 @@ export function checkCallSize(events: readonly NewEvent[]): number {
   return bytes;
 }
 
-/** Programs without types hand in anything: what would throw an error that is none of ours is refused first. */
+/** Untyped callers can pass anything. Rejects input that would otherwise throw something other than a FlotillaError. */
 function checkInput(input: unknown, field: string): void {
   checkEventKeys(input, field);
   if ('durable' in input && input.durable === false && !('timestamp' in input))
@@ -142,7 +144,7 @@ function isRecord(value: unknown): boolean {
   return typeof value === 'object' && value !== null && !(Symbol.iterator in value) && !(value instanceof Promise);
 }
 
-/** The same for what can be looked at afterwards. */
+/** Checks the types of the fields that can safely be validated after conversion. */
 function checkTypes(event: NewEvent, field: string): void {
   checkText(event.namespace, field, 'namespace');
   if (event.type !== undefined) checkText(event.type, field, 'type');

@@ -4,15 +4,15 @@ import type { Numbering } from './numbering.js';
 import { ProducerIdentity } from './producer-identity.js';
 
 /**
- * Numbers for batches of which any may be refused without the others: each is the only one under way of a producer
- * without a name, of which there are as many as batches at once.
+ * Assigns sequence numbers so that any batch can be rejected without affecting the others. Uses a pool of unnamed
+ * producer identities, each with at most one batch in flight.
  */
 export class IndependentNumbering implements Numbering {
   readonly isNamed = false;
   readonly isOrdered = false;
   readonly hasUnsettled = false;
   readonly lastSettled = 0;
-  /** Producers without a batch. */
+  /** Identities with no batch in flight. */
   private readonly idle: ProducerIdentity[] = [];
 
   stamp(batch: Batch): proto.ProducerStamp {
@@ -33,7 +33,10 @@ export class IndependentNumbering implements Numbering {
     return false;
   }
 
-  /** An attempt that is still on its way anywhere must not take a number of other events: its producer is given up. */
+  /**
+   * If the batch was resent, its identity is discarded, because a delayed attempt could still take a sequence number
+   * that has been reused for other events.
+   */
   skip(batch: Batch): void {
     const { number, wasRepeated } = batch;
     batch.number = undefined;
@@ -43,7 +46,7 @@ export class IndependentNumbering implements Numbering {
   }
 
   closeGap(): void {
-    // No batch is behind another one.
+    // Batches do not depend on each other, so there are no gaps.
   }
 
   beginAnew(): void {
@@ -51,6 +54,6 @@ export class IndependentNumbering implements Numbering {
   }
 
   giveUp(): void {
-    // Their producers are in no list.
+    // Their identities are not in the idle pool, so they are never reused.
   }
 }

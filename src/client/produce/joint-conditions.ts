@@ -7,34 +7,34 @@ import {
   type NewEvent,
 } from '../../event/index.js';
 
-/** Events, and what must hold for them to be appended: the client's conditions have no exclusions and no types. */
+/** A call's events and append conditions. The client's conditions never use exclusions or event types. */
 interface ConditionalCall {
   readonly events: readonly NewEvent[];
   readonly conditions: readonly ConditionTerms[];
 }
 
 /**
- * The conditions of calls that travel as one batch. A stream holds them against what stands before the batch. That is
- * the same as deciding the calls one after another, provided that no call asks about the events of an earlier one.
+ * Merges the conditions of calls that share a batch. The stream checks them against the log before the batch. This is
+ * equivalent to checking the calls one by one, provided that no condition matches the events of an earlier call.
  *
- * The calls of a batch that was refused are sent again in other batches, while an earlier attempt may still be on its
- * way. So only calls whose own events break their conditions share a batch: once they are in, that attempt fails.
+ * The calls of a rejected batch are resent in other batches, while an earlier attempt may still be in flight. So calls
+ * share a batch only if their events violate their own conditions: once they are appended, the earlier attempt fails.
  */
 export class JointConditions {
   private readonly joint: { readonly globs: string[]; readonly after: EventId | undefined }[] = [];
   private readonly appended = new Set<string>();
-  /** The paths above those namespaces, each with its trailing slash. */
+  /** The ancestor paths of the appended namespaces, each with a trailing slash. */
   private readonly appendedBelow = new Set<string>();
   private isClosed = false;
 
-  /** Of calls that were admitted in this order; some of them may have been left out since. */
+  /** Merges the conditions of calls that were admitted in this order. Some may have been removed since. */
   static of(calls: readonly ConditionalCall[]): readonly ConditionTerms[] {
     const conditions = new JointConditions();
     for (const call of calls) conditions.add(call.conditions);
     return conditions.joint;
   }
 
-  /** False where the call can't go behind those that were admitted. The first one always can. */
+  /** Returns false if the call cannot share a batch with those already admitted. The first call is always admitted. */
   admit({ events, conditions }: ConditionalCall): boolean {
     if (this.isClosed || this.joint.length + conditions.length > LIMITS.appendConditions) return false;
     const areIndependent = conditions.every(({ globs }) => globs.every(this.isIndependent));
@@ -50,7 +50,7 @@ export class JointConditions {
     return true;
   }
 
-  /** Neighbours that look behind the same event become one condition. */
+  /** Merges adjacent conditions that have the same `after` id. */
   private add(conditions: readonly ConditionTerms[]): void {
     for (const { globs, after } of conditions) {
       const last = this.joint.at(-1);

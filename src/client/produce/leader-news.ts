@@ -3,12 +3,12 @@ import type { ProduceLink } from './produce-link.js';
 
 type Notice = Pick<proto.LeaderNotice, 'address' | 'isThisNode'>;
 
-/** What the node of each produce link has said last of the leader. */
+/** Tracks the latest leader notice received on each produce link. */
 export class LeaderNews {
-  /** `isNew`: it replaces another leader, and no batch was acknowledged since. */
+  /** `isNew` is true if the leader has changed and no batch has been acknowledged since. */
   private readonly last = new WeakMap<ProduceLink, Notice & { isNew: boolean }>();
 
-  /** Whether the node has named another leader before. */
+  /** Whether the link's previous notice named a different leader. */
   isChange(link: ProduceLink, address: string): boolean {
     return (this.last.get(link)?.address ?? address) !== address;
   }
@@ -22,7 +22,7 @@ export class LeaderNews {
     if (last !== undefined) last.isNew = false;
   }
 
-  /** The address of the new leader, where what is in flight may have gone to the one before it. */
+  /** Returns the new leader's address if the batches in flight may have gone to its predecessor. */
   successor(link: ProduceLink): string | undefined {
     const last = this.last.get(link);
     return last?.isNew === true ? last.address : undefined;

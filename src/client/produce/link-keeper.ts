@@ -8,19 +8,19 @@ import { isOutOfConnections } from './refusals.js';
 export interface LinkKeeperOptions
   extends Pick<ClientContext, 'hosts' | 'followLeader' | 'connectTimeoutMs' | 'onConnected'> {
   readonly firstContact?: FirstContact;
-  /** Rejects with UNREACHABLE where that fails, or takes longer; until it resolves nothing can have been sent. */
+  /** Rejects with UNREACHABLE if connecting fails or times out. Nothing is sent before it resolves. */
   readonly openLink: (address: string, timeoutMs: number) => Promise<ProduceLink>;
-  /** A link is open, or may be left: look what there is to do. */
+  /** Called after a state change that may allow the sender to send, reconnect or switch links. */
   readonly onReady: () => void;
   readonly onFailedAttempt: (error: FlotillaError) => void;
-  /** No node of the cluster can be reached. */
+  /** Called when no node of the cluster can be reached. */
   readonly onUnreachable: (error: FlotillaError) => void;
 }
 
 /**
- * How the connection stands. `draining`: nothing more is sent on this link; once its batches are answered, `next` takes
- * over, or a new link after `pauseMs`. `listens`, `listening`: a link whose node knows no leader, and will tell when it
- * does.
+ * The connection state. While `draining`, nothing more is sent on the link. Once its batches have responses, `next`
+ * replaces it, or a new link is opened after `pauseMs`. `listens` and `listening` mark a link that stays open because
+ * its node has no leader and will send a notice when it has one.
  */
 type State =
   | { readonly name: 'idle' }
@@ -36,27 +36,27 @@ type State =
     }
   | { readonly name: 'closed' };
 
-/** How long a leader that can't be reached from here, or was silent, is not followed. */
+/** How long to avoid connecting directly to a leader that was unreachable or unresponsive. */
 const UNFOLLOWABLE_MS = 10_000;
 
-/** Keeps one produce stream to one of the hosts: chooses, connects, changes over to the leader. */
+/** Maintains a producer's link to the cluster: picks a host, connects, and switches to the leader. */
 export class LinkKeeper {
   private readonly options: LinkKeeperOptions;
   private readonly backOff = new BackOff();
   private readonly answerTimeout: AnswerTimeout;
   private state: State = { name: 'idle' };
-  /** Before the first contact the search ends soon: the addresses may be wrong altogether. */
+  /** The deadline for the first connection. It is short, because the addresses may be wrong. */
   private searchEndsMs: number | undefined;
-  /** Why the first attempt of the search has failed: the last one may have had no time left to find out anything. */
+  /** The error of the first connection attempt. The last attempt may have had too little time to give a useful one. */
   private unreachableBecause: FlotillaError | undefined;
-  /** The node that a client which follows no leader stays with, while that takes no batches. */
+  /** The node that the client stays with although it is rejecting batches. Used only if `followLeader` is off. */
   private refusing: { readonly address: string; sinceMs: number } | undefined;
-  /** Since when hosts of another cluster are met, and none that takes batches. */
+  /** When a host of another cluster first responded. Cleared when a batch succeeds. */
   private foreignSinceMs: number | undefined;
   private following = false;
-  /** As a node last told. */
+  /** The leader most recently reported by a node. */
   private leader: string | undefined;
-  /** The leader before that one, until a batch succeeds. It may be cut off, and is passed over once. */
+  /** The previous leader, until a batch succeeds. It may be partitioned, so it is skipped once. */
   private deposed: string | undefined;
   private readonly unfollowableUntilMs = new Map<string, number>();
 
@@ -70,12 +70,12 @@ export class LinkKeeper {
     return this.state.name === 'open' ? this.state.link : undefined;
   }
 
-  /** The link that has what is in flight. */
+  /** The link that carries the batches in flight. */
   get current(): ProduceLink | undefined {
     return this.state.name === 'open' || this.state.name === 'draining' ? this.state.link : undefined;
   }
 
-  /** How long an answer may take before another node is asked. */
+  /** How long to wait for a response before trying another node. */
   get overdueMs(): number {
     return this.answerTimeout.leaderMs;
   }
@@ -84,7 +84,7 @@ export class LinkKeeper {
     return this.state.name === 'draining';
   }
 
-  /** Once a slow host has responded, only the timeouts of the batches end the search. */
+  /** The time left to make the first connection. Once a slow host has responded, only the batch timeouts apply. */
   private get searchLeftMs(): number {
     if (this.searchEndsMs === undefined || this.options.firstContact?.hasResponded === true)
       return Number.POSITIVE_INFINITY;
@@ -95,37 +95,37 @@ export class LinkKeeper {
     return this.refusing !== undefined && this.refusing.address !== this.options.hosts.preferred;
   }
 
-  /** There is something to send. */
+  /** Starts connecting if idle. Called when there are batches to send. */
   want(): void {
     if (this.state.name === 'idle') void this.connect();
   }
 
-  /** The node takes batches. A quick answer to one that was sent before says nothing of its speed (Karn's rule). */
+  /** Records an acknowledged batch. A fast response to a resent batch does not count as timely (Karn's algorithm). */
   succeeded({ wasSentBefore = false } = {}): void {
     this.backOff.succeeded();
     if (!wasSentBefore) this.answerTimeout.answered();
     this.refusing = undefined;
     this.foreignSinceMs = undefined;
     this.deposed = undefined;
-    // No follower names the same leader twice: one that was avoided is followed when its time is over.
+    // A follower reports each leader only once, so retry a leader that was avoided in case the avoidance has expired.
     const { leader, open } = this;
     if (leader !== undefined && open !== undefined && open.address !== leader) void this.follow(leader);
   }
 
-  /** Sends nothing more on a link whose node refused; `changeOver` follows once what is in flight is answered. */
+  /** Starts draining a link whose node rejected a batch. Call `changeOver` once no batches are in flight. */
   leave(link: ProduceLink, error: FlotillaError): void {
     if (this.state.name !== 'open' || this.state.link !== link) return;
-    // A node that takes batches names the members along with the leader; one that knows of no leader has to be asked.
+    // Leader notices include the member list, but a node without a leader sends none, so request the list.
     this.options.onConnected(link.address);
     this.chooseHost(link.address, error, true);
     const draining = { name: 'draining', link, next: undefined } as const;
     if (!awaitsLeader(link, error)) this.state = { ...draining, pauseMs: this.pauseAfter(link, error), listens: false };
-    // The round of the other nodes is quick, so that a leader which is elected finds the client with its own node.
+    // Try the other nodes without pausing, so that the client is back on its original node when a leader is elected.
     else if (this.isAskingOthers) this.state = { ...draining, pauseMs: 0, listens: false };
     else this.state = { ...draining, pauseMs: LIMITS.clientListenMs, listens: true };
   }
 
-  /** Nothing is in flight any more on the link that is being left. */
+  /** Replaces the draining link. Must be called only when it has no batches in flight. */
   changeOver(): void {
     if (this.state.name !== 'draining') return;
     const { link, next, pauseMs, listens } = this.state;
@@ -138,10 +138,10 @@ export class LinkKeeper {
     else this.pause(pauseMs);
   }
 
-  /** A node has named the leader: what waits for it goes there at once. */
+  /** Handles a leader notice. If the producer was waiting for a leader, it reconnects immediately. */
   leaderKnown(link: ProduceLink, address: string): void {
     if (address !== this.leader) {
-      // A node that was down when it was last to be followed may be followed now that it leads again.
+      // A node that was avoided because it was down can be tried again now that it has been re-elected.
       this.unfollowableUntilMs.delete(address);
       this.deposed = this.leader === link.address ? undefined : this.leader;
     }
@@ -159,34 +159,40 @@ export class LinkKeeper {
     }
   }
 
-  /** Its node owes an answer for too long. It may go on to lead, and is not followed for a while even so. */
+  /** Records a response timeout on the link. Its node is avoided for a while, even if it remains the leader. */
   silent({ address }: ProduceLink): void {
     this.answerTimeout.gaveUpAfter(this.overdueMs);
     this.avoid(address);
-    // A follower may have waited for the very leader that the client was about to go over to.
+    // If this is a follower, it may have been waiting for the same leader that the client was about to switch to.
     this.dropNext();
   }
 
-  /** `next` goes to the node that led when it was opened. Unless that is `leader`, it may be silent by now. */
+  /**
+   * Closes the `next` link unless it is connected to `leader`. Its node was the leader when it was opened, but may be
+   * unresponsive by now.
+   */
   private dropNext(leader?: string): void {
     if (this.state.name !== 'draining' || this.state.next?.address === leader) return;
     this.state.next?.close();
     this.state = { ...this.state, next: undefined };
   }
 
-  /** The current link is of no use any more. `answers`: its node is up even so. */
+  /** Handles the loss of the current link. `answers` is true if its node is still responsive. */
   lost(link: ProduceLink, error: FlotillaError, answers = false): void {
     if (error.code === 'FOREIGN_NODE') this.metForeign(error);
     if (error.leader !== undefined) this.dropNext(error.leader);
     const next = this.state.name === 'draining' ? this.state.next : undefined;
     this.chooseHost(link.address, error, answers);
-    // A follower that owed an answer may have waited for its leader: that one is not asked next.
+    // An unresponsive follower may have been waiting for its leader, so do not try that leader next.
     if (!answers && this.leader !== undefined) this.options.hosts.failed(this.leader);
     if (next !== undefined && next.endedWith === undefined) this.take(next);
     else this.pause(this.pauseAfter(link, error));
   }
 
-  /** Another node is asked at once, the first time; then after a pause, or as long as the node asks for. */
+  /**
+   * Returns the delay before reconnecting: the node's `retryAfterMs` if set, 0 for the first failover to another node,
+   * and otherwise the backoff.
+   */
   private pauseAfter({ address }: ProduceLink, { retryAfterMs }: FlotillaError): number {
     if (retryAfterMs !== undefined) return retryAfterMs;
     const isFirst = this.backOff.failuresInRow === 0;
@@ -194,7 +200,7 @@ export class LinkKeeper {
     return isFirst && this.options.hosts.preferred !== address ? 0 : pauseMs;
   }
 
-  /** Connects to the leader beside the open link, and changes over only when that has succeeded. */
+  /** Connects to the leader while keeping the current link open, and switches only if that succeeds. */
   private async follow(address: string): Promise<void> {
     this.options.hosts.learn(address);
     if (!this.options.followLeader || this.following || this.open?.address === address || !this.isFollowable(address))
@@ -203,18 +209,19 @@ export class LinkKeeper {
     try {
       this.goOver(await this.options.openLink(address, this.answerTimeout.ms));
     } catch {
-      // Its address may not lead there from here, say out of a container's network: the nodes forward then.
+      // The leader's address may be unreachable from here, for example inside a container network. Followers then
+      // forward the batches.
       this.avoid(address);
     } finally {
       this.following = false;
       this.options.onReady();
     }
-    // Another one was named meanwhile.
+    // The leader changed while connecting.
     if (this.leader !== undefined && this.leader !== address && this.state.name !== 'closed')
       await this.follow(this.leader);
   }
 
-  /** Goes over to a link that was opened beside the one in use, unless another node leads by now. */
+  /** Switches to a newly opened link to the leader, unless the leader has changed since. */
   private goOver(next: ProduceLink): void {
     const { state } = this;
     if (next.endedWith !== undefined) return;
@@ -310,13 +317,16 @@ export class LinkKeeper {
     this.options.onReady();
   }
 
-  /** `answers`: the node is up, it only refuses. */
+  /**
+   * Picks the host to try after a failure. `answers` is true if the node is responsive and only rejected the request.
+   */
   private chooseHost(address: string, error: FlotillaError, answers: boolean): void {
     const { hosts, followLeader } = this.options;
-    // A follower that lost an answer with its leader may be the successor. A leader that refuses is handing over.
+    // A follower that lost its leader's response may itself be the new leader. A leader that rejects batches is
+    // transferring leadership.
     const isTaking = error.leader !== address || error.uncertain;
     if (error.leader !== undefined && isTaking && this.preferLeader(error.leader)) return;
-    // Another node may have a connection to spare, and forwards over its link to the leader.
+    // Another node may have a free connection, and can forward to the leader over its peer link.
     if (isOutOfConnections(error)) this.avoid(address);
     else if (error.code === 'TOO_MANY_REQUESTS') return;
     if (answers && error.code !== 'SHUTTING_DOWN' && !followLeader && this.staysWith(address)) return;
@@ -324,8 +334,8 @@ export class LinkKeeper {
   }
 
   /**
-   * A node that refuses may wait for an election, or be cut off. So from time to time each of the others is asked once:
-   * where none of them has a leader either, the client is back with its own.
+   * Whether to stay with a node that rejects batches. It may be waiting for an election, or be partitioned. So the
+   * client periodically tries each other node once, and returns to this one if none of them has a leader either.
    */
   private staysWith(address: string): boolean {
     const nowMs = performance.now();
@@ -336,14 +346,14 @@ export class LinkKeeper {
     return false;
   }
 
-  /** False where the client does not follow it. */
+  /** Makes the leader the preferred host. Returns false if `followLeader` is off or the leader is being avoided. */
   private preferLeader(address: string): boolean {
     if (!this.options.followLeader || !this.isFollowable(address)) return false;
     this.options.hosts.prefer(address);
     return true;
   }
 
-  /** A host is of another cluster: others may be of ours, but are not looked for for long. */
+  /** Handles a host that belongs to another cluster. The other hosts are tried for at most the connect timeout. */
   private metForeign(error: FlotillaError): void {
     const nowMs = performance.now();
     const { hosts, connectTimeoutMs, onUnreachable } = this.options;
@@ -363,7 +373,7 @@ export class LinkKeeper {
   }
 }
 
-/** The node is up and looks for a leader, or is handing leadership over: it will be the first to know the leader. */
+/** Whether the node is waiting for an election or transferring leadership, and so will soon know the new leader. */
 function awaitsLeader({ address }: ProduceLink, { code, leader }: FlotillaError): boolean {
   return (code === 'NO_LEADER' || code === 'NOT_LEADER') && (leader === undefined || leader === address);
 }

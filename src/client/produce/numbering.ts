@@ -5,41 +5,46 @@ import type { Batch } from './batch.js';
 import type { PendingBatches } from './pending-batches.js';
 import { type BatchNumber, ProducerIdentity } from './producer-identity.js';
 
-/** Under which numbers batches are sent. */
+/** Assigns producer identities and sequence numbers to batches. */
 export interface Numbering {
   readonly isNamed: boolean;
-  /** Nothing may overtake what has to be sent again. */
+  /** Whether later batches must wait for a batch that is being retried. */
   readonly isOrdered: boolean;
-  /** Batches were given up: until the order is certain again, batches go one at a time. */
+  /** Whether abandoned batches have left the order uncertain. If so, batches are sent one at a time. */
   readonly hasUnsettled: boolean;
-  /** The sequence of the last batch that is known to be in the stream. */
+  /** The sequence number of the last batch known to be appended. */
   readonly lastSettled: number;
-  /** A batch is about to be sent: gives it a number if it has none. Returns its stamp. */
+  /** Returns the stamp for a batch that is about to be sent, assigning a sequence number if it has none. */
   stamp(batch: Batch): proto.ProducerStamp;
-  /** The stream has a batch of this number: this one, or other events of a named producer that were given up. */
+  /**
+   * Records that the stream has a batch with this sequence number: either this batch, or one that a named producer
+   * abandoned earlier.
+   */
   settle(batch: Batch, incarnation: string): void;
-  /** Whether a batch before this one has no answer yet: without it this one can't go in. */
+  /** Whether an earlier batch is still pending. This batch cannot be appended before it. */
   hasEarlier(batch: Batch): boolean;
-  /** The batch was certainly not appended, and is not sent again under its number. */
+  /** Releases the sequence number of a batch that was definitely not appended and will not be resent with it. */
   skip(batch: Batch, errorFor: (batch: Batch) => FlotillaError): void;
-  /** Nothing is in flight any more after a {@link skip}: batches that are still behind the gap lose their numbers. */
+  /**
+   * Clears the sequence numbers of the batches after the gap left by {@link skip}. Call it once nothing is in flight.
+   */
   closeGap(errorFor: (batch: Batch) => FlotillaError): void;
-  /** Goes on as a producer without a name that has never seen the stream. */
+  /** Switches to a new unnamed identity that is not tied to any incarnation of the stream. */
   beginAnew(): void;
-  /** Batches are given up. */
+  /** Records that the batches were abandoned. */
   giveUp(batches: readonly Batch[]): void;
 }
 
 /**
- * Numbers for batches that keep their order. The stream takes the batches of a producer in the order of their numbers
+ * Assigns sequence numbers to batches that must stay in order. The stream accepts a producer's batches only in sequence
  * and without gaps, so:
  *
- * - A batch that may be in the stream keeps its number until that is settled.
- * - Where a batch was certainly not appended and is not sent again, none behind it was, and none will be under its old
- *   number: they get others. A producer without a name becomes a new one then, so that no attempt that is still on its
- *   way anywhere can take a number of it.
- * - A named producer can't become another one. Its batches that are given up while they may be in the stream leave
- *   their numbers unsettled: what is appended next gets these numbers, one at a time.
+ * - A batch that may have been appended keeps its sequence number until its outcome is known.
+ * - If a batch was definitely not appended and is not retried, no later batch can be appended with its old sequence
+ *   number, so they are renumbered. An unnamed producer also switches to a new identity, so that a delayed attempt
+ *   cannot take one of its sequence numbers.
+ * - A named producer cannot change its identity. If it abandons batches that may have been appended, their sequence
+ *   numbers remain unresolved. The next batches reuse these numbers, and are sent one at a time.
  */
 export class OrderedNumbering implements Numbering {
   readonly isOrdered = true;
@@ -47,7 +52,7 @@ export class OrderedNumbering implements Numbering {
   readonly isNamed: boolean;
   private identity: ProducerIdentity;
   private readonly pending: PendingBatches;
-  /** What was given up under a named producer's numbers. */
+  /** The bodies of a named producer's abandoned batches, by unresolved sequence number. */
   private readonly unsettled = new Map<number, PackedBody>();
 
   constructor(identity: ProducerIdentity, pending: PendingBatches) {
@@ -58,7 +63,7 @@ export class OrderedNumbering implements Numbering {
   }
 
   get hasUnsettled(): boolean {
-    // The stream keeps no order between the batches of a former identity and those of this one.
+    // The stream does not order the batches of a former identity relative to those of the current one.
     const { identity = this.identity } = this.pending.first?.number ?? {};
     return this.unsettled.size > 0 || identity !== this.identity;
   }
@@ -83,7 +88,7 @@ export class OrderedNumbering implements Numbering {
     return this.pending.numbered().some((other) => isBehind(number, other.number));
   }
 
-  /** The batches behind it get new numbers. */
+  /** Later batches are renumbered. */
   skip(batch: Batch, errorFor: (batch: Batch) => FlotillaError): void {
     const { number } = batch;
     if (number === undefined) return;
@@ -94,7 +99,7 @@ export class OrderedNumbering implements Numbering {
       if (this.isNamed && other.maybeProposed) {
         this.pending.reject(other, errorFor(other));
       } else if (!this.isNamed || other.requestId === 0) {
-        // One of a named producer that is under way is told of the gap, and gets its new number then.
+        // A named producer's batch that is in flight is renumbered later, when it is rejected because of the gap.
         other.number = undefined;
         other.maybeProposed = false;
       }
@@ -115,8 +120,8 @@ export class OrderedNumbering implements Numbering {
   }
 
   /**
-   * Those of a named producer that may be in the stream leave their numbers unsettled; a producer
-   * without a name goes on as another one.
+   * For a named producer, marks the sequence numbers of batches that may have been appended as unresolved. An unnamed
+   * producer switches to a new identity.
    */
   giveUp(batches: readonly Batch[]): void {
     for (const { number, maybeProposed, packed } of batches) {
@@ -131,7 +136,7 @@ export class OrderedNumbering implements Numbering {
   }
 }
 
-/** Whether the same producer has given both, `one` later. */
+/** Whether both numbers belong to the same identity and `one` comes after `other`. */
 function isBehind(one: BatchNumber | undefined, other: BatchNumber | undefined): boolean {
   return one !== undefined && one.identity === other?.identity && one.sequence > other.sequence;
 }

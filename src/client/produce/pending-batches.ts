@@ -2,14 +2,14 @@ import { BoundedQueue, FlotillaError, LIMITS } from '../../base/index.js';
 import { Batch, type PendingCall } from './batch.js';
 import { JointConditions } from './joint-conditions.js';
 
-/** The answer for a call that will not be waited for any longer; without a batch it was never sent. */
+/** Builds the error for an abandoned call. `batch` is undefined if the call was never sent. */
 export type ErrorFor = (batch: Batch | undefined) => FlotillaError;
 
 const isUnsent = ({ requestId }: Batch): boolean => requestId === 0;
 
 /**
- * Everything without an answer, in the order in which it was produced: first the batches, in flight or to be sent
- * (again), then the calls that are in none yet. It knows their capacity and their deadlines, which have the same order.
+ * A producer's unsettled calls in call order: first the batches, in flight or waiting to be sent, then the calls not
+ * yet in a batch. Enforces the queue limits and the deadlines, which are in the same order.
  */
 export class PendingBatches {
   private readonly batches: Batch[] = [];
@@ -31,7 +31,7 @@ export class PendingBatches {
     return this.calls === 0;
   }
 
-  /** Something has to be sent. */
+  /** Whether anything is waiting to be sent. */
   get hasWork(): boolean {
     return this.waiting.length > 0 || this.batches.length > this.inFlight.size;
   }
@@ -50,12 +50,12 @@ export class PendingBatches {
     return this.inFlight.size;
   }
 
-  /** Whether as much waits as should: polite callers heed it, and the others are refused beyond a second bound. */
+  /** Whether the queue is below its soft limit. Callers that ignore it are rejected at a higher, hard limit. */
   get writable(): boolean {
     return this.bytes < LIMITS.clientBufferBytes && this.calls < LIMITS.clientBufferCalls;
   }
 
-  /** Undefined where there is capacity now. All waiting callers share one promise. */
+  /** Returns undefined if the queue is already writable. All waiting callers share one promise. */
   drained(): Promise<void> | undefined {
     if (this.writable) return undefined;
     this.untilWritable ??= deferred<void>();
@@ -76,9 +76,9 @@ export class PendingBatches {
   }
 
   /**
-   * Moves the next batch into flight; undefined where there is none, or it has to wait for those in flight, or,
-   * certainly not proposed so far, has no more than `answerMs` left: an attempt whose answer comes too late would turn
-   * that into an unknown outcome.
+   * Marks the next batch as in flight and returns it. Returns undefined if there is none, or if it must wait for the
+   * batches in flight. Also holds back a batch that was definitely not proposed and has at most `answerMs` left,
+   * because a late response would turn a definite failure into an unknown outcome.
    */
   sendNext(nowMs: number, answerMs: number, isCrowded = false): Batch | undefined {
     for (;;) {
@@ -89,7 +89,7 @@ export class PendingBatches {
       batch.wasRepeated = batch.number !== undefined;
       batch.dropSettledCalls();
       if (batch.number === undefined && !batch.isWaitedFor) {
-        // All its callers have given up on it. If it had a number, other batches might wait behind it.
+        // All its calls were abandoned. It has no sequence number, so no later batch depends on it.
         this.drop(batch);
         continue;
       }
@@ -101,7 +101,7 @@ export class PendingBatches {
     }
   }
 
-  /** Takes the batch of an answer out of flight. It has to be sent again, unless it is dropped. */
+  /** Marks the request's batch as no longer in flight and returns it. It will be resent unless it is dropped. */
   answered(requestId: number): Batch | undefined {
     const batch = this.inFlight.get(requestId);
     if (batch !== undefined) batch.requestId = 0;
@@ -109,32 +109,32 @@ export class PendingBatches {
     return batch;
   }
 
-  /** Takes out everything in flight, in order: it will have no answer. */
+  /** Marks all batches as no longer in flight after their responses were lost, and returns them in order. */
   takeInFlight(): Batch[] {
     const batches = [...this.inFlight.values()];
     for (const { requestId } of batches) this.answered(requestId);
     return batches;
   }
 
-  /** Those that have a number and no answer, in order. */
+  /** Returns the pending batches that have a sequence number, in order. */
   numbered(): Batch[] {
     return this.batches.filter(({ number }) => number !== undefined);
   }
 
-  /** Takes a batch out that is not sent again. Others may take its place. */
+  /** Removes a batch that will not be resent, and inserts `replacements` in its place. */
   drop(batch: Batch, replacements: readonly Batch[] = []): void {
     const position = this.batches.indexOf(batch);
     if (position >= 0) this.batches.splice(position, 1, ...replacements);
     this.inFlight.delete(batch.requestId);
   }
 
-  /** Tells the callers of a batch that failed, and takes it out. */
+  /** Removes a batch and rejects its calls. */
   reject(batch: Batch, error: FlotillaError): void {
     this.drop(batch);
     batch.reject(error, this.settled);
   }
 
-  /** Settles the calls whose time is up. Returns the next deadline; undefined where nothing waits. */
+  /** Rejects the calls that have timed out. Returns the next deadline, or undefined if no calls are pending. */
   expire(nowMs: number, errorFor: ErrorFor): number | undefined {
     let next = Number.POSITIVE_INFINITY;
     const visit = (call: PendingCall, batch: Batch | undefined): void => {
@@ -143,7 +143,7 @@ export class PendingBatches {
     };
     for (const batch of this.batches) {
       const { waitingCalls } = batch;
-      // In flight it is told to be unknown, and stays what it was: all of its events go together.
+      // A call that times out in flight has an unknown outcome. Any retry must resend the batch unchanged.
       if (!isUnsent(batch) && waitingCalls.some(({ deadlineMs }) => deadlineMs <= nowMs)) batch.maybeProposed = true;
       for (const call of waitingCalls) visit(call, batch);
     }
@@ -155,7 +155,7 @@ export class PendingBatches {
     return next === Number.POSITIVE_INFINITY ? undefined : next;
   }
 
-  /** Rejects the calls that were certainly not proposed and expire by `byMs`. Returns whether a batch lost any. */
+  /** Rejects the calls that were definitely not proposed and expire by `byMs`. Returns whether any was in a batch. */
   shed(byMs: number, error: () => FlotillaError): boolean {
     let shared: FlotillaError | undefined;
     const rejectIfLate = (call: PendingCall): boolean => {
@@ -172,7 +172,9 @@ export class PendingBatches {
     return hasBatchLost;
   }
 
-  /** Settles one call before its time is up. Another call's batch stays what it was where it has to be sent again. */
+  /**
+   * Rejects one call before its deadline. If it may have been appended, its batch is resent unchanged for the others.
+   */
   giveUp(call: PendingCall, errorFor: ErrorFor): void {
     const { batch } = call;
     if (!call.settle(errorFor(batch))) return;
@@ -180,7 +182,7 @@ export class PendingBatches {
     if (batch !== undefined && !isUnsent(batch) && !batch.isWaitedFor) batch.maybeProposed = true;
   }
 
-  /** Lets go of calls that were given up before they were in a batch. */
+  /** Removes the calls that were abandoned before they were assigned to a batch. */
   dropSettledCalls(): void {
     for (const call of this.waiting.drain()) if (!call.settled) this.waiting.push(call);
   }
@@ -193,7 +195,7 @@ export class PendingBatches {
     }
   }
 
-  /** A call has its answer: gives back its capacity. */
+  /** Releases the queue capacity of a settled call. */
   readonly settled = (call: PendingCall): void => {
     this.calls--;
     this.bytes -= call.bytes;
@@ -205,15 +207,15 @@ export class PendingBatches {
   };
 
   /**
-   * Whether the next batch would gain from waiting for an answer. Batches of different streams never share a log entry,
-   * and an entry costs as much as dozens of small events.
+   * Whether to delay the next batch until a response arrives, so that it grows. Batches of different streams never
+   * share a log entry, and an entry costs as much as dozens of small events.
    */
   private get canGrow(): boolean {
     const combinesCalls = this.callsPerBatch > 1 && this.waiting.peek()?.conditions.length === 0;
     return combinesCalls && this.bytes < this.inFlight.size * LIMITS.clientBatchBytes;
   }
 
-  /** Closes a batch over what waits, up to the size of a batch; a larger call has one of its own. */
+  /** Builds a batch from the queued calls, up to the size limit. A larger call gets a separate batch. */
   private closeBatch(): Batch | undefined {
     const calls: PendingCall[] = [];
     const conditions = new JointConditions();
@@ -240,7 +242,7 @@ export class PendingBatches {
   }
 }
 
-/** A promise, and the means to settle it. */
+/** A promise and its resolve function. */
 export interface Deferred<Value> {
   readonly promise: Promise<Value>;
   readonly resolve: (value: Value) => void;

@@ -4,27 +4,27 @@ import type { ClientContext } from '../connection/attempts.js';
 import type { ProduceCall } from '../connection/produce-call.js';
 import type { Batch } from './batch.js';
 
-/** One produce stream to one node; of no use once `onEnd` was called. */
+/** A produce stream to one node. It cannot be used after `onEnd` is called. */
 export interface ProduceLink {
   /** HOST:PORT */
   readonly address: string;
-  /** Why the stream is over, if it is. */
+  /** The error that ended the stream, or undefined while it is open. */
   readonly endedWith: FlotillaError | undefined;
   /** See `ProduceCall`. */
   readonly isCrowded?: boolean;
-  /** `written` runs when the connection has taken the batch. */
+  /** `written` runs when the batch has been written to the connection. */
   send(batch: Batch, producer: proto.ProducerStamp, written: () => void): void;
-  /** Breaks the stream off. Nothing is reported afterwards. */
+  /** Closes the stream. No events are reported afterwards. */
   close(): void;
 }
 
-/** What comes back on a produce stream. */
+/** Callbacks for the responses on a produce stream. */
 export interface ProduceLinkEvents {
   onReceipt(link: ProduceLink, requestId: number, receipt: proto.Receipt): void;
   onFailure(link: ProduceLink, requestId: number, error: FlotillaError): void;
-  /** The node told where the stream's leader is, and all members. */
+  /** Called when the node reports the stream's leader and the cluster members. */
   onLeader(link: ProduceLink, notice: proto.LeaderNotice): void;
-  /** The stream is over; what was sent and not answered has no answer any more. */
+  /** Called when the stream ends. Batches still in flight will get no response. */
   onEnd(link: ProduceLink, error: FlotillaError): void;
 }
 
@@ -46,10 +46,7 @@ export class RpcProduceLink implements ProduceLink {
     this.events = events;
   }
 
-  /**
-   * Rejects with UNREACHABLE, at the latest after `timeoutMs`, or with the node's refusal; nothing can have been sent
-   * until this resolves.
-   */
+  /** Rejects with the node's error, or with UNREACHABLE within `timeoutMs`. Nothing is sent before this resolves. */
   static async open(
     address: string,
     timeoutMs: number,

@@ -4,21 +4,21 @@ import { proto } from '../../wire/index.js';
 import { askInTurn } from '../connection/ask-in-turn.js';
 import type { ClientContext } from '../connection/attempts.js';
 
-/** The number that a batch has at its producer. */
+/** A batch's producer identity and sequence number. */
 export interface BatchNumber {
   readonly identity: ProducerIdentity;
   readonly sequence: number;
 }
 
-/** As what the stream knows a producer. */
+/** The id and epoch that identify a producer to the stream, and its current sequence number. */
 export class ProducerIdentity {
-  /** Empty: it has none. */
+  /** Empty for an unnamed producer. */
   readonly name: string;
-  /** It came from `openProducer`: each call is one batch, and the numbering never restarts. */
+  /** Whether it was created by `openProducer`. If so, each call is one batch and the sequence never restarts. */
   isOpened = false;
-  /** The sequence of the last batch that was given a number. */
+  /** The last sequence number assigned. */
   lastSequence: number;
-  /** The stream's, once it is known. */
+  /** The stream's incarnation, or empty if not yet known. */
   incarnation: string;
   private readonly id: number;
   private readonly epoch: number;
@@ -32,22 +32,22 @@ export class ProducerIdentity {
     this.lastSequence = lastSequence;
   }
 
-  /** A producer that the stream gets to know by its first batch; of `incarnation` where it is known. */
+  /** Creates a random identity, which its first batch registers with the stream. Pass `incarnation` if it is known. */
   static unnamed(incarnation = ''): ProducerIdentity {
     const [high, low] = crypto.getRandomValues(new Uint32Array(2));
     const producerId = Math.max(1, ((high ?? 0) % 2 ** 21) * 2 ** 32 + (low ?? 0));
     return new ProducerIdentity('', { producerId, epoch: 1, lastSequence: 0, incarnation });
   }
 
-  /** Goes on where the last holder of the name left off; that one is refused from then on. */
+  /** Opens a producer. It continues the sequence of the previous producer with this name, which is fenced. */
   static async open(context: ClientContext, name: string, signal: AbortSignal | undefined): Promise<ProducerIdentity> {
     if (name !== '') checkProducerName(name, 'name');
     const request = { stream: context.stream, name };
     const opened = await askInTurn(context, proto.EventServiceDefinition, 'openProducer', request, {
       signal,
       attemptMs: LIMITS.clientOpenAttemptMs,
-      // Where no answer came it may have been opened, and is opened again: that has the same effect. A cluster that has
-      // just been formed, or upgraded, raises its version within moments.
+      // Opening is idempotent, so retry after an unknown outcome. Also retry UPGRADE_NEEDED briefly, because a newly
+      // formed or upgraded cluster raises its version within moments.
       goesOn: ({ uncertain, code }, waitedMs) =>
         uncertain || (code === 'UPGRADE_NEEDED' && waitedMs < LIMITS.clientUpgradeMs),
     });
@@ -56,7 +56,7 @@ export class ProducerIdentity {
     return identity;
   }
 
-  /** What the batch of this number is sent with, now. */
+  /** Returns the stamp for an attempt that is sent now with this sequence number. */
   stamp(sequence: number): proto.ProducerStamp {
     const { id: producerId, epoch, incarnation } = this;
     const firstSentMsAgo = sequence === 1 ? this.firstSentMsAgo() : 0;
@@ -64,7 +64,8 @@ export class ProducerIdentity {
   }
 
   /**
-   * Measures by two clocks: the monotonic one stands still while the host sleeps, and the time of day may be set back.
+   * Uses the larger of two clocks' readings, because the monotonic clock stops while the host sleeps and the wall clock
+   * can jump backwards.
    */
   private firstSentMsAgo(): number {
     const now = { monotonicMs: performance.now(), utcMs: Date.now() };

@@ -26,13 +26,13 @@ export class Producer implements AsyncDisposable {
   /** Empty for an unnamed producer, which its first batch registers. */
   readonly name: string;
   private readonly sender: BatchSender;
-  /** Takes what has conditions, where the others need not keep their order with it. */
+  /** Sends an unnamed producer's conditional appends, which are not ordered relative to other calls. */
   private conditional: BatchSender | undefined;
   private readonly context: ClientContext;
   private readonly onClosed: () => void;
   private readonly unresolved: UnresolvedSends | undefined;
 
-  /** @internal Made by FlotillaClient. */
+  /** @internal Created by FlotillaClient. */
   constructor(context: ClientContext, identity: ProducerIdentity, onClosed: () => void) {
     this.name = identity.name;
     this.context = context;
@@ -117,7 +117,7 @@ export class Producer implements AsyncDisposable {
     await this.close();
   }
 
-  /** What is wrong with the events is a rejection, like every other failure of the call. */
+  /** Reports invalid input by rejecting the promise, like any other failure, instead of throwing. */
   private submit(makeEvents: () => readonly NewEvent[], options?: AppendOptions): Promise<Receipt> {
     try {
       const events = makeEvents();

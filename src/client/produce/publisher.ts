@@ -12,8 +12,8 @@ import { checkCallSize, type EventInput, toNewEvents } from './event-input.js';
 const EVENT = proto.EventServiceDefinition;
 
 /**
- * Hands events that are not stored to those who are listening. One call follows another, over one connection: so they
- * keep their order.
+ * Publishes non-durable events to current listeners. Calls are sent one at a time over one connection, which preserves
+ * their order.
  */
 export class Publisher {
   private readonly context: ClientContext;
@@ -25,7 +25,7 @@ export class Publisher {
     this.context = context;
   }
 
-  /** Resolves with the number of nodes that took them for somebody. */
+  /** Resolves with the number of nodes that accepted the events for a listener. */
   async publish(inputs: readonly EventInput[], options: CallOptions = {}): Promise<number> {
     const signal = signalOf(options);
     const events = toNewEvents(Array.isArray(inputs) ? inputs.map(withoutDurable) : inputs);
@@ -50,20 +50,21 @@ export class Publisher {
     }
   }
 
-  /** Waits for the call that is under way; those behind it are not made. */
+  /** Waits for the call in flight and disconnects. Calls still queued are cancelled. */
   async close(): Promise<void> {
     await this.last;
     this.client?.close();
   }
 
-  /** A call is made again only where it certainly had no effect: nobody hears an event twice. */
+  /** Retries only if the attempt definitely had no effect, so that no listener receives an event twice. */
   private async send(request: proto.PublishRequest, signal: AbortSignal | undefined): Promise<number> {
     const attempts = new Attempts(this.context, { signal });
     for (;;) {
       try {
-        // A publish to a silent host would have an unknown outcome, so it could not wait for a slow one or move on.
+        // A publish to an unresponsive host would have an unknown outcome and could not be retried, so probe the host
+        // first.
         if (!this.context.cluster.isMet) await requireAnswer(this.context, attempts, { signal });
-        // To give up early helps only where the next call can go to another node.
+        // A short timeout helps only if the next call can go to another node.
         const timeoutMs = this.context.hosts.all.length > 1 ? attempts.changeMs(PATIENCE) : this.context.timeoutMs;
         const call = { timeoutMs, signal };
         const { nodes } = await this.clientTo(attempts.address).unary('publish', request, call);
@@ -89,5 +90,8 @@ function withoutDurable(input: EventInput): EventInput {
   return Object.hasOwn(input ?? {}, 'durable') ? Object.assign({}, input, { durable: undefined }) : input;
 }
 
-/** The leader waits for other nodes, where one is silent: see `LIMITS.hearingMs`. */
+/**
+ * The publish timeout as a multiple of the usual one, because the leader waits for unresponsive nodes. See
+ * `LIMITS.hearingMs`.
+ */
 const PATIENCE = 3;

@@ -61,7 +61,7 @@ export class Receipt {
     return this.idAt(this.count - 1);
   }
 
-  /** The ids of all events, in their order. */
+  /** The ids of all events, in order. */
   ids(): string[] {
     return Array.from({ length: this.count }, (_, position) => this.idAt(position));
   }

@@ -1,6 +1,6 @@
 import type { ErrorCode, FlotillaError } from '../../base/index.js';
 
-/** The stream does not know the producer, or not as the client does: one without a name goes on as another one. */
+/** The stream's producer state is missing or differs from the client's. An unnamed producer switches identity. */
 export const UNKNOWN_PRODUCER: ReadonlySet<ErrorCode> = new Set([
   'PRODUCER_EXPIRED',
   'PRODUCER_FENCED',
@@ -8,21 +8,21 @@ export const UNKNOWN_PRODUCER: ReadonlySet<ErrorCode> = new Set([
   'SEQUENCE_REUSED',
 ]);
 
-/** Said only where the stream was looked through for an earlier attempt, and has none. */
+/** Codes that a node returns only after checking that no earlier attempt of the batch was appended. */
 export const NOT_THERE: ReadonlySet<ErrorCode> = new Set(['SEQUENCE_REUSED', 'CONDITION_FAILED', 'SCHEMA_VIOLATION']);
 
-/** The batch before this one is not there: it may be on its way. */
+/** Codes that can mean that the previous batch has not been appended yet. It may still be in flight. */
 export const OUT_OF_TURN: ReadonlySet<ErrorCode> = new Set(['SEQUENCE_GAP', 'PRODUCER_EXPIRED']);
 
 /**
- * It says for certain that nothing was appended, and that the same will be said again; elsewhere, too: not so where a
- * host is of another cluster.
+ * Whether the error is a permanent rejection: nothing was appended, and a retry on any node would fail the same way.
+ * FOREIGN_NODE is excluded, because another host may belong to the right cluster.
  */
 export function isRefusal(error: FlotillaError): boolean {
   return !error.retryable && !error.uncertain && error.code !== 'FOREIGN_NODE';
 }
 
-/** The stream was made anew or restored since the producer's last receipt. */
+/** Whether the stream was recreated or restored since the producer's last receipt. */
 export function isOfAnotherIncarnation({ code, message }: FlotillaError): boolean {
   return code === 'POSITION_MISMATCH' && message.includes('producer.incarnation');
 }
@@ -31,5 +31,5 @@ export function isOutOfConnections({ code, message }: FlotillaError): boolean {
   return code === 'TOO_MANY_REQUESTS' && message.includes('grpc_connections');
 }
 
-/** What a leader says of its open batches when it has lost its place. */
+/** The codes with which a leader fails its pending batches when it loses leadership. */
 export const LEADS_NO_MORE: ReadonlySet<ErrorCode> = new Set(['NOT_LEADER', 'NO_LEADER', 'OUTCOME_UNKNOWN']);

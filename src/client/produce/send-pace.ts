@@ -1,10 +1,10 @@
 import { type FlotillaError, LIMITS } from '../../base/index.js';
 
-/** The memory of a slow answer fades by half in this time. */
+/** The half-life of the peak latency estimate. */
 const HALF_LIFE_MS = 30_000;
 const SAFETY_FACTOR = 8;
 
-/** A producer's congestion control: how many batches it keeps in flight, and how long it expects an answer to take. */
+/** A producer's congestion control. Tracks how many batches may be in flight and the expected response latency. */
 export class SendPace {
   private readonly widest: number;
   private readonly timeoutMs: number;
@@ -19,19 +19,22 @@ export class SendPace {
     this.batches = widest;
   }
 
-  /** While answers have stalled, nothing more is sent: it would only add to the batches whose outcome is in doubt. */
+  /**
+   * The number of batches that may be in flight. It is 1 while responses are stalled, because sending more would only
+   * add batches with an uncertain outcome.
+   */
   window(firstSentMs: number | undefined, nowMs: number): number {
     const waitedMs = nowMs - Math.max(firstSentMs ?? nowMs, this.acknowledgedMs);
     return waitedMs > LIMITS.appendDelayMs / 2 ? 1 : Math.floor(this.batches);
   }
 
-  /** How long to wait before trying another node. In an overloaded cluster, that would only add load. */
+  /** How long to wait before trying another node. Longer under congestion, when failing over would only add load. */
   overdueMs(usualMs: number, nowMs: number): number {
     if (!this.isCongested) return usualMs;
     return Math.max(usualMs, Math.min(Math.ceil(this.marginMs(nowMs) / 2), LIMITS.clientOverdueMsMax));
   }
 
-  /** The time that the last attempt of a call must have left for its answer. */
+  /** The minimum time that a call must have left for another attempt to be sent. */
   get answerMs(): number {
     return Math.min(LIMITS.clientAnswerMs, this.timeoutMs / 4);
   }

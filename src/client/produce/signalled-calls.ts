@@ -6,8 +6,8 @@ interface Signalled {
 }
 
 /**
- * Calls that a signal may end. Thousands may share one: there is one listener for all of them, because a signal goes
- * through its listeners for each that comes or leaves.
+ * Tracks pending calls by abort signal. Thousands of calls may share a signal, so they also share one listener, because
+ * adding or removing a listener is linear in the number of listeners.
  */
 export class SignalledCalls {
   private readonly bySignal = new Map<AbortSignal, Signalled>();
@@ -17,7 +17,7 @@ export class SignalledCalls {
     this.onStopped = onStopped;
   }
 
-  /** Lets go of the signal when none of its calls waits any more. */
+  /** Registers a call. The listener is removed once all calls with this signal have settled. */
   add(signal: AbortSignal, call: PendingCall): void {
     const { calls, stop } = this.bySignal.get(signal) ?? this.listen(signal);
     calls.add(call);
