@@ -59,7 +59,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
   private readonly options: GroupOptions;
   private readonly form: EventForm<Out, In>;
 
-  /** @internal Made by FlotillaClient. */
+  /** @internal Created by FlotillaClient. */
   constructor(context: ClientContext, name: string, options: GroupOptions, form: EventForm<Out, In>) {
     checkText(name, 'name');
     checkGroupOptions(options, 'options', context.stream);
@@ -202,7 +202,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
   }
 }
 
-/** For programs that do not listen: else a mistake in a handler would show by nothing but parked events. */
+/** The default `onFailure`. Without a warning, parked events would be the only sign of a bug in a handler. */
 function warnOnce(group: string): (error: unknown) => void {
   let hasWarned = false;
   return (error) => {

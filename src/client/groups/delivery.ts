@@ -16,9 +16,9 @@ export interface RetryOptions extends CallOptions {
 
 const checkRetryOptions = optionsCheck<RetryOptions>({ afterMs: 'any', signal: 'signal' });
 
-/** An event as it came to this member. */
+/** An event delivered to this consumer. */
 export interface Delivered {
-  /** Names this attempt. */
+  /** The id of this delivery attempt. */
   readonly id: number;
   readonly attempt: number;
   readonly event: Event;
@@ -26,7 +26,7 @@ export interface Delivered {
 
 export type Refusal = { readonly afterMs?: number; readonly error?: string } | { readonly parkedFor: string };
 
-/** Sends the answers for one delivery. */
+/** The operations that settle or extend one delivery. */
 export interface Answers {
   readonly signal: AbortSignal;
   acknowledge(): Promise<void>;
@@ -125,7 +125,7 @@ export class Delivery<Out = Event, In = EventInput> {
     try {
       return await unlessStopped(answer(), signal, 'OUTCOME_UNKNOWN');
     } catch (error) {
-      // What was certainly refused has changed nothing: the event still waits for an answer.
+      // After a definite rejection, the delivery is still unsettled.
       this.isSettled = toFlotillaError(error).uncertain;
       throw error;
     }

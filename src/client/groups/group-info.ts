@@ -34,7 +34,7 @@ export interface GroupInfo extends FilterInfo {
   readonly acknowledged: number;
   /** The number of failed attempts that led to a redelivery. */
   readonly redelivered: number;
-  /** Events that are parked now. */
+  /** The number of events currently parked. */
   readonly parked: number;
   /** The number of events that retention deleted before they were settled. */
   readonly skipped: number;

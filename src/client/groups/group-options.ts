@@ -16,7 +16,7 @@ export type GroupStart =
   | 'beginning'
   | 'end'
   | { readonly after: string }
-  /** A number is UTC milliseconds. */
+  /** A number is interpreted as Unix milliseconds. */
   | { readonly since: Date | number | string };
 
 /** A consumer group's filter and delivery settings. */
@@ -66,12 +66,15 @@ export const checkGroupChanges = optionsCheck<Omit<GroupOptions, 'start'>>(SETTI
 
 const checkStart = optionsCheck<{ after: unknown; since: unknown }>({ after: 'string', since: 'any' });
 
-/** Their positions, less one, are the protocol's numbers. */
+/** The protocol encodes each order as its index plus one. */
 export const ORDERS = ['namespace', 'all', 'none'] as const;
 
 const FILTER = ['glob', 'exclude', 'type', 'where', 'ignoreCase'] as const satisfies readonly (keyof FilterOptions)[];
 
-/** What is absent has its default in a new group, and stays as it is in one that is there. A filter is one. */
+/**
+ * Converts options to protocol settings. An omitted setting gets its default in a new consumer group, and is unchanged
+ * in an existing one. The filter options together count as one setting.
+ */
 export function settingsOf(options: GroupOptions): proto.GroupSettings {
   const { ackTimeoutMs = 0, maxDeliveries = 0, backoffMs = 0, backoffMaxMs = 0 } = options;
   const { maxInFlight = 0, maxInFlightPerMember = 0 } = options;
@@ -91,7 +94,7 @@ export function settingsOf(options: GroupOptions): proto.GroupSettings {
   };
 }
 
-/** `incarnation`: of the stream that an id is from, where that is known. */
+/** `incarnation` is the stream incarnation that an `after` id belongs to, or empty if unknown. */
 export function startOf(start: GroupStart | undefined, incarnation: string): proto.GroupStart {
   if (start === undefined || typeof start === 'string') {
     const isEnd = wordOf(start, ['beginning', 'end'], 'start') === 'end';

@@ -12,9 +12,9 @@ export interface JobQueueOptions {
   readonly start: (job: Job) => boolean;
 }
 
-/** Handlers that finish sooner need no message about their start. */
+/** The delay before a handler's start is reported to the leader. Handlers that finish sooner are not reported. */
 const START_REPORT_MS = 5;
-/** How long an event waits for an earlier handler of its namespace before other workers get a chance. */
+/** How long an event waits for an earlier handler of its namespace before it is released to other workers. */
 const BLOCKED_MS = 1000;
 /** The part of the leader's grace period that may be used up before a handler starts, and after it times out. */
 const SLACK_MS = LIMITS.leaseGraceMs / 2;
@@ -72,7 +72,7 @@ export class JobQueue {
     this.proceed();
   }
 
-  /** These leases have ended, or all of them if `ids` is absent. */
+  /** Ends the jobs whose leases were lost: those in `ids`, or all if it is omitted. */
   lose(reason: FlotillaError, ids?: ReadonlySet<number>): void {
     const isLost = ({ delivered }: Job): boolean => ids?.has(delivered.id) ?? true;
     this.takeUnstarted(isLost);
@@ -86,7 +86,7 @@ export class JobQueue {
     this.proceed();
   }
 
-  /** Returns all events and aborts the handlers that are still running. */
+  /** Releases all events and aborts the handlers that are still running. */
   abandon(): void {
     const reason = new FlotillaError('DELIVERY_EXPIRED', 'the worker stopped before the handler finished');
     for (const job of [...this.takeUnstarted(() => true), ...this.running]) {
@@ -169,7 +169,7 @@ export class JobQueue {
       job.isStartReported = true;
       this.checkAt(job.dueMs);
     } else if (nowMs - job.dueMs > SLACK_MS) {
-      // Another handler may have blocked the process. The leader decides which event is to blame.
+      // Another handler may have blocked the process, so let the leader decide which event is charged an attempt.
       job.lose(leaseExpired());
     } else {
       const error = `the handler did not finish within ${membership.ackTimeoutMs} ms`;
@@ -181,7 +181,7 @@ export class JobQueue {
   private keepsWaiting(job: Job, nowMs: number): boolean {
     const { membership, delivered } = job;
     if (nowMs >= job.dueMs) {
-      // A node of release ad8c9e0 charges an attempt for a returned event, so it is kept unless a handler hangs.
+      // A node of release ad8c9e0 counts a released event as an attempt, so keep the event unless a handler hangs.
       if (membership.tracksLeases || [...this.running].some(({ lost }) => lost !== undefined)) return false;
       void membership.answer('hold', delivered.id);
       job.dueMs = nowMs + membership.ackTimeoutMs / 2;

@@ -11,12 +11,12 @@ export class Job implements Answers {
   readonly membership: Membership;
   /** When the lease was last known to be fresh. */
   confirmedMs: number;
-  /** When a running job times out, or a waiting one is returned. */
+  /** When a running job times out, or a waiting one is released. */
   dueMs: number;
   isStartReported = false;
-  /** Why the lease has ended. */
+  /** The reason the lease ended, or undefined while it is held. */
   lost: FlotillaError | undefined = undefined;
-  /** The state of the handler's own answer. */
+  /** The state of the handler's settlement. */
   answer: 'none' | 'sent' | 'confirmed' = 'none';
   private acknowledged: Promise<unknown> | undefined = undefined;
   private controller: AbortController | undefined = undefined;
@@ -44,12 +44,12 @@ export class Job implements Answers {
     this.controller?.abort(this.lost);
   }
 
-  /** Returns the event without using up an attempt. */
+  /** Releases the event for redelivery without using up an attempt. */
   release(): void {
     if (this.isOpen) void this.membership.answer('release', this.delivered.id);
   }
 
-  /** Records the acknowledgement that follows a handler's return. */
+  /** Queues the automatic acknowledgement after a handler returns. It is batched with others. */
   acknowledgeTogether(): ReturnType<Membership['answer']> {
     this.answer = 'sent';
     return this.membership.answer('done', this.delivered.id);
@@ -97,7 +97,7 @@ export class Job implements Answers {
     return result;
   }
 
-  /** The answer has failed. Unless its outcome is unknown, another may be sent. */
+  /** Handles a failed settlement. Unless its outcome is unknown, another may be sent. */
   rejected({ code, uncertain }: FlotillaError): void {
     if (uncertain) return;
     this.answer = 'none';

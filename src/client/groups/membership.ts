@@ -19,14 +19,14 @@ export interface MembershipEvents {
   joined(incarnation: string, order: GroupInfo['order']): void;
   delivered(deliveries: readonly Delivered[]): void;
   expired(ids: readonly number[]): void;
-  /** All leases have ended. */
+  /** Called when the session ends, which ends all its leases. */
   closed(reason: FlotillaError): void;
 }
 
-/** The answers of a request that failed, by delivery id. */
+/** The errors of a settlement request, by delivery id. */
 export type Failures = ReadonlyMap<number, FlotillaError>;
 
-/** Answers that are collected during one turn of the event loop, in the order in which they are sent. */
+/** The settlement types that are batched per event loop turn, in the order in which they are sent. */
 const VERBS = ['hold', 'extend', 'done', 'release'] as const;
 type Verb = (typeof VERBS)[number];
 
@@ -39,7 +39,7 @@ interface Batch {
 interface Outcome {
   readonly receipt?: proto.Receipt | undefined;
   readonly failure?: FlotillaError;
-  /** If not empty, the failure applies only to these. */
+  /** If not empty, the failure applies only to these deliveries. */
   readonly expiredIds?: readonly number[];
 }
 
@@ -78,7 +78,7 @@ export class Membership {
     return this.watch?.wasBlocked ?? false;
   }
 
-  /** Joins and reports events until the session ends. Resolves with the reason. */
+  /** Joins the consumer group and reports to `events` until the session ends. Resolves with the reason it ended. */
   async follow(
     join: Pick<proto.JoinGroup, 'group' | 'leaderOnly' | 'incarnation'>,
     timeoutMs: number,
@@ -101,25 +101,25 @@ export class Membership {
     return reason;
   }
 
-  /** The worker can take this many more events. */
+  /** Sets the number of additional events that the worker can accept. */
   want(count: number): void {
     this.wanted = count;
     if (count > this.credit) this.planFlush();
   }
 
-  /** Asks for no more events. */
+  /** Stops requesting events. */
   cancelCredit(): void {
     if (this.state !== 'joined') return;
     this.state = 'stopping';
     if (this.tracksLeases) this.creditCancelled = this.request({ answers: [], cancelCredit: true });
   }
 
-  /** Ends the session after its last answers are confirmed, or after a timeout. */
+  /** Ends the session after its last settlements are confirmed, or after a timeout. */
   async leave(): Promise<void> {
     const cancel = (): void => this.call.cancel(new FlotillaError('CANCELLED', 'the consumer was stopped'));
     if (this.state !== 'stopping') return cancel();
     const timer = setTimeout(cancel, LIMITS.workerLeaveMs);
-    // Deliveries that were on their way have arrived and have been released by then.
+    // Once the cancellation is confirmed, all deliveries that were in flight have arrived and been released.
     await this.creditCancelled;
     this.flush();
     if (this.state === 'stopping') {
@@ -130,7 +130,9 @@ export class Membership {
     clearTimeout(timer);
   }
 
-  /** Answers of one kind and one turn of the event loop share a request and its promise. Never rejects. */
+  /**
+   * Queues a settlement. Those of the same type in one event loop turn share a request and a promise. Never rejects.
+   */
   answer(verb: Verb, id: number): Promise<Failures> {
     let batch = this.batches.get(verb);
     if (batch === undefined) {
@@ -180,7 +182,7 @@ export class Membership {
     return new Receipt(parseEventId(receipt.firstId, 'receipt.first_id'), receipt.count, receipt);
   }
 
-  /** Waits out a rate limit, within the client's timeout. */
+  /** Sends the request, and retries after a rate limit as long as the client's timeout allows. */
   private async askInTime(answers: proto.Answer[], append: proto.AppendRequest): Promise<proto.Receipt | undefined> {
     const untilMs = performance.now() + this.context.timeoutMs;
     for (;;) {
@@ -213,7 +215,7 @@ export class Membership {
     else if (response?.$case === 'ackTimeoutMs') this.ackTimeoutMs = response.value;
     else if (response?.$case === 'expired') {
       events.expired(response.value.deliveryIds);
-      // The leader sends nothing more until it hears from this consumer.
+      // The leader sends nothing more until it receives a message from this consumer.
       this.probe();
     } else {
       const deliveries = deliveredBy(response);
@@ -252,7 +254,7 @@ export class Membership {
   }
 
   private async sendBatch(verb: Verb, ids: readonly number[]): Promise<Failures> {
-    // An old node would redeliver a returned event to this consumer, and charge it again when the session ends.
+    // An old node would redeliver a released event to this consumer, and count another attempt when the session ends.
     if (verb === 'release' && !this.tracksLeases && this.state !== 'joined') return NO_FAILURES;
     const { failure, expiredIds = [] } = await this.request({ answers: answersFor(ids, this.outcomeOf(verb)) });
     if (failure === undefined) return NO_FAILURES;
@@ -318,7 +320,7 @@ function deliveredBy(response: proto.ConsumeResponse['response']): Delivered[] {
   );
 }
 
-/** Consecutive deliveries share one answer. Duplicates are left out. */
+/** Encodes consecutive delivery ids as one range, and drops duplicates. */
 function answersFor(ids: readonly number[], outcome: proto.Answer['outcome']): proto.Answer[] {
   const answers: proto.Answer[] = [];
   for (const deliveryId of ids.toSorted((left, right) => left - right)) {

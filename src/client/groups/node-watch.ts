@@ -13,14 +13,14 @@ const LIMIT_TICKS = (LIMITS.clientKeepaliveTimeMs + LIMITS.clientKeepaliveTimeou
 export interface NodeWatchOptions {
   readonly context: ClientContext;
   readonly connection: Pick<RpcClient<RpcService>, 'address' | 'unaryOf'>;
-  /** Sends a message that the node answers. */
+  /** Sends a message that the node must respond to. */
   readonly probe: () => void;
   readonly onLost: (reason: FlotillaError) => void;
 }
 
 /**
- * Detects that a consumer's node has stopped responding. Leaving ends all leases, so a short silence is not enough:
- * another node must also reach a working leader.
+ * Detects that a consumer's node has stopped responding. Disconnecting ends all leases, so it fails over after a short
+ * silence only if another node can reach a working leader.
  */
 export class NodeWatch {
   private readonly options: NodeWatchOptions;
@@ -33,7 +33,7 @@ export class NodeWatch {
     this.options = options;
   }
 
-  /** Whether this process was blocked just now, so that a message may have waited unread. */
+  /** Whether the event loop was recently blocked, so that a message may have been read late. */
   get wasBlocked(): boolean {
     return this.wasLate || this.isLate;
   }
@@ -56,7 +56,7 @@ export class NodeWatch {
     this.tickMs = performance.now();
     const ticks = ++this.silence.ticks;
     if (ticks === PROBE_TICKS) probe();
-    // The answer to the probe may be queued behind a large event. A separate call overtakes it.
+    // The response to the probe may be queued behind a large event. A separate call bypasses that queue.
     if (ticks === PROBE_TICKS + 1) void tryToLearn(context, connection).then((isAlive) => isAlive && this.heard());
     if (ticks >= this.silence.limit) {
       const evidence = ticks < LIMIT_TICKS ? ', and another node has a leader' : '';
@@ -72,12 +72,12 @@ export class NodeWatch {
     if (address === undefined) return;
     const connection = pool.connection(address, 'calls');
     try {
-      // Only a confirmed leader reports that a group does not exist, and it has no backlog to count for that.
+      // Only a confirmed leader returns NOT_FOUND, and a nonexistent consumer group has no backlog to count.
       const call = { timeoutMs: SUSPECT_TICKS * TICK_MS, signal };
       await connection.unaryOf(proto.GroupServiceDefinition, 'getGroup', { stream, name: '' }, call);
     } catch (error) {
       const { code } = toFlotillaError(error);
-      // If the silent node is that leader and has just recovered, its answer arrives within a full tick.
+      // If the silent node is that leader and has just recovered, its response arrives within a full tick.
       if (code === 'NOT_FOUND') silence.limit = Math.min(silence.limit, silence.ticks + 2);
       if (code === 'UNREACHABLE') pool.dropIfBroken(connection);
     }

@@ -1,6 +1,6 @@
 import { invalidArgument } from '../../base/index.js';
 
-/** The largest 32-bit protocol field, and the longest timer. */
+/** The maximum value of a 32-bit protocol field and of a timer delay. */
 const INT32_MAX = 2 ** 31 - 1;
 
 /** Rounds a duration up to whole milliseconds. Throws INVALID_ARGUMENT. */

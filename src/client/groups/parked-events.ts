@@ -61,7 +61,7 @@ export async function* parkedEvents(
     }
 }
 
-/** Resolves with how many events it was about. */
+/** Replays or drops parked events. Resolves with the number of events selected. */
 export async function unpark(
   context: ClientContext,
   group: string,
@@ -76,7 +76,7 @@ export async function unpark(
   return (await askInTurn(context, GROUP, method, request, { isRead: dryRun, signal })).count;
 }
 
-/** Goes on behind the last one with another node where one fails. */
+/** Lists parked events. After a failover, it resumes after the last event received. */
 class ParkedRead implements ResumableRead<proto.ListParkedResponse, readonly proto.ParkedEvent[]> {
   readonly signal: AbortSignal | undefined;
   complete = false;

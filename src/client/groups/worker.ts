@@ -26,7 +26,7 @@ interface WorkerGroup<Out, In> {
   readonly form: EventForm<Out, In>;
 }
 
-/** Acknowledgements that travel together. They share one promise, which costs more than the rest of a delivery. */
+/** Acknowledgements sent in one request. They share a promise, because one costs more than the rest of a delivery. */
 interface Acknowledgements<Out, In> {
   readonly result: Promise<Failures>;
   readonly jobs: Job[];
@@ -41,10 +41,10 @@ export class Worker<Out, In> {
   private readonly options: WorkerOptions<Out, In>;
   private readonly jobs: JobQueue;
   private readonly stopping = new AbortController();
-  /** Aborted when a stopping worker waits for its handlers no longer. */
+  /** Aborted when a stopping worker's handlers have finished or the stop timeout has expired. */
   private readonly drained = new AbortController();
   private membership: Membership | undefined;
-  /** The last membership that was confirmed by a leader. */
+  /** The last session that a leader confirmed. */
   private joined: Membership | undefined;
   private acknowledging: Acknowledgements<Out, In> | undefined;
   private failure: { readonly error: unknown } | undefined;
@@ -60,7 +60,7 @@ export class Worker<Out, In> {
   async run(): Promise<void> {
     const { workers, closing } = this.group.context;
     const ended = new AbortController();
-    // A handler may itself be waiting for `close()`, so by default that waits only briefly.
+    // A handler may itself be awaiting `close()`, so by default `close()` waits only briefly for the worker.
     const awaitedByClose =
       this.options.stopTimeoutMs === undefined
         ? aborted(closing, ended.signal).then(() => pause(LIMITS.workerCloseMs, [ended.signal]))
@@ -101,12 +101,12 @@ export class Worker<Out, In> {
     this.drained.abort();
   }
 
-  /** Joins at one leader after another until the worker stops. */
+  /** Joins the consumer group at the leader, and rejoins after each failure until the worker stops. */
   private async follow(): Promise<void> {
     const { context, name: group } = this.group;
     const { signal } = this.stopping;
     const attempts = new Attempts(context, { isRead: true, signal });
-    /** Nodes that did not answer. If the leader is one of them, another node relays the session. */
+    /** Nodes that did not respond. If the leader is one of them, another node relays the session. */
     const silent = new Set<string>();
     let isRelayed = false;
     let incarnation = '';

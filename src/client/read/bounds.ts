@@ -2,10 +2,7 @@ import { invalidArgument, messageOf } from '../../base/index.js';
 import { parseEventId } from '../../event/index.js';
 import { LATEST_TIMESTAMP_MS, parsePointInTime, timeProblem } from '../../wire/index.js';
 
-/*
- * Options that say from where to where something goes, as the protocol has them. All throw INVALID_ARGUMENT, which
- * names the option.
- */
+/* Converts range options to their protocol form. Each function throws INVALID_ARGUMENT naming the invalid option. */
 
 export function idOf(id: string | undefined, field: string): string {
   if (id !== undefined) parseEventId(id, field);

@@ -8,38 +8,38 @@ import { type Event, eventsOfBatches, eventsOfPacks, nonDurableEvent, plainEvent
 import { type ReadOptions, requestOf } from './read-options.js';
 
 /**
- * How far a read has come. It survives the connections: each further one asks for what comes after the last event that
- * was handed out, and whatever a node sends beyond what was asked for is left out, so nothing comes twice.
+ * Tracks the position of a read across connections. Each reconnect resumes after the last event delivered, and events
+ * outside the requested range are dropped, so no event is delivered twice.
  */
 export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
   readonly onReconnect: ReadOptions['onReconnect'];
   readonly signal: AbortSignal | undefined;
-  /** The counter of the stream's first retained event when the read took its position; 0 if unknown. */
+  /** The counter of the stream's first retained event when the read's start position was resolved, or 0 if unknown. */
   firstCounter = 0;
   private readonly options: ReadOptions;
   private readonly pin: ClientContext['incarnation'];
-  /** The first request. */
+  /** The initial request. */
   private readonly asked: proto.ReadRequest;
-  /** Counter of the last event that was handed out or passed over; before that, of the one to begin after. */
+  /** The counter of the last event delivered or skipped. Initially, the counter of `startAfter` in a forward read. */
   private lastCounter: number | undefined;
-  /** Its id; empty before it. */
+  /** The id of the last event delivered or skipped, or empty if there is none. */
   private lastId = '';
   private remaining: number;
-  /** Id of the last event when the read began. */
+  /** The id of the stream's last event when the read started. */
   private endId = '';
-  /** Its counter; a read that is no tail ends there, also where it had to go on elsewhere. */
+  /** The counter of `endId`. Unless it is a tail, the read ends there even after a failover. */
   private endCounter = Number.POSITIVE_INFINITY;
   private incarnation = '';
   private endReached = false;
-  /** The last request of a tail asked only for its `last` events. */
+  /** Whether a tail's latest request was a bounded read of only its `last` events. */
   private isBounded = false;
-  /** Backwards: the read ends above this counter. */
+  /** The exclusive lower bound of a backward read, as a counter. */
   private readonly floor: number;
-  /** It is not kept any more, so that a node can't be asked for it. */
+  /** Whether the lower bound has been deleted, so that requests must no longer refer to it. */
   private isFloorRemoved = false;
   /** The end that the current node reported. */
   private attemptEndId = '';
-  /** A tail with `latest` has delivered the current state, and needs every event from now on. */
+  /** Set once a tail with `latest` has delivered the current state. From then on it needs every event. */
   private hasCurrentState = false;
 
   constructor({ stream, incarnation }: Pick<ClientContext, 'stream' | 'incarnation'>, options: ReadOptions) {
@@ -65,7 +65,7 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
     return eventResponses(attempt, this.request());
   }
 
-  /** What was asked for, moved to behind what was handed out. */
+  /** Returns the initial request, adjusted to resume after the events already delivered. */
   request(): proto.ReadRequest {
     const { asked, lastId, endId, incarnation } = this;
     if (!this.hasStarted) return asked;
@@ -81,12 +81,12 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
     // The stream was empty, so everything in it is new.
     if (asked.tail && endId === '') return { ...request, last: 0, fromNow: false };
     if (this.isBounded) return { ...request, endAt: endId, tail: false, nonDurable: false };
-    // What is counted from the end is counted from the one that was told of, also at a node that knows of more by now.
+    // Count from the originally reported end, even if the new node has more events by now.
     const isFromTheEnd = (asked.backwards || asked.last > 0) && asked.endBefore === '' && asked.endAt === '';
     return isFromTheEnd && Number.isFinite(this.endCounter) ? { ...request, endAt: endId } : request;
   }
 
-  /** What a response brings. The first one tells that the node has let the read in. */
+  /** Processes a response and returns the events to deliver. The first response confirms that the read was accepted. */
   take({ content }: proto.ReadResponse, address: string): Event[] | undefined {
     switch (content?.$case) {
       case 'started':
@@ -121,7 +121,10 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
     return this.incarnation !== '';
   }
 
-  /** A tail was cut off before the first of its `last` events. It reads them up to its first end, and then tails. */
+  /**
+   * Whether a tail was interrupted before the first of its `last` events. If so, it reads them up to the original end,
+   * and then resumes tailing.
+   */
   private get lacksLast(): boolean {
     return this.asked.tail && this.asked.last > 0 && this.lastId === '' && this.endId !== '';
   }
@@ -160,25 +163,25 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
 
   afterFailure({ code }: FlotillaError): Leniency | 'at once' {
     if (code === 'POSITION_REMOVED' && this.asked.backwards && this.hasStarted) {
-      // Backwards that is no hole: where the read was to end is gone, or else all that it had still to give.
+      // A backward read skips nothing here: either its lower bound was deleted, or all of its remaining events were.
       if (this.floor > 0 && !this.isFloorRemoved) this.isFloorRemoved = true;
       else this.endReached = true;
       return 'at once';
     }
-    // Another node may have a sound copy, or be as far as this read is: that is final only when it lasts.
+    // Another node may have an intact replica or have reached this position, so fail only if the error persists.
     const goesOn = code === 'POSITION_MISMATCH' && this.hasStarted;
     const mayIdle = this.asked.tail && this.hasStarted;
     return { goesOn, mayIdle, isEndless: mayIdle && !goesOn && code !== 'DATA_LOSS' };
   }
 
-  /** The node has ended the read by itself. */
+  /** Called when the node ends the read without an error. */
   ended(): void {
-    // The node's own end is at least ours. A tail has none: it was broken off politely.
+    // The node's end is at or past ours, so a bounded read is complete. A tail has no end, so it reconnects.
     if (!this.asked.tail && this.hasStarted) this.endReached = true;
     if (this.isBounded) this.lastId ||= this.endId;
   }
 
-  /** The events of a response that are to be handed out. */
+  /** Returns the events of a response that should be delivered, and advances the position. */
   private wantedOf(events: Event[]): Event[] | undefined {
     const wanted = this.isWholeWanted(events)
       ? events
@@ -194,7 +197,7 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
     return wanted;
   }
 
-  /** They are in the order of the read: where the first and the last are wanted, all are. */
+  /** The events are in read order, so if the first and the last are in range, all are. */
   private isWholeWanted(events: readonly Event[]): boolean {
     const [first] = events;
     const last = events.at(-1);
@@ -213,7 +216,7 @@ function counterOf(id: string): number {
   return id === '' ? 0 : parseEventId(id, 'id').counter;
 }
 
-/** Throws a CallbackFailure where the callback throws. */
+/** Runs an application callback and wraps any error in a CallbackFailure. */
 function callBack(callback: () => void): void {
   try {
     callback();

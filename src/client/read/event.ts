@@ -19,23 +19,23 @@ import {
   openStoredBatch,
 } from '../../wire/index.js';
 
-/** Where the parts of an event are read from when they are asked for. Positions count from 0. */
+/** The source from which an event's fields are lazily decoded. Positions are zero-based. */
 export type EventSource = Pick<
   BodyReader,
   'namespaceOf' | 'dataOf' | 'parentOf' | 'typeOf' | 'contentTypeOf' | 'metadataOf' | 'deliverAtOf' | 'eventAt'
 >;
 
 const NO_METADATA: ReadonlyMap<string, string> = new Map();
-/** What a producer wrote comes back whole: a decoder drops a leading U+FEFF unless it is told otherwise. */
+/** `ignoreBOM` preserves a leading U+FEFF, which the decoder would otherwise strip from the producer's data. */
 const utf8 = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /** An event read from a stream. Its fields are decoded on first access. */
 export class Event {
-  /** 1, 2, 3 … in the stream's order; 0 for an event that is not stored. */
+  /** The event's position in the stream, starting at 1. It is 0 for a non-durable event. */
   readonly counter: number;
   /** The node that accepted the event from its producer. */
   readonly actor: number;
-  /** UTC milliseconds, set by the stream's leader; not monotonic. */
+  /** Unix milliseconds, set by the stream's leader. Not monotonic. */
   readonly timestampMs: number;
   private readonly source: EventSource;
   private readonly position: number;
@@ -49,7 +49,7 @@ export class Event {
     this.timestampMs = timestampMs;
   }
 
-  /** 25 digits; a position to resume a read after. Empty for an event that is not stored. */
+  /** The 25-digit id, which can be used to resume a read. Empty for a non-durable event. */
   get id(): string {
     return this.durable ? formatEventId(this.eventId) : '';
   }
@@ -100,7 +100,7 @@ export class Event {
     return this.source.metadataOf(this.position) ?? NO_METADATA;
   }
 
-  /** Data as text; bytes that are not UTF-8 become U+FFFD. */
+  /** Decodes the data as UTF-8. Invalid bytes become U+FFFD. */
   text(): string {
     return utf8.decode(this.data);
   }
@@ -140,15 +140,14 @@ export class Event {
   }
 }
 
-/** Stands in for that of an event that is not stored, and is not shown. */
+/** A placeholder id for non-durable events. It never appears in output. */
 const NO_ID: EventId = { counter: counter(1), actor: actorId(1) };
 
-/** An event that came by itself instead of in an encoded batch. */
+/** Wraps an event that was received individually instead of in an encoded batch. */
 export function plainEvent(event: PlainEvent): Event {
   return new Event(new SingleEvent(event), 0, event.id.counter, event.id.actor, event.timestampMs);
 }
 
-/** An event that is not stored. */
 export function nonDurableEvent(event: PlainNonDurableEvent): Event {
   return new Event(new SingleEvent(event), 0, 0, 0, event.timestampMs);
 }
@@ -193,7 +192,7 @@ class SingleEvent implements EventSource {
   }
 }
 
-/** The events of stored batches. Throws DATA_LOSS where one arrived damaged. */
+/** Decodes the events of stored batches. Throws DATA_LOSS if a batch is corrupt. */
 export function eventsOfBatches(batches: readonly Uint8Array[], backwards: boolean): Event[] {
   const events: Event[] = [];
   for (const bytes of batches) {
@@ -215,7 +214,7 @@ export function eventsOfBatches(batches: readonly Uint8Array[], backwards: boole
   return events;
 }
 
-/** Events that a node has gathered from several batches. */
+/** Decodes packs, in which a node has combined events from several batches. */
 export function eventsOfPacks(packs: readonly Uint8Array[]): Event[] {
   const events: Event[] = [];
   for (const bytes of packs) {
@@ -228,8 +227,8 @@ export function eventsOfPacks(packs: readonly Uint8Array[]): Event[] {
 }
 
 /**
- * So long events that are here already may follow one another without a turn of the event loop: else timers of the
- * program would wait, and a connection whose pings are not looked at would count as lost.
+ * How long to iterate over buffered events before yielding to the event loop. Otherwise the application's timers would
+ * be delayed, and unprocessed pings would make the connection time out.
  */
 const LOOP_HOLD_MS = 50;
 
@@ -238,14 +237,14 @@ export class EventIterator implements AsyncIterable<Event>, AsyncIterator<Event,
   private readonly batches: AsyncGenerator<Event[], void, undefined>;
   private batch: readonly Event[] = [];
   private position = 0;
-  /** The last `next` that had to wait for a batch; later ones wait behind it. */
+  /** The last `next` call that had to wait for a batch. Later calls queue behind it. */
   private refilling: Promise<IteratorResult<Event, undefined>> | undefined;
   private over = false;
   private handedOut = 0;
   private turnedMs = performance.now();
   private readonly stop: () => void;
 
-  /** @internal `stop` breaks off a wait for the next batch. */
+  /** @internal `stop` aborts a pending wait for the next batch. */
   constructor(batches: AsyncGenerator<Event[], void, undefined>, stop: () => void = () => undefined) {
     this.batches = batches;
     this.stop = stop;
@@ -257,7 +256,7 @@ export class EventIterator implements AsyncIterable<Event>, AsyncIterator<Event,
 
   next(): Promise<IteratorResult<Event, undefined>> {
     const value = this.refilling === undefined ? this.batch[this.position] : undefined;
-    // Looked at now and then, because a look at the time costs as much as an event.
+    // Check the clock only every 64 events, because reading it costs as much as delivering an event.
     if (value !== undefined && (++this.handedOut % 64 !== 0 || !this.isTurnDue)) {
       this.position++;
       return Promise.resolve({ done: false, value });
@@ -303,7 +302,7 @@ export class EventIterator implements AsyncIterable<Event>, AsyncIterator<Event,
       this.position = 0;
       if (next.done === true) this.over = true;
     } catch (error) {
-      // Leaving the iteration broke off the wait: that is its end, not a failure.
+      // The wait was aborted because the caller exited the iteration, which is not a failure.
       if (this.over) return;
       this.over = true;
       throw error;

@@ -42,14 +42,17 @@ export function filterInfoFrom({ globs, exclude, types, where, ignoreCase }: pro
   return { glob: globs, exclude, type: types, where, ignoreCase };
 }
 
-/** Throws INVALID_ARGUMENT, which names the option. */
+/** Validates the options and converts them to a filter. Throws INVALID_ARGUMENT naming the invalid option. */
 export function filterOf(options: FilterOptions): proto.Filter {
   const filter = termsOf(options);
   compileFilter(filter);
   return filter;
 }
 
-/** Like {@link filterOf}, for a consumer group, channel or webhook, which may exist since an earlier release. */
+/**
+ * Like {@link filterOf}, for a consumer group, channel or webhook. Some problems only emit a warning, because an
+ * earlier release may have stored the same filter.
+ */
 export function storedFilterOf(options: FilterOptions): proto.Filter {
   const filter = termsOf(options);
   for (const problem of checkFilterToStore(filter)) warnOnce(problem);

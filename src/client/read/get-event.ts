@@ -8,7 +8,7 @@ import { Attempts, type ClientContext } from '../connection/attempts.js';
 import { type CallOptions, cancelOnAbort, signalOf } from '../connection/signals.js';
 import { type Event, plainEvent } from './event.js';
 
-/** Fetches one event, trying one node after another. */
+/** Fetches one event, failing over to other nodes if needed. */
 export async function getEvent(context: ClientContext, id: string, options: CallOptions): Promise<Event> {
   checkText(id, 'id');
   const { stream, incarnation } = context;

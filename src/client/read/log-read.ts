@@ -22,10 +22,10 @@ const checkLogOptions = optionsCheck<LogOptions>({ after: 'object', signal: 'sig
 
 /** Describes a log copy. It precedes the first record. */
 export interface LogStart {
-  /** 32 hexadecimal digits each. */
+  /** The cluster id and the incarnation are 32 hexadecimal digits each. */
   readonly clusterId: string;
   readonly incarnation: string;
-  /** The last record of the copy, which is committed. */
+  /** The index of the last record to copy. That record is committed. */
   readonly throughIndex: number;
   /** True if a majority confirmed that the copy includes all previously acknowledged events. */
   readonly confirmed: boolean;
@@ -38,13 +38,13 @@ export type LogPart =
   | { readonly kind: 'records'; readonly records: LogRecord[] };
 
 /**
- * Copies a stream's log, record by record as it is stored: first its start, then records that continue one another and
- * what the caller has. Each is verified as it comes.
+ * Copies a stream's log records as stored. Yields the start first, then contiguous records that follow the caller's
+ * position. Each record is verified on arrival.
  */
 export class LogRead implements ResumableRead<proto.ReadLogResponse, LogPart> {
   readonly signal: AbortSignal | undefined;
   private readonly stream: string;
-  /** Once all of it is here. */
+  /** Set once the start, including any checkpoint, has been fully received. */
   private start: LogStart | undefined;
   private tail: LogTail | undefined;
   private incarnation: string;
@@ -122,7 +122,10 @@ export class LogRead implements ResumableRead<proto.ReadLogResponse, LogPart> {
     return this.begin(announced, checkpoint);
   }
 
-  /** Opens records, of which none may be missing and none be of another history: all of them, or none. */
+  /**
+   * Decodes records and verifies that each follows the previous one. On a gap or a diverging history, throws DATA_LOSS
+   * and accepts none of them.
+   */
   private takeRecords(encoded: readonly Uint8Array[], address: string): LogRecord[] {
     const { start } = this;
     let { tail } = this;

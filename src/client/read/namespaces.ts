@@ -11,7 +11,7 @@ export interface NamespaceSummary {
   readonly namespace: string;
   /** The number of retained events. */
   readonly count: number;
-  /** 25 digits. */
+  /** The 25-digit ids of the first and last retained events. */
   readonly firstId: string;
   readonly lastId: string;
 }
@@ -21,13 +21,13 @@ export interface NamespacesOptions {
   readonly after?: string | undefined;
   /** The maximum number of results. Omit it or use 0 for no limit. */
   readonly limit?: number | undefined;
-  /** Ends the list with CANCELLED. */
+  /** Aborts the listing with CANCELLED. */
   readonly signal?: AbortSignal | undefined;
 }
 
 const checkNamespacesOptions = optionsCheck<NamespacesOptions>({ after: 'string', limit: 'any', signal: 'signal' });
 
-/** A list of namespaces, which goes on behind the last one with another node where one fails. */
+/** Lists namespaces. After a failover, it resumes after the last namespace received. */
 export class NamespaceRead implements ResumableRead<proto.ListNamespacesResponse, NamespaceSummary[]> {
   readonly signal: AbortSignal | undefined;
   complete = false;

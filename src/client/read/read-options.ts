@@ -63,7 +63,7 @@ export interface ReadOptions extends FilterOptions {
   readonly onCaughtUp?: (() => void) | undefined;
   /** Called when the read resumes on another node after a lost connection or a rejection. */
   readonly onReconnect?: ((cause: FlotillaError) => void) | undefined;
-  /** Ends the read with CANCELLED. */
+  /** Aborts the read with CANCELLED. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -94,7 +94,7 @@ export const checkReadOptions = optionsCheck<ReadOptions>({
 export interface ReadStarted {
   /** Whether a majority confirmed the end. */
   readonly confirmed: boolean;
-  /** Id of the last event there was when the read began; undefined for an empty stream. */
+  /** The id of the stream's last event when the read started, or undefined if the stream was empty. */
   readonly endId: string | undefined;
   /** The stream's incarnation. */
   readonly incarnation: string;
@@ -105,14 +105,14 @@ const CONSISTENCIES = {
   local: proto.Consistency.LOCAL,
 } as const;
 
-/** Throws INVALID_ARGUMENT, which names the option. What goes together with what is for the node to say. */
+/** Builds the read request. Throws INVALID_ARGUMENT naming the invalid option. The node validates combinations. */
 export function requestOf(stream: string, options: ReadOptions): proto.ReadRequest {
   checkReadOptions(options, 'options', stream);
   const { channel } = options;
   const consistency = wordOf(options.consistency, ['confirmed', 'local'], 'consistency');
   const filter = filterOf(options);
   if (channel !== undefined) checkChannelName(channel, 'channel');
-  // In the protocol 0 is no bound; before 1 there is as little as before 0.
+  // In the protocol, 0 means no limit, so `until: 0` is sent as 1, which also matches nothing.
   const until = timeOf(options.until, 'until');
   return {
     stream,

@@ -14,7 +14,7 @@ export interface TraceOptions {
   readonly depth?: number | undefined;
   /** The maximum number of events. Omit it or use 0 for the upper limit of 10,000. */
   readonly limit?: number | undefined;
-  /** Ends the trace with CANCELLED. */
+  /** Aborts the trace with CANCELLED. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -22,14 +22,14 @@ const checkTraceOptions = optionsCheck<TraceOptions>({ up: 'boolean', depth: 'an
 
 /** An event in a trace. Use `client.get(id)` to fetch its data. */
 export interface TracedEvent {
-  /** 25 digits. */
+  /** The 25-digit event id. */
   readonly id: string;
   /** The id of the event that caused this one. That event may have been deleted or may never have existed. */
   readonly parentId: string | undefined;
   readonly namespace: string;
   readonly type: string | undefined;
   readonly timestamp: Date;
-  /** Steps from the root. */
+  /** The distance from the root. */
   readonly depth: number;
   /** Its direct children, in stream order. */
   readonly children: readonly TracedEvent[];
@@ -45,14 +45,14 @@ export interface Trace {
   readonly truncated: boolean;
 }
 
-/** Rejects with NOT_FOUND where the stream has no event of this id, with POSITION_REMOVED where it was removed. */
+/** Rejects with NOT_FOUND if the stream has no event with this id, or POSITION_REMOVED if the event was deleted. */
 export async function traceEvent(context: ClientContext, id: string, options: TraceOptions): Promise<Trace> {
   const read = new TraceRead(context, id, options);
   for await (const part of readInTurn(context, () => read)) read.add(part);
   return read.trace;
 }
 
-/** It begins anew where a node fails: traces are short. */
+/** Traces are short, so a trace restarts from the beginning after a failover. */
 class TraceRead implements ResumableRead<proto.TraceResponse, proto.TraceResponse> {
   readonly signal: AbortSignal | undefined;
   complete = false;
@@ -105,7 +105,7 @@ interface GrowingEvent extends TracedEvent {
   readonly children: GrowingEvent[];
 }
 
-/** Each event comes behind its parent. */
+/** Links the events into a tree. Each event must come after its parent. */
 function treeOf(events: readonly proto.TracedEvent[]): TracedEvent[] {
   const known = new Map<string, GrowingEvent>();
   for (const { id, parentId, namespace, type, timestampMs } of events) {
