@@ -25,7 +25,7 @@ import {
 export interface QuarantinePolicy {
   /** Whether the node may continue without the `corrupt` replicas. If not, the storage fails with DATA_LOSS. */
   allows(corrupt: readonly GroupId[], intact: readonly GroupId[]): boolean;
-  /** The Raft groups that every member has, if they are not among `stored`. */
+  /** Returns the Raft groups that every member must have but that are not in `stored`. */
   missing(stored: readonly GroupId[]): readonly GroupId[];
   /** Returns a positive integer that it has never returned before. */
   newReplicaId(): number;
@@ -37,13 +37,13 @@ export interface QuarantineOptions {
   readonly groupsPath: string;
   readonly settings: Pick<GroupSettings, 'disk' | 'clock' | 'tombstones' | 'onFailure'>;
   readonly stores: ReadonlyMap<GroupId, GroupStore>;
-  /** Replicas that are being removed, and accept no more writes. */
+  /** Replicas that are being removed and accept no more writes. */
   readonly going: Set<GroupId>;
   readonly held: ReplicaNotes;
   readonly writer: Writer;
 }
 
-/** Takes corrupt replicas out of a node's storage, at startup and while it runs. */
+/** Removes corrupt replicas from a node's storage, both at startup and at run time. */
 export class Quarantine implements ReplicaQuarantine {
   notes = new Map<GroupId, QuarantineNote>();
   private readonly options: QuarantineOptions;
@@ -81,7 +81,10 @@ export class Quarantine implements ReplicaQuarantine {
     for (const [group, damage] of corrupt) await this.move(group, damage, journaled.get(group) ?? []);
   }
 
-  /** The id for a replica that is created now. Each attempt gets a new one, since an earlier one may have been used. */
+  /**
+   * Returns a new replica id if the Raft group is quarantined. Each attempt gets a new one, because an earlier id may
+   * have been used.
+   */
   replacementId(group: GroupId): number | undefined {
     if (!this.notes.has(group)) return undefined;
     return present(this.options.policy, `group ${group} is quarantined, and only a node may replace it`).newReplicaId();
@@ -126,7 +129,7 @@ export class Quarantine implements ReplicaQuarantine {
     await this.changing.run(async () => undefined);
   }
 
-  /** If a replica is condemned, waits until it is gone and then rejects with its error. */
+  /** If a replica is marked corrupt, waits until it has been removed and then rejects with its error. */
   async requireIntact(group: GroupId): Promise<void> {
     const damage = this.options.stores.get(group)?.damage;
     if (damage === undefined) return;
@@ -140,7 +143,7 @@ export class Quarantine implements ReplicaQuarantine {
     return dismissal;
   }
 
-  /** Removes a condemned replica from the storage, after the writes that are already queued for it. */
+  /** Removes a corrupt replica from the storage, after the writes that are already queued for it. */
   private async dismiss(group: GroupId, damage: FlotillaError): Promise<void> {
     const { writer, going } = this.options;
     going.add(group);

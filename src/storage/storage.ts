@@ -38,29 +38,29 @@ export interface StorageOptions {
   readonly directory: Pick<NodeDirectory, 'path' | 'groupsPath' | 'identity'> & Partial<Pick<NodeDirectory, 'scrub'>>;
   readonly clock: Clock;
   readonly machines: MachineKinds;
-  /** What the directory is on. Default: {@link nodeDisk}. */
+  /** The disk that holds the directory. Default: {@link nodeDisk}. */
   readonly disk?: Disk;
-  /** A segment that holds more is sealed and the next one begun. Default: `defaultSegmentBytes()`. */
+  /** The size at which a segment is sealed and the next one started. Default: `defaultSegmentBytes()`. */
   readonly segmentBytes?: number;
   /** How many Raft groups must write at once for the journal to be used. Default: 3. */
   readonly sharingGroups?: number | undefined;
-  /** Whether the disk has space for what can wait. Default: it has. */
+  /** Whether the disk has space for non-essential writes. Default: always true. */
   readonly isDiskOk?: () => boolean;
-  /** Whether so many bytes fit, and leave the ballast alone, which the next start needs. Default: they do. */
+  /** Whether `bytes` fit on the disk without using the ballast, which the next start needs. Default: always true. */
   readonly hasSpaceFor?: (bytes: number) => boolean;
-  /** The free space above the minimum at which writes are refused. Default: unlimited. */
+  /** The free space above the minimum at which writes are rejected. Default: unlimited. */
   readonly spareBytes?: () => number;
   /** Default: no replica is quarantined, and corruption fails the whole storage. */
   readonly quarantine?: QuarantinePolicy | undefined;
-  /** Told of damage and its repair. */
+  /** Receives reports of corruption and repairs. */
   readonly observer?: HealingObserver;
-  /** Called once, with the first failure: the process must stop, and verify its data on the next start. */
+  /** Called once, with the first failure. The process must stop, and verify its data on the next start. */
   readonly onFailure?: (error: unknown) => void;
 }
 
 /**
- * Opens and verifies every group in a node's directory. Throws DATA_LOSS where
- * one is not what this node has acknowledged, unless it may be quarantined.
+ * Opens and verifies every Raft group in a node's directory. Throws DATA_LOSS if one has lost acknowledged data and
+ * cannot be quarantined.
  */
 export async function openStorage(options: StorageOptions): Promise<LevelStorage> {
   const storage = new LevelStorage(options);
@@ -73,7 +73,7 @@ export async function openStorage(options: StorageOptions): Promise<LevelStorage
   return storage;
 }
 
-/** {@link Storage} in files and databases, one database a segment. */
+/** Implements {@link Storage} with files and one database per segment. */
 export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring {
   readonly quarantine: Quarantine;
   private readonly directory: StorageOptions['directory'];
@@ -82,18 +82,18 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
   private readonly hasSpaceFor: (bytes: number) => boolean;
   private readonly onFailure: ((error: unknown) => void) | undefined;
   private readonly stores = new Map<GroupId, GroupStore>();
-  /** Groups that are being removed: they take no more writes. */
+  /** Raft groups that are being removed and accept no more writes. */
   private readonly going = new Set<GroupId>();
-  /** Replicas whose creation has not completed. They have taken no part in consensus. */
+  /** Replicas whose creation has not completed. They have not participated in consensus. */
   private readonly unopened = new Set<GroupId>();
   private readonly notes: ReplicaNotes;
   private readonly writer: Writer;
   private readonly opening = new Semaphore(LIMITS.groupsOpenedAtOnce);
   private readonly healing: Healing;
   private readonly scrubber: Scrubber;
-  /** Groups that are being made or removed. */
+  /** In-flight creations and removals of Raft groups. */
   private readonly changes = new Set<Promise<unknown>>();
-  /** The first failed write. LevelDB's handle may lie after it, so nothing is ever written again. */
+  /** The first write failure. LevelDB may report success for lost writes after it, so nothing more is written. */
   private failure: FlotillaError | undefined;
   private closed = false;
 
@@ -186,7 +186,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     );
   }
 
-  /** Corruption in one replica does not fail the others. */
+  /** Returns the settings for one replica, which keep its corruption from failing the others. */
   private settingsOf(id: GroupId): GroupSettings {
     const contain = (error: unknown): boolean => this.quarantine.contain(id, error);
     // The writer reports its own failures.
@@ -194,23 +194,23 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     return { ...this.settings, wakeWriter, contain, onFailure: (error) => contain(error) || this.fail(error) };
   }
 
-  /** Begins to fetch what is damaged from `source`, and to verify all records in the background. */
+  /** Enables repairs that fetch records from `source`, and starts the background scrub. */
   heal(source: RecordSource): void {
     this.healing.source = source;
     this.scrubber.start();
   }
 
-  /** Ascending. */
+  /** Returns the Raft group ids in ascending order. */
   groups(): GroupId[] {
     return [...this.stores.keys()].sort((a, b) => a - b);
   }
 
-  /** Bytes of records that were written so far. */
+  /** The total bytes of records written so far. */
   get bytesWritten(): number {
     return this.writer.bytesWritten;
   }
 
-  /** Nothing is being written, or waits for it. */
+  /** Whether no write is running or queued. */
   get isIdle(): boolean {
     return this.writer.isIdle;
   }
@@ -219,7 +219,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     return this.storeOf(id);
   }
 
-  /** See `GroupFolder`. What an interrupted formation left, and was never written to, is replaced. */
+  /** See `GroupFolder`. Replaces an unused Raft group that an interrupted cluster formation left behind. */
   createGroup(created: NewGroup): Promise<StreamLog> {
     return this.untilDone(this.opening.run(() => this.create(created)));
   }
@@ -227,7 +227,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
   private async create(created: NewGroup): Promise<StreamLog> {
     if (this.failure !== undefined) throw this.failure;
     if (this.closed) throw closedStorage();
-    // A node cannot start without group 0 and the default stream.
+    // A node cannot start without Raft group 0 and the default stream.
     const isRequired = created.group <= DEFAULT_GROUP && this.quarantine.notes.has(created.group);
     if (!isRequired && !this.hasSpaceFor(LIMITS.newGroupFreeBytes))
       throw new FlotillaError('DISK_NEARLY_FULL', "this node's disk has no space for another replica");
@@ -242,7 +242,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
       await this.notes.remove(created.group);
       await removeDirectories(this.settings.disk, path);
     }
-    // No start before this one can have written to it.
+    // No earlier boot can have written to the new replica.
     const { bootCounter } = this.directory.identity;
     const { group } = created;
     try {
@@ -267,7 +267,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     await removeDirectories(disk, this.pathOf(id));
   }
 
-  /** Notes and opens a new replica, once its folder is in its place. */
+  /** Creates the `.held` file for a new replica and opens it. Its directory must already be in place. */
   private async adopt(id: GroupId, boots: Parameters<typeof openGroup>[2]): Promise<GroupStore> {
     await this.notes.add(id);
     const store = await openGroup(this.pathOf(id), id, boots, this.settingsOf(id));
@@ -305,7 +305,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     return this.settings.tombstones.groups();
   }
 
-  /** See `GroupFolder`. Readers of it are told that the storage is closed. */
+  /** See `GroupFolder`. Readers of the Raft group fail with SHUTTING_DOWN. */
   async removeGroup(id: GroupId): Promise<void> {
     if (this.stores.has(id)) {
       await this.lastWriteTo(id);
@@ -315,10 +315,10 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     await this.quarantine.release(id);
   }
 
-  /** Calls are carried out in order: behind this one, none is left that writes to the group. */
+  /** Waits for all pending writes to the Raft group, by queuing an empty write after them, and rejects later ones. */
   private async lastWriteTo(id: GroupId): Promise<void> {
     if (this.quarantine.isCondemned(id)) return await this.quarantine.requireIntact(id);
-    // An earlier attempt to remove it may have failed.
+    // An earlier attempt to remove the Raft group may have failed.
     this.going.delete(id);
     const written = this.persist([{ group: id, records: [] }]);
     if (this.stores.has(id)) this.going.add(id);
@@ -327,7 +327,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     await written;
   }
 
-  /** The storage is not closed before it has ended. */
+  /** Tracks a change, so that closing the storage waits for it. */
   private async untilDone<Result>(change: Promise<Result>): Promise<Result> {
     this.changes.add(change);
     try {
@@ -354,7 +354,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     return this.writer.persist(requests);
   }
 
-  /** Finishes what was asked for, then closes everything. */
+  /** Finishes the pending writes, and then closes all files. */
   async close(): Promise<void> {
     this.closed = true;
     await this.writer.finish();

@@ -14,23 +14,20 @@ import {
 import type { LogParts } from './segment-list.js';
 
 /*
- * A damaged sealed segment is built anew beside the old one, from the records
- * in it that are sound and from those that other nodes have. Every record must
- * continue the one before it, from the header of the old segment to the end that
- * its footer names: the checksums are chained, so it can only be the very same
- * log. The header itself, which the start has verified, is copied, and so is the
- * checkpoint beside it: that of the log's begin can't be made again.
+ * A corrupt sealed segment is rebuilt next to the old one, from its intact records and from records fetched from peers.
+ * The records must form an unbroken checksum chain from the old segment's header to the end recorded in its footer, so
+ * the result is the same log. The header, which startup has verified, is copied. So is the checkpoint, because the one
+ * at the start of the log cannot be rebuilt.
  *
- * 1. the new segment is made in `segments-rebuilding/`, durably, and closed; the
- *    checkpoint, which may have been written meanwhile, comes last;
- * 2. that directory becomes `segments-rebuilt/`: from here on what is in it is whole;
- * 3. the old segment gets a name that begins with `removed-`;
- * 4. the new one takes its place in `segments/`;
- * 5. what is left of the old one goes.
+ * 1. Build, fsync and close the new segment in `segments-rebuilding/`. Copy the checkpoint last, because it may have
+ *    been written in the meantime.
+ * 2. Rename that directory to `segments-rebuilt/`, which marks it as complete.
+ * 3. Rename the old segment to `removed-*`.
+ * 4. Move the new segment into `segments/`.
+ * 5. Delete the old segment.
  *
- * A start removes `segments-rebuilding/`. What was whole takes its place where
- * the old one is gone (a crash between 3 and 4), and else goes, too: the damage
- * is found again.
+ * Startup deletes `segments-rebuilding/`. After a crash between steps 3 and 4, it moves the rebuilt segment into place.
+ * Otherwise it deletes that too, and the corruption is detected again later.
  */
 
 const SEAL_POLL_MS = 20;
@@ -39,13 +36,13 @@ const rebuildingPath = (segmentsPath: string): string => join(dirname(segmentsPa
 const rebuiltPath = (segmentsPath: string): string => join(dirname(segmentsPath), 'segments-rebuilt');
 
 /**
- * Repairs the damaged segments of one log, one at a time, for any reader that meets the damage: a consumer, the
- * leader that replicates, a search, the scrub.
+ * Repairs the corrupt segments of one log, one at a time. Any read can trigger a repair, whether for a consumer,
+ * replication, a search or the scrub.
  */
 export class SegmentRepairs {
   private readonly parts: LogParts;
   private readonly underWay = new Map<string, Promise<boolean>>();
-  /** What could not be repaired when it was last tried; where there is no other member, it is not tried again. */
+  /** Segments whose last repair failed. They are not retried if there is no other member. */
   private readonly hopeless = new Set<string>();
   private last: Promise<unknown> = Promise.resolve();
   private closed = false;
@@ -54,14 +51,14 @@ export class SegmentRepairs {
     this.parts = parts;
   }
 
-  /** The log is closed: nothing of it may be opened again. */
+  /** Whether the log is closed, in which case none of its segments may be reopened. */
   get isClosed(): boolean {
     return this.closed;
   }
 
   /**
-   * Resolves when the segment can be read again, or another look will tell what stands there by now. Rejects with the
-   * damage, and what can be done, where that does not come in time.
+   * Resolves when the read can be retried, because the segment was repaired, removed or replaced. If that does not
+   * happen in time, rejects with an error that describes the corruption and how to recover.
    */
   async mend(damage: SegmentDamage): Promise<void> {
     const { segments, settings } = this.parts;
@@ -69,7 +66,7 @@ export class SegmentRepairs {
     const deadlineMs = clock.nowMs() + LIMITS.repairWaitMs;
     if (!damage.segment.isSealed || damage.segment.awaitsSeal) await this.sealEarly(damage, deadlineMs);
     while (healing.source !== undefined) {
-      // It may have been removed, or another may have taken its place.
+      // The segment may have been removed or replaced in the meantime.
       if (this.closed || !segments.includes(damage.segment) || !damage.segment.isSealed) return;
       if (this.hopeless.has(damage.segment.directory) && healing.source.isAlone) break;
       if (await this.attempt(damage)) return;
@@ -80,7 +77,7 @@ export class SegmentRepairs {
     throw beyondRepair(damage);
   }
 
-  /** The open segment's footer is still known from memory, so once sealed, it can be rebuilt like any other. */
+  /** Seals the open segment using the summary in memory, so that it can be rebuilt like any sealed segment. */
   private async sealEarly(damage: SegmentDamage, deadlineMs: number): Promise<void> {
     const { clock, healing, wakeWriter } = this.parts.settings;
     const { segment } = damage;
@@ -94,14 +91,14 @@ export class SegmentRepairs {
     }
   }
 
-  /** A write that finds no space would stop the node, and each start would meet the same damage. */
+  /** A write that fails for lack of space would stop the node, and every restart would hit the same corruption. */
   private requireSpace({ directory, bytes }: Segment): void {
-    // The copy stands in a write-ahead log first, and then in a table.
+    // The copy is written twice: to a write-ahead log and then to a table.
     if (this.parts.settings.healing.disk.hasSpaceFor(2 * bytesToOpen(bytes))) return;
     throw new FlotillaError('DISK_NEARLY_FULL', `${directory} is corrupt, and the disk has no space to repair it`);
   }
 
-  /** Waits for what is under way, and begins nothing more. */
+  /** Waits for running repairs and prevents new ones. */
   async close(): Promise<void> {
     this.closed = true;
     await Promise.all(this.underWay.values());
@@ -118,7 +115,7 @@ export class SegmentRepairs {
     return attempt;
   }
 
-  /** Never rejects: a write that fails stops the node. */
+  /** Never rejects, because a failed write stops the node. */
   private async repair(damage: SegmentDamage): Promise<boolean> {
     const { settings } = this.parts;
     const { observer } = settings.healing;
@@ -140,12 +137,12 @@ export class SegmentRepairs {
     }
   }
 
-  /** Steps 1 to 5. Resolves with how many records came from other nodes. */
+  /** Performs steps 1 to 5. Returns the number of records fetched from peers. */
   private async rebuild(damaged: Segment): Promise<number> {
     const { path: segmentsPath, segments, removals, settings } = this.parts;
     const { disk } = settings;
     const { tail, directory, header } = damaged;
-    // Truncated and sealed anew, it ends with another record.
+    // A segment that was truncated and sealed again has a different tail.
     const isObsolete = (): boolean => this.closed || !damaged.isSealed || damaged.isRetired || damaged.tail !== tail;
     await discardRebuilt(segmentsPath, disk);
     this.requireSpace(damaged);
@@ -157,7 +154,7 @@ export class SegmentRepairs {
       fetched = await this.copyRecords(damaged, rebuilt, isObsolete);
       await rebuilt.seal();
     } finally {
-      // LevelDB keeps the path that it was opened with: it must not be open while the directory gets its name.
+      // LevelDB keeps using the path that it was opened with, so it must be closed before the rename.
       await rebuilt.retire();
     }
     await removals.run(async () => {
@@ -170,7 +167,7 @@ export class SegmentRepairs {
     return fetched;
   }
 
-  /** DATA_LOSS where no node has a record that is needed. */
+  /** Throws DATA_LOSS if no reachable node has a required record. */
   private async copyRecords(damaged: Segment, rebuilt: Segment, isObsolete: () => boolean): Promise<number> {
     const { source } = this.parts.settings.healing;
     const requireWanted = (): void => {
@@ -182,7 +179,7 @@ export class SegmentRepairs {
       requireWanted();
       const { tail } = rebuilt;
       const next = logIndex(tail.index + 1);
-      // A read ends before the first damaged record.
+      // A read stops before the first corrupt record.
       const held = await unlessDamaged(damaged.read(next, end.index, LIMITS.readChunkBytes));
       let records = continuing(tail, held ?? []);
       if (records.length === 0) {
@@ -203,7 +200,7 @@ export class SegmentRepairs {
   }
 }
 
-/** As far as each continues the one before it. */
+/** Returns the longest prefix of `records` that continues the log after `before`. */
 function continuing(before: LogTail, records: readonly LogRecord[]): LogRecord[] {
   let tail = before;
   const broken = records.findIndex((record) => {
@@ -215,8 +212,7 @@ function continuing(before: LogTail, records: readonly LogRecord[]): LogRecord[]
 }
 
 /**
- * The rest of step 1, and steps 2 to 5. Nothing of the old segment may be open, and nothing else be removed from the
- * log meanwhile.
+ * Finishes step 1 and performs steps 2 to 5. The old segment must be closed, and no other removal may run concurrently.
  */
 async function replaceSegment(segmentsPath: string, name: string, disk: Disk): Promise<void> {
   for (const pathIn of [headerPath, checkpointPath]) {
@@ -246,7 +242,7 @@ async function discardRebuilt(segmentsPath: string, disk: Disk): Promise<void> {
   await disk.remove(rebuiltPath(segmentsPath));
 }
 
-/** Finishes or undoes what a crash interrupted. */
+/** Completes or rolls back a repair that a crash interrupted. */
 export async function recoverRebuild(segmentsPath: string, disk: Disk): Promise<void> {
   const names = await disk.list(dirname(segmentsPath));
   const rebuilt = rebuiltPath(segmentsPath);
@@ -264,7 +260,7 @@ export async function recoverRebuild(segmentsPath: string, disk: Disk): Promise<
 
 function beyondRepair(damage: SegmentDamage): FlotillaError {
   const { before, tail, directory } = damage.segment;
-  // Readers know counters, not records.
+  // Report event counters, because clients do not know record indexes.
   const events =
     tail.nextCounter === before.nextCounter
       ? 'which hold no events'

@@ -15,16 +15,13 @@ import {
 } from '../segment/index.js';
 
 /*
- * A snapshot takes the place of a whole log in three steps, so that a crash at
- * any point leaves the old log or the new one:
+ * A snapshot replaces the whole log in three steps, so that a crash at any point leaves either the old or the new log:
  *
- * 1. the new log, an empty segment that builds on the snapshot, is made durable
- *    beside the old one, as `segments-staged/`;
- * 2. the marker says, durably and in both slots, that the log begins there;
- * 3. the old segments go, and the new ones get their name.
+ * 1. Durably create the new log, an empty segment that starts at the snapshot, in `segments-staged/`.
+ * 2. Durably write the new start of the log to both marker slots.
+ * 3. Remove the old segments and rename the staged directory.
  *
- * A start that finds a staged log goes on with step 3 where the marker speaks of
- * that log, and else removes it.
+ * If startup finds a staged log that matches the marker, it continues with step 3. Otherwise it deletes the staged log.
  */
 
 export const stagedPath = (segmentsPath: string): string => join(dirname(segmentsPath), 'segments-staged');
@@ -36,7 +33,7 @@ interface StagedLog {
   readonly records?: readonly LogRecord[];
 }
 
-/** Step 1. */
+/** Performs step 1. */
 export async function stageSegments(
   segmentsPath: string,
   { group, machine }: Pick<SegmentHeader, 'group' | 'machine'>,
@@ -54,13 +51,13 @@ export async function stageSegments(
   });
   await writeCheckpoint(disk, segment, checkpoint.state);
   if (records.length > 0) await segment.write(checkpoint.before, records);
-  // LevelDB keeps the path that it was opened with: it must not be open while the directory gets its name.
+  // LevelDB keeps using the path that it was opened with, so it must be closed before the rename.
   await segment.retire();
   await disk.syncDirectory(dirname(segmentsPath));
   return segment.header;
 }
 
-/** Step 3. Nothing of the old segments may be open. */
+/** Performs step 3. The old segments must be closed. */
 export async function swapSegments(segmentsPath: string, disk: Disk): Promise<void> {
   const parent = dirname(segmentsPath);
   const names = await disk.list(parent);
@@ -69,7 +66,10 @@ export async function swapSegments(segmentsPath: string, disk: Disk): Promise<vo
   await disk.syncDirectory(parent);
 }
 
-/** Finishes or undoes what a crash interrupted. `beginIndex`: where the log begins, by the marker. */
+/**
+ * Completes or rolls back a swap that a crash interrupted. `beginIndex` is the start of the log according to the
+ * marker.
+ */
 export async function recoverSwap(
   segmentsPath: string,
   group: GroupId,
@@ -93,7 +93,7 @@ export async function recoverSwap(
   }
 }
 
-/** Whether the staged log is complete, is the one that the marker names, and has not been installed before. */
+/** Whether the staged log is complete, matches the marker and has not been installed before. */
 export async function isStagedLogCurrent(
   segmentsPath: string,
   group: GroupId,
@@ -107,7 +107,7 @@ export async function isStagedLogCurrent(
   if (sequence === undefined) return false;
   const header = await readHeader(disk, join(staged, segmentName(sequence)), group, sequence);
   if (header?.before.index !== beginIndex) return false;
-  // An old copy of the staged log starts at the same record as the log that grew from it.
+  // An outdated copy of the staged log starts at the same record as the installed log, so compare sequences too.
   const hasSegments = (await disk.list(dirname(segmentsPath))).includes('segments');
   return !hasSegments || (await sequencesIn(segmentsPath)).every((each) => each < sequence);
 }

@@ -42,26 +42,26 @@ import { SegmentRepairs } from './segment-repairs.js';
 import { stageSegments, swapSegments } from './segment-swap.js';
 
 /**
- * One group's log: segments, oldest first, that continue one another without a
- * gap. Writing is one call at a time; reading may go on beside it.
+ * A Raft group's log, stored as a sequence of contiguous segments. Writes must be serialized, and reads may run
+ * concurrently with them.
  */
 export class SegmentedLog {
   private readonly path: string;
-  /** Every segment's header says so. */
+  /** The fields that all segment headers share. */
   private readonly identity: Pick<SegmentHeader, 'group' | 'incarnation' | 'machine'>;
   private readonly settings: DatabaseSettings;
   private readonly segments: SegmentList;
-  /** The membership in force at the log's begin, and those that the log has set, ascending. */
+  /** The membership at the start of the log, followed by each later configuration in index order. */
   private readonly memberships: IndexedHistory<IndexedMembership>;
   private sequence: number;
   private prepared: Promise<PreparedSegment> | undefined;
   /**
-   * The segment that was sealed last is being settled; one at a time, because each has its records in memory until
-   * then.
+   * The background flush of the most recently sealed segment. Only one runs at a time, because each segment keeps its
+   * records in memory until it is flushed.
    */
   private settling: Promise<void> = Promise.resolve();
   private readonly removals = new RemovalBarrier();
-  /** Segments that were given up are on their way off the disk. */
+  /** The background deletion of segments before the start of the log. */
   private dropping: Promise<void> = Promise.resolve();
   private readonly parts: LogParts;
   private readonly repairs: SegmentRepairs;
@@ -85,23 +85,23 @@ export class SegmentedLog {
     this.scrub = new LogScrub({ repairs, checkpoints, mending: this.mending.bind(this), ...parts });
   }
 
-  /** The end of what is durable. */
+  /** The end of the durable log. */
   get tail(): LogTail {
     return this.segments.youngest.tail;
   }
 
-  /** The greatest segment sequence that was ever used. */
+  /** The highest segment sequence ever used. */
   get lastSequence(): number {
     return this.sequence;
   }
 
-  /** What a log that ends at `index` ends with. */
+  /** Returns the tail that the log would have if it ended at `index`. */
   async tailAt(index: LogIndex, { isInWrite = false } = {}): Promise<LogTail> {
     if (index === this.tail.index) return this.tail;
     const next = this.segments.all.find((segment) => segment.before.index === index);
     if (next !== undefined) return next.before;
     const { youngest } = this.segments;
-    // Repairing the open segment needs the writer, so a write cannot wait for that.
+    // Repairing the open segment needs the writer, so a write must not wait for a repair.
     const [record] = await (isInWrite && index > youngest.before.index ? youngest : this).read(index, index, 1);
     return tailAfter(present(record, 'a log read returned no records'));
   }
@@ -133,10 +133,9 @@ export class SegmentedLog {
   }
 
   /**
-   * Removes every record above `after`, then appends. Newest first: whole
-   * segments, then the footer of the one that becomes the youngest, then the
-   * records in it. A crash at any point leaves a shorter log of the same
-   * history, to which the caller has lowered the marker.
+   * Removes all records after `after`, and then appends. Removal runs from newest to oldest: whole segments, then the
+   * footer of the new last segment, then its records. A crash at any point leaves a prefix of the old log that still
+   * reaches the marker, which the caller has lowered.
    */
   async truncate(after: LogTail, records: readonly LogRecord[]): Promise<void> {
     await this.removals.run(async () => {
@@ -149,8 +148,8 @@ export class SegmentedLog {
   }
 
   /**
-   * Gives up the segments before a cut point; the marker says already that the log begins there, so neither a write nor
-   * a read waits until they are off the disk, however many they are. A crash leaves what the next start removes.
+   * Removes the segments before a cut point, and deletes them in the background so that no read or write waits. The
+   * marker must already record the new start of the log. After a crash, startup finishes the deletion.
    */
   async cut(through: LogIndex): Promise<void> {
     const { disk, onFailure } = this.settings;
@@ -158,7 +157,7 @@ export class SegmentedLog {
       const doomed = this.segments.cut(through);
       this.memberships.cutThrough(through);
       this.checkpoints.cut(through);
-      // At once, so that nothing is begun in them any more: no repair. Readers in them are waited for.
+      // Retire the segments immediately, so that no repair starts in them. The deletion waits for current readers.
       const retired = doomed.map((segment) => segment.retire());
       this.dropping = Promise.all([this.dropping, ...retired])
         .then(() => removeDirectories(disk, ...doomed.map(({ directory }) => directory)))
@@ -182,13 +181,13 @@ export class SegmentedLog {
     return checkpoint && records && (await this.stage(checkpoint, records));
   }
 
-  /** Writes a log that builds on the checkpoint beside this one, and returns its header; see segment-swap.ts. */
+  /** Stages a new log that starts at the checkpoint, and returns its header (see segment-swap.ts). */
   async stage(checkpoint: Checkpoint, records: readonly LogRecord[] = []): Promise<SegmentHeader> {
     const sequence = ++this.sequence;
     return await stageSegments(this.path, this.identity, { sequence, checkpoint, records }, this.settings);
   }
 
-  /** The staged log takes the place of this one. */
+  /** Replaces this log with the staged one. */
   async swap(staged: SegmentHeader, { isRewrite = false } = {}): Promise<void> {
     await this.removals.run(async () => {
       const prepared = await this.prepared;
@@ -208,7 +207,9 @@ export class SegmentedLog {
     await this.checkpoints.keepFirst();
   }
 
-  /** Seals a full segment and begins the next one. Not in the path of a write: its callers have been answered. */
+  /**
+   * Seals a full segment and starts the next one. Runs after a write has been acknowledged, so its callers do not wait.
+   */
   async rollIfFull(): Promise<void> {
     const { bytes, awaitsSeal, before, tail } = this.segments.youngest;
     const isEarly = awaitsSeal && tail.index > before.index;
@@ -229,15 +230,15 @@ export class SegmentedLog {
     this.prepared = undefined;
     this.segments.push(next);
     full.awaitsSeal = false;
-    // Settling could make LevelDB read corrupt blocks, or drop the only intact copy from its memory.
+    // A flush could make LevelDB read corrupt blocks, or drop the only intact copy from its memory.
     if (isEarly) return;
     this.settling = full.settle().catch((error: unknown) => {
-      // One that was removed or replaced meanwhile needs it no more.
+      // Ignore the failure if the segment was removed or replaced in the meantime.
       if (!full.isRetired) this.settings.onFailure(error);
     });
   }
 
-  /** See `GroupLog.read`. Empty where `from` was truncated while the call waited. */
+  /** See `GroupLog.read`. Returns an empty array if `from` was truncated while the call waited. */
   async read(from: LogIndex, to: LogIndex, maxBytes: number): Promise<LogRecord[]> {
     return this.mending(async () => {
       this.requireHeld(from);
@@ -296,14 +297,14 @@ export class SegmentedLog {
     });
   }
 
-  /** Bytes of the records in all segments. */
+  /** The total size of the records in all segments. */
   get bytes(): number {
     return this.segments.all.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
   async close(): Promise<void> {
     await this.repairs.close();
-    // Where preparing failed, that has been reported when it did.
+    // A failure to prepare the segment has already been reported.
     const prepared = await this.prepared?.catch(() => undefined);
     await this.settling;
     await this.dropping;
@@ -328,11 +329,11 @@ export class SegmentedLog {
     this.prepared.catch(this.settings.onFailure);
   }
 
-  /** A reader that has passed the middle of a sealed segment will want the next one soon. */
+  /** Opens the next segment in advance once a reader has passed the middle of a sealed one. */
   private warmAfter(segment: Segment, next: LogIndex): void {
     const middle = (segment.before.index + segment.tail.index) / 2;
     const following = next < middle || this.repairs.isClosed ? undefined : this.segments.following(segment);
-    // A read of that segment meets the same failure, and reports it.
+    // A read of that segment will hit the same failure and report it.
     following?.warm().catch(() => undefined);
   }
 
@@ -341,7 +342,7 @@ export class SegmentedLog {
     if (index <= before.index) throw givenUp(index, before);
   }
 
-  /** Damage that is met is repaired, if it can be. */
+  /** Runs a read. If it finds corruption, repairs the segment and retries. */
   private async mending<Result>(action: () => Promise<Result>): Promise<Result> {
     for (;;) {
       if (this.repairs.isClosed) throw new FlotillaError('SHUTTING_DOWN', 'the storage is closed');
@@ -349,7 +350,7 @@ export class SegmentedLog {
         return await this.removals.beside(action);
       } catch (error) {
         if (!(error instanceof SegmentDamage)) throw error;
-        // It was about to be removed or replaced, which has failed: the node stops, and nothing is damaged.
+        // Removing or replacing the segment has failed. The node is stopping, and the data is not corrupt.
         if (error.segment.isRetired && this.segments.includes(error.segment))
           throw new FlotillaError('SHUTTING_DOWN', 'the storage has failed', { cause: error });
         await this.repairs.mend(error);

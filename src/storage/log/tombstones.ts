@@ -8,20 +8,20 @@ const SUFFIX = '.tombstone';
 
 export const tombstoneName = (group: GroupId): string => `${group}${SUFFIX}`;
 
-/** What a replica had promised when it was removed. */
+/** A replica's term, vote and last log entry at the time of its removal. */
 export interface Tombstone {
   readonly incarnation: string;
   readonly hardState: HardState;
   readonly lastEntry: LastEntry;
-  /** The replica id, which a later replica inherits with the promises. */
+  /** The replica id, which a later replica inherits along with the hard state. */
   readonly replica?: number | undefined;
-  /** The last start that read or wrote it. Releases before 0.3.0 do not maintain it. */
+  /** The last boot that read or wrote the tombstone. Releases before 0.3.0 do not maintain this field. */
   readonly boot?: number | undefined;
 }
 
 /**
- * A replica that moves away leaves `groups/<id>.tombstone`. The stream may come back to this node, and a replica that
- * had forgotten its promises could elect a node that still believes in the members of long ago.
+ * Manages the `groups/<id>.tombstone` files of replicas that have moved away. The stream may return to this node, and a
+ * replica that had forgotten its votes and log position could help elect a node with a long-outdated configuration.
  */
 export class Tombstones {
   private readonly disk: Disk;
@@ -35,7 +35,10 @@ export class Tombstones {
     this.groupsPath = groupsPath;
   }
 
-  /** Reads the tombstones among `names`. A corrupt or outdated one is added to `corrupt`, or else throws DATA_LOSS. */
+  /**
+   * Reads the tombstones among `names`. Adds a corrupt or outdated one to `corrupt`, or throws DATA_LOSS if that is not
+   * given.
+   */
   async load(names: readonly string[], corrupt?: Map<GroupId, FlotillaError>): Promise<void> {
     const stems = names.filter((name) => name.endsWith(SUFFIX)).map((name) => name.slice(0, -SUFFIX.length));
     for (const group of groupIdsAmong(stems)) {
@@ -62,13 +65,16 @@ export class Tombstones {
     return [...this.known.keys()];
   }
 
-  /** Promises hold for one incarnation only: a recovery begins another history. */
+  /** Returns the tombstone only if its incarnation matches, because a recovery starts a new history. */
   of(group: GroupId, incarnation: string): Tombstone | undefined {
     const tombstone = this.known.get(group);
     return tombstone?.incarnation === incarnation ? tombstone : undefined;
   }
 
-  /** Durable when it resolves. A replica that goes before it has caught up keeps the promises of the one before it. */
+  /**
+   * Durably writes a tombstone. If the replica had not caught up with the previous tombstone, that one's last entry is
+   * kept.
+   */
   async write(group: GroupId, tombstone: Tombstone): Promise<void> {
     const { lastEntry } = this.of(group, tombstone.incarnation) ?? tombstone;
     const furthest = isBehind(tombstone.lastEntry, lastEntry) ? lastEntry : tombstone.lastEntry;

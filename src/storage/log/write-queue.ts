@@ -3,7 +3,7 @@ import type { HardState } from '../../raft/index.js';
 import type { IndexedState, PersistRequest } from '../../raft-group/index.js';
 import type { Checkpoint, LogRecord } from '../../wire/index.js';
 
-/** A call of persist that waits. */
+/** A queued `persist` call. */
 export interface WaitingWrite {
   readonly requests: readonly PersistRequest[];
   readonly bytes: number;
@@ -12,16 +12,15 @@ export interface WaitingWrite {
 }
 
 /**
- * Group commit: calls that come in while a write is under way wait here and go
- * together into the next one, so that a disk that syncs a thousand times a
- * second takes more than a thousand calls.
+ * Implements group commit. Calls that arrive during a write are queued and combined into the next one, so throughput is
+ * not limited to one call per fsync.
  */
 export class WriteQueue extends BoundedQueue<WaitingWrite> {
   constructor() {
     super(LIMITS.pendingPersists);
   }
 
-  /** The calls of the next write, oldest first: as many as fit into its bound, at least one. */
+  /** Dequeues the calls for the next write, oldest first: as many as fit in the size limit, but at least one. */
   takeGroup(): WaitingWrite[] {
     const taken: WaitingWrite[] = [];
     for (let bytes = 0; ; ) {
@@ -41,24 +40,23 @@ export function bytesOf(requests: readonly Pick<PersistRequest, 'records'>[]): n
   );
 }
 
-/** Everything that one write does to one group. */
+/** All changes that one write makes to one Raft group. */
 export interface GroupWrite {
-  /** Replace the log by an empty one that builds on this first. */
+  /** If set, the log is first replaced with an empty one that starts at this snapshot. */
   snapshot: Checkpoint | undefined;
-  /** Remove every record above this index first. */
+  /** If set, all records after this index are removed before the append. */
   truncateAfter: LogIndex | undefined;
   readonly records: LogRecord[];
   hardState: HardState | undefined;
-  /** Give up the records up to this one at last. */
+  /** If set, the records up to this index are deleted as the last step. */
   cutThrough: LogIndex | undefined;
-  /** Checkpoints of segments in the log as it was before this write. */
+  /** Checkpoints of segments that existed before this write. */
   readonly checkpoints: IndexedState[];
 }
 
 /**
- * One write per group that does what the requests of these calls do one after another:
- * records that a later request truncates are never written, and of several hard
- * states the last one is.
+ * Merges the requests into one write per Raft group, with the same effect as running them in order. Records that a
+ * later request truncates are never written, and only the last hard state is.
  */
 export function mergeByGroup(calls: readonly Pick<WaitingWrite, 'requests'>[]): Map<GroupId, GroupWrite> {
   const merged = new Map<GroupId, GroupWrite>();
@@ -94,7 +92,7 @@ function addTo(
   if (truncateAfter !== undefined) {
     const first = write.records.findIndex(({ index }) => index > truncateAfter);
     if (first !== -1) write.records.length = first;
-    // Where records of this very write are left in front of it, the truncation does not reach what is on disk.
+    // If some of this write's own records remain, the truncation does not reach the records on disk.
     if (write.records.length === 0 && (write.truncateAfter === undefined || truncateAfter < write.truncateAfter))
       write.truncateAfter = truncateAfter;
   }

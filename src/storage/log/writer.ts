@@ -6,20 +6,20 @@ import { Journal, type JournalOptions, type StoreWrite } from './journal.js';
 import { bytesOf, mergeByGroup, type WaitingWrite, WriteQueue } from './write-queue.js';
 
 export interface WriterOptions extends Omit<JournalOptions, 'onDraining'> {
-  /** The groups that are written to. One that is dismissed is taken out of it. */
+  /** The writable Raft groups. `dismiss` removes entries from this map. */
   readonly stores: Map<GroupId, GroupStore>;
   readonly writeBuffers: WriteBuffers;
 }
 
-/** Carries out the writes of all groups of a node, one at a time; calls that wait go together into the next. */
+/** Runs the writes of all Raft groups of a node, one at a time. Queued calls are combined into the next write. */
 export class Writer {
   readonly journal: Journal;
-  /** Bytes of records that were written so far. */
+  /** The total bytes of records written so far. */
   bytesWritten = 0;
   private readonly options: WriterOptions;
   private readonly queue = new WriteQueue();
   private writing: Promise<void> | undefined;
-  /** Groups that go as soon as no write is under way. */
+  /** Raft groups to remove once the current write has finished. */
   private readonly leaving = new Map<GroupId, () => void>();
   private failure: FlotillaError | undefined;
 
@@ -28,7 +28,7 @@ export class Writer {
     this.journal = new Journal({ ...options, onDraining: () => this.begin() });
   }
 
-  /** Nothing is being written, or waits for it. */
+  /** Whether no write is running or queued. */
   get isIdle(): boolean {
     return this.writing === undefined && this.queue.length === 0;
   }
@@ -41,7 +41,7 @@ export class Writer {
     });
   }
 
-  /** Resolves when the group is written to no more. */
+  /** Removes a Raft group from the writer. Resolves when no more writes to it will happen. */
   dismiss(group: GroupId): Promise<void> {
     return new Promise((resolve) => {
       this.leaving.set(group, resolve);
@@ -49,7 +49,7 @@ export class Writer {
     });
   }
 
-  /** Resolves when all that was asked for is in the segments, or has failed. */
+  /** Resolves when all requested writes have reached their segments or failed. */
   async finish(): Promise<void> {
     await this.writing;
     this.journal.drain();
@@ -57,7 +57,7 @@ export class Writer {
     await this.writing;
   }
 
-  /** Nothing is written from now on. */
+  /** Rejects the queued calls and prevents further writes. */
   stop(failure: FlotillaError): void {
     this.failure = failure;
     for (const call of this.queue.drain()) call.reject(failure);
@@ -71,10 +71,10 @@ export class Writer {
     if (this.hasWork) this.writing ??= this.writeWaiting();
   }
 
-  /** Never rejects: a failure goes to the waiting callers and to `onFailure`. */
+  /** Never rejects. Failures are reported to the waiting callers and to `onFailure`. */
   private async writeWaiting(): Promise<void> {
     while (this.hasWork) {
-      // The other groups that this turn of the event loop has records for share the fsync.
+      // Wait, so that other Raft groups that append in this event loop iteration share the fsync.
       if (this.journal.areManyBusy) await new Promise<void>((resolve) => this.options.clock.soon(resolve));
       const calls = this.queue.takeGroup();
       const leaving = [...this.leaving];
@@ -86,7 +86,7 @@ export class Writer {
       } catch (error) {
         this.options.onFailure(error);
       }
-      // Those that were answered hear nothing of it.
+      // This has no effect on calls that have already resolved.
       if (this.failure !== undefined) for (const call of calls) call.reject(this.failure);
       for (const [group, left] of leaving) {
         this.options.stores.delete(group);
@@ -113,13 +113,13 @@ export class Writer {
     }
     await this.journal.write(writes);
     for (const { bytes } of calls) this.bytesWritten += bytes;
-    // A marker may have failed beside this write.
+    // A marker's background fsync may have failed during this write.
     if (this.failure !== undefined) return;
     for (const call of calls) this.settle(call);
     for (const { store } of writes) await store.roll();
     if (this.journal.isDraining) await this.journal.emptyIfDrained();
     const { writeBuffers, isDiskOk } = this.options;
-    // A table that finds no space would end all writes to its database.
+    // A flush that fails for lack of space would make all later writes to that database fail.
     if (writeBuffers.isFull && isDiskOk()) await writeBuffers.relieve();
   }
 }

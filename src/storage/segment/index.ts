@@ -1,3 +1,5 @@
+/** Stores one log segment: its LevelDB database, header, footer and checkpoint. */
+
 export { type PreparedSegment, prepareSegment } from './prepared-segment.js';
 export { nothingBehind, POINT_READ_RECORDS, Segment, SegmentDamage } from './segment.js';
 export { type ContentsSummary, SegmentContents, termAt } from './segment-contents.js';

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { type DatabaseSettings, SegmentDatabase } from './segment-database.js';
 import { databasePath, segmentName } from './segment-files.js';
 
-/** A segment that was made ahead of time: an open LevelDB without a header, which does not count yet. */
+/** A segment created in advance. Its LevelDB is open, but it is not part of the log until it has a header. */
 export interface PreparedSegment {
   readonly sequence: number;
   readonly directory: string;

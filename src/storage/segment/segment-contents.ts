@@ -2,29 +2,29 @@ import { type Counter, firstWhere, type LogIndex, type Term } from '../../base/i
 import type { TermStart } from '../../raft/index.js';
 import { decodeMembership, type IndexedMembership, type LogRecord, type LogTail, tailAfter } from '../../wire/index.js';
 
-/** A record that a search by counter or by time can start from. */
+/** A sparse index entry, from which a search by counter, time or size starts. */
 export interface Landmark {
   readonly index: LogIndex;
   readonly firstCounter: Counter;
-  /** Log time, UTC milliseconds. */
+  /** Log time in UTC milliseconds. */
   readonly timeMs: number;
-  /** Bytes of the segment's records with events that stand before it. */
+  /** The total size of the segment's event records before this record. */
   readonly eventBytes: number;
 }
 
-/** At most this many bytes of records lie between two landmarks: one short read finds a record. */
+/** The spacing of landmarks, chosen so that one short read finds a record. */
 const LANDMARK_SPACING_BYTES = 64 * 1024;
 
-/** What is known of a segment's records without reading them; its footer holds exactly this. */
+/** A summary of a segment's records, as stored in its footer. */
 export interface ContentsSummary {
   readonly tail: LogTail;
-  /** Size of the records, envelopes included. */
+  /** The total size of the records, including their envelopes. */
   readonly bytes: number;
-  /** Size of the records with events. */
+  /** The total size of the event records. */
   readonly eventBytes: number;
-  /** Terms that begin in this segment. */
+  /** The terms that start in this segment. */
   readonly termStarts: readonly TermStart[];
-  /** Configurations set in this segment. */
+  /** The configuration records in this segment. */
   readonly memberships: readonly IndexedMembership[];
   readonly landmarks: readonly Landmark[];
 }
@@ -37,9 +37,9 @@ export function termAt(index: number, before: LogTail, termStarts: readonly Term
 /** The running summary of a segment that is being written or scanned. */
 export class SegmentContents implements ContentsSummary {
   tail: LogTail;
-  /** Those of truncated records included: they still fill LevelDB's write buffer. */
+  /** Includes truncated records, because they still occupy LevelDB's write buffer. */
   bytes: number;
-  /** After a truncation too small, at most by what lies between two landmarks. */
+  /** After a truncation, this can be too low by up to the spacing between two landmarks. */
   eventBytes: number;
   readonly termStarts: TermStart[];
   readonly memberships: IndexedMembership[];
@@ -53,11 +53,11 @@ export class SegmentContents implements ContentsSummary {
     this.termStarts = [...termStarts];
     this.memberships = [...memberships];
     this.landmarks = [...landmarks];
-    // Where the last landmark stands in bytes is not known any more: the next record becomes one.
+    // The distance from the last landmark is unknown, so make the next record a landmark.
     this.bytesSinceLandmark = LANDMARK_SPACING_BYTES;
   }
 
-  /** The contents of a segment without records that follows a log with this tail. */
+  /** Returns the summary of an empty segment that starts after `tail`. */
   static empty(tail: LogTail): SegmentContents {
     return new SegmentContents({ tail, bytes: 0, eventBytes: 0, termStarts: [], memberships: [], landmarks: [] });
   }
@@ -76,7 +76,7 @@ export class SegmentContents implements ContentsSummary {
     this.tail = tailAfter(record);
   }
 
-  /** Forgets what stands above `tail`, which is of this segment or right before it. */
+  /** Drops the records after `tail`, which must be in this segment or immediately before it. */
   truncate(tail: LogTail): void {
     for (const list of [this.termStarts, this.memberships, this.landmarks]) {
       const keep = list.findIndex((item) => item.index > tail.index);

@@ -13,27 +13,27 @@ import {
 } from '../disk/index.js';
 import { type Buffering, WriteBuffers } from './write-buffers.js';
 
-/** What the storage tells of damage and its repair: for logs and metrics. */
+/** Receives reports of corruption and repairs, for logs and metrics. */
 export interface HealingObserver extends FileObserver {
-  /** A record in a segment is damaged; none of it is served. */
+  /** Called when a corrupt record is found in a segment. The corrupt data is never served. */
   damaged(group: GroupId, segment: string, damage: FlotillaError): void;
-  /** The segment was rebuilt, with so many records of other nodes. */
+  /** Called when a segment has been rebuilt. `fetched` is the number of records that came from peers. */
   repaired(
     group: GroupId,
     segment: string,
     range: { readonly from: number; readonly to: number; readonly fetched: number },
   ): void;
-  /** It could not be, for now. */
+  /** Called when a repair attempt has failed. It may be retried later. */
   notRepaired(group: GroupId, segment: string, reason: string): void;
-  /** This many bytes were verified in the background. */
+  /** Called with the number of bytes that the scrub has verified. */
   scrubbed(bytes: number): void;
 }
 
-/** What all logs of a node share to heal: where other copies are, which the storage is told once there are links. */
+/** The repair dependencies that all logs of a node share. `source` is set once the peer links exist. */
 export interface Healing {
   source: RecordSource | undefined;
   readonly observer: HealingObserver;
-  /** Whether so many bytes fit on the disk. */
+  /** Reports whether the disk has space for a given number of bytes. */
   readonly disk: { readonly hasSpaceFor: (bytes: number) => boolean };
 }
 
@@ -49,7 +49,7 @@ export interface DatabaseSettings {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly segmentBytes: number;
-  /** The kinds of the groups' state machines. */
+  /** The supported state machine kinds. */
   readonly machines: MachineKinds;
   readonly openDatabases: OpenDatabaseCache;
   readonly tableReaders: OpenDatabaseCache;
@@ -58,13 +58,13 @@ export interface DatabaseSettings {
   readonly contain?: (error: unknown) => boolean;
   /** Queues an empty write, after which the writer seals a full or corrupt segment. */
   readonly wakeWriter?: () => void;
-  /** Opening a LevelDB writes; where that fails the node must stop as after every failed write. */
+  /** Stops the node. Opening a LevelDB writes to disk, so a failure to open one counts as a failed write. */
   readonly onFailure: (error: unknown) => void;
 }
 
 /**
- * The LevelDB of one segment. It opens on first use and may be closed whenever it is not in use. Every opening
- * verifies its files first. The segment that is being written is `pinned`: only the disk's budget closes it.
+ * The LevelDB of one segment. It opens on first use and may be closed whenever it is not in use. Its files are verified
+ * on every open. The segment being written is `pinned`, so only the disk's handle pool closes it.
  */
 export class SegmentDatabase implements Buffering {
   readonly path: string;
@@ -91,7 +91,7 @@ export class SegmentDatabase implements Buffering {
     });
   }
 
-  /** Makes an empty LevelDB at a path that does not exist, its files durable; it is pinned. */
+  /** Durably creates an empty, pinned LevelDB at a path that does not exist yet. */
   static async create(path: string, settings: DatabaseSettings): Promise<SegmentDatabase> {
     const database = new SegmentDatabase(path, settings, true);
     database.exists = false;
@@ -112,25 +112,25 @@ export class SegmentDatabase implements Buffering {
     return this.retired;
   }
 
-  /** Keeps it open for a write that will follow. */
+  /** Keeps the database open for an upcoming write. */
   touch(): void {
     this.handle.touch();
   }
 
-  /** Exempts it from the limit on open sealed segments. */
+  /** Exempts the database from the limit on open sealed segments. */
   pin(): void {
     this.pinned = true;
     this.settings.openDatabases.forget(this);
   }
 
-  /** It will not be written to for now, and may be closed while it has no reader. */
+  /** Marks the database as no longer written to, so that it may be closed when it has no readers. */
   unpin(): void {
     this.pinned = false;
   }
 
   /** See `DiskDatabase.write`. */
   async write(entries: readonly DatabaseEntry[], deleteFrom: number, deleteTo: number): Promise<void> {
-    // A flush begins another write-ahead log, and makes the name of that file durable only at its end.
+    // A flush starts a new write-ahead log, whose file name is durable only when the flush ends.
     if (this.flushing !== undefined) await this.flushing;
     await this.use((database) => database.write(entries, deleteFrom, deleteTo));
     const bytes = entries.reduce((sum, entry) => sum + entry.bytes.byteLength + BUFFERED_ENTRY_BYTES, 0);
@@ -144,7 +144,7 @@ export class SegmentDatabase implements Buffering {
     this.flushing = undefined;
   }
 
-  /** Makes opening it cheap, and closes it where it has no reader: it was unpinned. */
+  /** Flushes the database so that reopening it is cheap, and closes it if it is unpinned and has no readers. */
   async settle(): Promise<void> {
     this.settings.openDatabases.writeBuffers.forget(this);
     await this.use((database) => database.settle());
@@ -152,8 +152,8 @@ export class SegmentDatabase implements Buffering {
   }
 
   /**
-   * Closes it for good: its directory is about to go, or the log is closed. Waits for its users to end, and refuses new
-   * ones.
+   * Closes the database permanently, before its directory is removed or when the log closes. Waits for current users
+   * and rejects new ones.
    */
   async retire(): Promise<void> {
     this.retired = true;
@@ -161,7 +161,7 @@ export class SegmentDatabase implements Buffering {
     await this.close();
   }
 
-  /** Waits for its users to end. */
+  /** Waits for current users before closing. */
   close(): Promise<void> {
     return this.handle.close();
   }
@@ -186,7 +186,7 @@ export class SegmentDatabase implements Buffering {
     if (this.pinned || this.retired || this.handle.isOpen || disk.openReader === undefined) return undefined;
     this.reader ??= disk.openReader(this.path);
     tableReaders.used(this.cachedReader);
-    // Opening the database meets the same failure, and reports it properly.
+    // Opening the database will hit the same failure and report it properly.
     return await this.reader.then((reader) => reader?.get(index)).catch(() => undefined);
   }
 
@@ -227,40 +227,40 @@ export class SegmentDatabase implements Buffering {
       const failure = new FlotillaError(code, `${this.path} can't be opened: ${messageOf(error)}`, { cause: error });
       if (!this.exists) throw failure;
       this.settings.onFailure(failure);
-      // The node stops. A reader is to ask another one, and nothing of what it came for has an unknown outcome.
+      // The node is stopping. SHUTTING_DOWN makes a reader try another node, and does not imply an unknown outcome.
       throw this.pinned ? failure : new FlotillaError('SHUTTING_DOWN', failure.message, { cause: failure });
     }
   }
 }
 
-/** Less than this is not worth a flush, however small segments are. */
+/** The minimum buffered size that is worth a flush, regardless of the segment size. */
 const BUFFERED_BYTES_MIN = 1024 * 1024;
 
-/** What LevelDB keeps in memory with each record. */
+/** LevelDB's memory overhead per record. */
 const BUFFERED_ENTRY_BYTES = 50;
 
 /**
- * Larger than a segment, so that the records of the segment being written stay in the write-ahead log and are not
- * written a second time while they are hot. LevelDB counts {@link BUFFERED_ENTRY_BYTES} towards it.
+ * The write buffer is larger than a segment, so that the open segment's records stay in the write-ahead log and are not
+ * written a second time while they are hot. Each record also uses {@link BUFFERED_ENTRY_BYTES} of it.
  */
 function databaseOptions({ segmentBytes }: DatabaseSettings): DatabaseOptions {
   return { writeBufferBytes: Math.min(2 ** 30, 1.5 * segmentBytes + 2 * LIMITS.writeGroupBytes) };
 }
 
-/** Something that can be closed while it is not in use, and opens again by itself. */
+/** A resource that can be closed while it is not in use, and that reopens automatically. */
 export interface Closeable {
   readonly inUse: boolean;
   close(): Promise<void>;
 }
 
 /**
- * Bounds how many sealed segments a node holds open, over all groups: the least recently used is closed first, and one
- * without a reader for a while is closed anyway, because an open LevelDB holds files and memory.
+ * Limits the number of open sealed segments across all Raft groups of a node, because an open LevelDB uses descriptors
+ * and memory. Closes the least recently used one first, and any that has been idle for a while.
  */
 export class OpenDatabaseCache {
-  /** Bounds the memory of those that are written to. */
+  /** Limits the memory of the databases that are being written to. */
   readonly writeBuffers: WriteBuffers;
-  /** The least recently used first, with the time of its last use on a monotonic clock. */
+  /** The monotonic time of each database's last use, least recently used first. */
   private readonly lastUseMs = new Map<Closeable, number>();
   private readonly clock: Clock;
   private readonly onFailure: (error: unknown) => void;

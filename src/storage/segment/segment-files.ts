@@ -6,20 +6,20 @@ import { type Disk, readCheckedFile, readCheckedFileAndRest, replaceCheckedFile 
 import type { ContentsSummary } from './segment-contents.js';
 
 /**
- * A segment is a directory, named by its sequence in ten digits:
+ * A segment is a directory whose name is its sequence in ten digits:
  *
- *     header      what the segment builds on; there from its first record on
- *     checkpoint  the group's state there; once all before is committed
+ *     header      the log position before the segment; written before its first record
+ *     checkpoint  the machine state at that position; written once all earlier records are committed
  *     db/         LevelDB: index (8 bytes, big-endian) → record
- *     footer      what it holds; there while a younger segment exists
- *     namespaces  the namespace index; made some time after the footer
+ *     footer      a summary of the records; present if a later segment exists
+ *     namespaces  the namespace index of earlier releases; deleted by the scrub
  */
 const SEQUENCE_DIGITS = 10;
 
-/** What the segment's first record builds on, and which segment it is. */
+/** Identifies a segment and the log position that its first record continues. */
 export interface SegmentHeader extends LogOrigin {
   readonly group: GroupId;
-  /** The kind of state machine that the group runs. */
+  /** The kind of state machine that the Raft group runs. */
   readonly machine: string;
   readonly sequence: number;
 }
@@ -32,7 +32,7 @@ export function segmentName(sequence: number): string {
   return String(sequence).padStart(SEQUENCE_DIGITS, '0');
 }
 
-/** Undefined where the name is not a segment's. */
+/** Returns undefined if `name` is not a segment name. */
 export function segmentSequenceOf(name: string): number | undefined {
   if (name.length !== SEQUENCE_DIGITS) return undefined;
   const sequence = Number(name);
@@ -44,12 +44,12 @@ export const headerPath = (directory: string): string => join(directory, 'header
 export const footerPath = (directory: string): string => join(directory, 'footer');
 export const checkpointPath = (directory: string): string => join(directory, 'checkpoint');
 
-/** Makes the header of a new segment durable: from here on its records count. */
+/** Durably writes a new segment's header, which makes the segment part of the log. */
 export async function writeHeader(disk: Disk, directory: string, header: SegmentHeader): Promise<void> {
   await replaceCheckedFile(disk, headerPath(directory), header);
 }
 
-/** Undefined where there is none: the segment was opened ahead and never used. */
+/** Returns undefined if there is no header, as in a segment that was created in advance and never used. */
 export async function readHeader(
   disk: Disk,
   directory: string,
@@ -63,7 +63,7 @@ export async function readHeader(
       `${directory} holds segment ${header.sequence} of group ${header.group}: it was copied or renamed`,
     );
   }
-  // Release a8c31cb had only streams and did not name the machine.
+  // Release a8c31cb had only streams and did not record the machine kind.
   return header && { ...header, machine: header.machine ?? 'stream' };
 }
 
@@ -73,38 +73,37 @@ export async function writeFooter(disk: Disk, directory: string, summary: Conten
   await replaceCheckedFile(disk, footerPath(directory), footer);
 }
 
-/** Undefined where there is none. */
+/** Returns undefined if there is no footer. */
 export async function readFooter(disk: Disk, directory: string): Promise<ContentsSummary | undefined> {
   return readCheckedFile<ContentsSummary>(disk, footerPath(directory));
 }
 
-/** Durably, before the segment is written to again. */
+/** Durably removes the footer. Must be called before the segment is written to again. */
 export async function removeFooter(disk: Disk, directory: string): Promise<void> {
   await disk.remove(footerPath(directory));
   await disk.syncDirectory(directory);
 }
 
 /**
- * What a group's records up to a segment's begin have led to. A file of its own
- * beside the header: the header is there before the segment's first record, the
- * state only when all before that record is committed and applied, and the two
- * are never rewritten for each other's sake.
+ * A checkpoint holds the machine state at the start of a segment. It is a separate file from the header, because the
+ * header is written before the segment's first record, but the state only once all earlier records are committed and
+ * applied. Neither file has to be rewritten for the other.
  *
- * A checked file, followed by the state. It says behind which record it stands, so it fits in no other place.
+ * The format is a checked file followed by the state. It records its log position, so a misplaced copy is detected.
  */
 interface CheckpointFile extends LogPlace {
   readonly stateBytes: number;
-  /** CRC-32. */
+  /** The CRC-32 of the state. */
   readonly stateChecksum: number;
 }
 
-/** Where a checkpoint belongs: a segment that begins after this record. */
+/** The location of a checkpoint: the directory of the segment that starts after `before`. */
 export interface CheckpointPlace {
   readonly directory: string;
   readonly before: LogTail;
 }
 
-/** Durable when it resolves; a crash leaves none, the one before, or this one. */
+/** Writes a checkpoint atomically and durably. */
 export async function writeCheckpoint(
   disk: Disk,
   { directory, before }: CheckpointPlace,
@@ -118,7 +117,7 @@ export async function writeCheckpoint(
   await replaceCheckedFile(disk, checkpointPath(directory), content, Uint8Array.from(state));
 }
 
-/** The encoded state. Throws DATA_LOSS where there is none, or it is not what was written for this place. */
+/** Returns the encoded state. Throws DATA_LOSS if the checkpoint is missing, corrupt or from another log position. */
 export async function readCheckpoint(disk: Disk, { directory, before }: CheckpointPlace): Promise<Uint8Array> {
   const path = checkpointPath(directory);
   const found = await readCheckedFileAndRest<CheckpointFile>(disk, path);

@@ -1,13 +1,13 @@
 import type { GroupId } from '../../base/index.js';
 
-/** So many groups in a row have segments of different sizes … */
+/** The number of distinct segment sizes, which consecutive Raft groups cycle through. */
 const SIZES = 64;
-/** … and the smallest lack about this share. */
+/** The approximate fraction by which the smallest size is below the maximum. */
 const SPREAD = 0.25;
 
 /**
- * The size at which a group seals a segment: at most `segmentBytes`. Streams that fill at the same pace, such as the
- * partitions of one load, would otherwise all seal at once, and leave the node no time for appends.
+ * Returns the size at which a Raft group seals a segment, at most `segmentBytes`. Streams that fill at the same rate,
+ * such as the partitions of one workload, would otherwise all seal at once and stall appends.
  */
 export function staggeredSegmentBytes(segmentBytes: number, group: GroupId): number {
   const step = Math.max(0, group - 1) % SIZES;

@@ -24,7 +24,7 @@ import {
   writeHeader,
 } from './segment-files.js';
 
-/** Something in a segment is not what was written there, or can't be read. */
+/** Reports corrupt or unreadable data in a segment. */
 export class SegmentDamage extends FlotillaError {
   readonly segment: Segment;
 
@@ -34,29 +34,31 @@ export class SegmentDamage extends FlotillaError {
   }
 }
 
-/** What stands before damage is given out; the next read then meets the damage at once. */
+/**
+ * Suppresses a corruption error if some records were already read, so that they can be returned. The next read then
+ * starts at the corruption and fails immediately.
+ */
 export function nothingBehind(records: readonly LogRecord[], error: unknown): [] {
   if (records.length > 0 && error instanceof SegmentDamage) return [];
   throw error;
 }
 
-/** What is known of a sealed segment without its footer, whose lists would fill the memory. */
+/** The part of a sealed segment's summary that stays in memory. The footer's other lists would use too much. */
 type Sealed = Pick<ContentsSummary, 'tail' | 'bytes' | 'eventBytes' | 'termStarts'>;
 
 /**
- * Consecutive records of one group's log, in a LevelDB of their own. The
- * youngest segment is open: it is written to, and what it holds is known from
- * reading it. The others are sealed: what they hold is known from their footer.
+ * Consecutive records of a Raft group's log, stored in a separate LevelDB. The last segment is open for writes, and its
+ * summary comes from reading its records. The others are sealed, and their summary comes from their footer.
  */
 export class Segment {
   readonly directory: string;
   readonly header: SegmentHeader;
   readonly database: SegmentDatabase;
-  /** Corruption was found while it was open, so it is sealed early for repair. */
+  /** Set if corruption was found in the open segment, which must then be sealed early for repair. */
   awaitsSeal = false;
   private readonly disk: DatabaseSettings['disk'];
   private contents: SegmentContents | Sealed;
-  /** The last records, where the database does not have them yet. */
+  /** The latest records, if they are in the journal but not in the database yet. */
   held: DatabaseEntry[] = [];
 
   private constructor(
@@ -74,33 +76,33 @@ export class Segment {
     this.requireThrough(contents.tail.index);
   }
 
-  /** Writes the header, from which on the segment counts. */
+  /** Writes the header, which makes a prepared segment part of the log. */
   static async begin(prepared: PreparedSegment, header: Omit<SegmentHeader, 'sequence'>): Promise<Segment> {
     const { sequence, directory, database, settings } = prepared;
     const whole = { ...header, sequence };
     try {
       await writeHeader(settings.disk, directory, whole);
     } catch (error) {
-      // Another attempt needs the lock of this database.
+      // Close the database, because a retry needs its lock.
       await database.retire();
       throw error;
     }
     return new Segment(directory, whole, database, settings, SegmentContents.empty(header.before));
   }
 
-  /** One that is there: sealed where what it holds is known. */
+  /** Returns an existing segment. It is sealed if the `sealed` summary is given. */
   static existing(directory: string, header: SegmentHeader, settings: DatabaseSettings, sealed?: Sealed): Segment {
     const database = new SegmentDatabase(databasePath(directory), settings, sealed === undefined);
     const contents = sealed === undefined ? SegmentContents.empty(header.before) : sealedOf(sealed);
     return new Segment(directory, header, database, settings, contents);
   }
 
-  /** No record is added to it any more. */
+  /** Whether the segment accepts no more records. */
   get isSealed(): boolean {
     return !(this.contents instanceof SegmentContents);
   }
 
-  /** It is, or is about to be, no segment of the log any more; another may stand in its place. */
+  /** Whether the segment has been, or is about to be, removed from the log or replaced. */
   get isRetired(): boolean {
     return this.database.isRetired;
   }
@@ -121,25 +123,24 @@ export class Segment {
     return this.contents.termStarts;
   }
 
-  /** Bytes of records that were written to it. */
+  /** The total size of the records written to the segment. */
   get bytes(): number {
     return this.contents.bytes;
   }
 
-  /** Size of its records with events. */
+  /** The total size of the segment's event records. */
   get eventBytes(): number {
     return this.contents.eventBytes;
   }
 
-  /** What it holds, while it is open. */
+  /** The summary of the records. The segment must not be sealed. */
   get summary(): ContentsSummary {
     return this.open();
   }
 
   /**
-   * One durable write: removes the records above `after`, then appends. `after`
-   * is of this segment, or what stands before it. On failure nothing is known
-   * of what became durable, and the segment must not be used again.
+   * Removes the records after `after` and appends `records`, in one durable write. `after` must be in this segment or
+   * immediately before it. After a failure, the state on disk is unknown and the segment must not be used again.
    */
   async write(after: LogTail, records: readonly LogRecord[]): Promise<void> {
     const contents = this.open();
@@ -153,7 +154,7 @@ export class Segment {
     this.requireThrough(contents.tail.index);
   }
 
-  /** Appends records that are durable elsewhere. They stay in memory until the next write. */
+  /** Appends records that are already durable in the journal. They stay in memory until the next write. */
   hold(records: readonly LogRecord[]): void {
     this.database.touch();
     for (const record of records) {
@@ -163,8 +164,8 @@ export class Segment {
   }
 
   /**
-   * Verified records `from`..`to` of this segment, as many as fit into `maxBytes` and stand before damage, at least
-   * one.
+   * Reads and verifies the records `from`..`to`. Stops at `maxBytes` or before a corrupt record, but returns at least
+   * one record or throws.
    */
   async read(from: LogIndex, to: LogIndex, maxBytes: number): Promise<LogRecord[]> {
     assert(
@@ -190,23 +191,23 @@ export class Segment {
     return records;
   }
 
-  /** Index of the events record that holds `counter`; undefined where it is not of this segment. */
+  /** Returns the index of the event record that contains `counter`, or undefined if it is not in this segment. */
   async indexOfCounter(counter: Counter): Promise<LogIndex | undefined> {
-    // A record without events has the first counter of the record after it, so several may have the same.
+    // A record without events has the same first counter as the next record, so first counters are not unique.
     return this.search(
       ({ firstCounter }) => firstCounter > counter,
       ({ firstCounter, eventCount }) => firstCounter <= counter && counter < firstCounter + eventCount,
     );
   }
 
-  /** Index of the first record at or behind a time; undefined where it is not of this segment. */
+  /** Returns the index of the first record at or after a time, or undefined if it is not in this segment. */
   async indexOfTime(isLate: TimeBound): Promise<LogIndex | undefined> {
     return this.search(isLate, isLate);
   }
 
   /**
-   * Index of the first record before which at least so many bytes of this segment's records with events stand; else the
-   * one after its last.
+   * Returns the index of the first record that is preceded by at least `bytes` of event records in this segment. If
+   * there is none, returns the index after the segment's last record.
    */
   async indexAfterBytes(bytes: number): Promise<LogIndex> {
     const found = await this.search(
@@ -216,7 +217,7 @@ export class Segment {
     return found ?? logIndex(this.tail.index + 1);
   }
 
-  /** Estimates the size of its records up to `index`. Those without events are assumed to be spread evenly. */
+  /** Estimates the size of the records up to `index`. Assumes that records without events are spread evenly. */
   async bytesThrough(index: LogIndex): Promise<number> {
     const { landmarks } = this.contents instanceof SegmentContents ? this.contents : await this.footer();
     const eventBytes = landmarks.findLast((landmark) => landmark.index <= index + 1)?.eventBytes ?? 0;
@@ -225,9 +226,9 @@ export class Segment {
   }
 
   /**
-   * The first record that is behind something, by counter, time or size, stands between the last landmark that is not
-   * and the next one; the first record is a landmark. `isSought` is told how many bytes of records with events stand
-   * before the record.
+   * Finds the first record that satisfies `isSought`. It lies between the first landmark that satisfies `isBehind` and
+   * the previous one, and the segment's first record is always a landmark. `isSought` also receives the total size of
+   * the event records before the record.
    */
   private async search(
     isBehind: (landmark: Landmark) => boolean,
@@ -273,7 +274,7 @@ export class Segment {
     this.requireThrough(contents.tail.index);
   }
 
-  /** Writes the footer and stops taking records. */
+  /** Writes the footer and stops accepting records. */
   async seal(): Promise<void> {
     const contents = this.open();
     if (this.held.length > 0) await this.write(contents.tail, []);
@@ -284,14 +285,14 @@ export class Segment {
   }
 
   /**
-   * Turns the write-ahead log of a sealed segment into a table and closes LevelDB until the next read. Otherwise the
-   * first reader would wait for that, half a second for 64 MiB, and hold all of it in memory a second time.
+   * Flushes a sealed segment's write-ahead log to a table, and closes LevelDB until the next read. Otherwise the first
+   * reader would wait for that, about half a second for 64 MiB, and hold a second copy in memory.
    */
   async settle(): Promise<void> {
     await this.guard(() => this.database.settle());
   }
 
-  /** The youngest again, after those behind it were truncated. */
+  /** Makes the segment writable again, after a truncation has removed all later segments. */
   async unseal(): Promise<void> {
     if (!this.isSealed) return;
     const footer = await this.footer();
@@ -300,17 +301,20 @@ export class Segment {
     this.database.pin();
   }
 
-  /** Opens LevelDB before a reader needs it: recovering a segment that was never read takes half a second. */
+  /** Opens LevelDB before a reader needs it, because recovering a segment that was never read takes half a second. */
   async warm(): Promise<void> {
     await this.guard(() => this.database.use(async () => undefined));
   }
 
-  /** Its directory is about to go, or the log is closed: waits for its readers, and refuses new ones. */
+  /**
+   * Closes the segment permanently, before its directory is removed or when the log closes. Waits for current readers
+   * and rejects new ones.
+   */
   async retire(): Promise<void> {
     await this.database.retire();
   }
 
-  /** Removes the directory, durably, after its readers have finished. */
+  /** Durably removes the directory after its readers have finished. */
   async remove(): Promise<void> {
     await this.retire();
     await removeDirectories(this.disk, this.directory);
@@ -340,7 +344,7 @@ export class Segment {
     const readTo = (last: LogIndex): Promise<Uint8Array[]> =>
       this.guard(() => this.database.use((database) => database.read(from, last, maxBytes)));
     const values = await readTo(logIndex(Math.min(to, firstHeld - 1))).catch((error: unknown) => {
-      // LevelDB reads ahead: what is damaged may stand behind a record that is sound.
+      // LevelDB reads ahead, so the corruption may be after the first record. Retry with that record alone.
       if (from === to || !(error instanceof SegmentDamage)) throw error;
       return readTo(from);
     });
@@ -348,7 +352,7 @@ export class Segment {
     return values;
   }
 
-  /** The record at `index`, which continues `before` where that is known. */
+  /** Decodes and verifies the record at `index`. If `before` is given, the record must continue it. */
   private verify(index: LogIndex, bytes: Uint8Array, before: LogTail | undefined): LogRecord {
     let record: LogRecord;
     try {
@@ -360,13 +364,14 @@ export class Segment {
     if (record.index !== index) throw this.damage(index, `found record ${record.index} instead`);
     if (before !== undefined && !follows(before, record))
       throw this.damage(index, 'it does not continue the record before it');
-    // A database from before a truncation holds a valid chain of other records, and only their terms differ.
+    // A copy of the database from before a truncation holds a valid chain of other records, which only their terms
+    // reveal.
     if (this.isSealed && record.term !== termAt(index, this.before, this.termStarts))
       throw this.damage(index, `its term ${record.term} does not match the footer: the database is an outdated copy`);
     return record;
   }
 
-  /** LevelDB says in its own words that it can't read. */
+  /** Runs `action` and converts LevelDB's read errors to corruption errors for this segment. */
   private async guard<Result>(action: () => Promise<Result>): Promise<Result> {
     try {
       return await action();
@@ -389,5 +394,5 @@ function sealedOf({ tail, bytes, eventBytes, termStarts }: Sealed): Sealed {
   return { tail, bytes, eventBytes, termStarts };
 }
 
-/** A search reads this much at a time: what lies between two landmarks fits, unless one record is larger. */
+/** The read size of a search. It covers the records between two landmarks, unless one record is larger. */
 const SEARCH_BYTES = 128 * 1024;

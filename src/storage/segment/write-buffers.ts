@@ -1,18 +1,18 @@
-/** A database that holds what was written to it in memory. */
+/** A database that buffers its writes in memory. */
 export interface Buffering {
-  /** Makes a table of it. Never rejects. */
+  /** Flushes the buffer to a table. Never rejects. */
   flush(): Promise<void>;
 }
 
-/** Flushing begins at this share of the bound: the rest is for what is written meanwhile. */
+/** Flushing starts at this fraction of the limit. The rest is headroom for writes during the flush. */
 const FLUSHING_SHARE = 0.75;
-/** Each holds one of libuv's threads, which all writes and reads need, and LevelDB does one after another. */
+/** Each flush occupies one of libuv's threads, which all reads and writes need, and LevelDB runs flushes serially. */
 const FLUSHES_AT_ONCE = 2;
 
 /**
- * Bounds what the open segments of all groups hold in LevelDB's memory. Each holds all that was written to it, so a
- * thousand streams would take as much as a thousand segments. Near the bound the largest are flushed, as by RocksDB's
- * write buffer manager.
+ * Limits the total memtable size of the open segments of all Raft groups. Each memtable holds everything written to its
+ * segment, so a thousand streams would otherwise use the memory of a thousand segments. Near the limit, the largest are
+ * flushed, as in RocksDB's write buffer manager.
  */
 export class WriteBuffers {
   private readonly limitBytes: number;
@@ -37,13 +37,13 @@ export class WriteBuffers {
     return this.buffered.get(database) ?? 0;
   }
 
-  /** It holds nothing any more. */
+  /** Stops counting a database whose buffer has been flushed or closed. */
   forget(database: Buffering): void {
     this.bytes -= this.buffered.get(database) ?? 0;
     this.buffered.delete(database);
   }
 
-  /** Begins flushes, and is called while nothing is being written. Only beyond the bound it waits for them. */
+  /** Starts flushes, and waits for them only while the limit is exceeded. Must be called between writes. */
   async relieve(): Promise<void> {
     this.beginFlushes();
     while (this.bytes > this.limitBytes) {
