@@ -10,8 +10,8 @@ import { legacyMembersOf } from './legacy-members.js';
 export const BOOTSTRAP_TERM = term(1);
 
 /**
- * The checkpoint with which group 0 of a migrated cluster starts. It depends only on the arguments, so all members
- * compute the same bytes. `legacy` and `incarnation` are those of the default stream.
+ * Returns the initial checkpoint of group 0 in a migrated cluster. It depends only on the arguments, so all members
+ * compute the same bytes. `legacy` and `incarnation` are the default stream's membership and incarnation.
  */
 export function bootstrapCheckpoint(clusterId: string, legacy: Membership, incarnation: string): Checkpoint {
   const { voters, learners } = legacy;

@@ -16,7 +16,7 @@ const RETRY_MS = 50;
 export interface ClusterBootstrapOptions {
   readonly directory: NodeDirectory;
   readonly clusterId: string;
-  /** Instances that the log of the default stream has removed. */
+  /** Instances that the default stream's log records as removed. */
   readonly removed: readonly string[];
   /** This node's replica of group 0. A replacement gets its state from the leader instead. */
   readonly recovered: Pick<RecoveredGroup, 'replica'>;
@@ -35,7 +35,7 @@ export class ClusterBootstrap {
   readonly keys: MigratedKeys;
   /** Members that were removed before the migration. Group 0 has no record of them. */
   readonly former: readonly string[];
-  /** The payload of the no-op with which this node opens a term of the default stream. */
+  /** The payload of the no-op that this node appends at the start of its term in the default stream. */
   readonly noOpPayload: Uint8Array | undefined;
   private readonly options: ClusterBootstrapOptions;
   private isStopped = false;
@@ -82,7 +82,7 @@ export class ClusterBootstrap {
   }
 }
 
-/** Whether this node has applied an entry of the current leader's term, and with it all legacy records. */
+/** Whether this node has applied an entry from the current leader's term, and therefore all legacy records. */
 async function isConfirmed(stream: StreamGroup): Promise<boolean> {
   try {
     await stream.confirmReadIndex();

@@ -13,9 +13,9 @@ import { DEFAULT_GROUP } from '../stream/index.js';
 
 /**
  * Release ad8c9e0 mistook the data of a8c31cb for corruption, quarantined it and waited to rejoin its cluster. This
- * puts the data back and resolves with the restored identity, or with undefined if the directory is in another state.
+ * restores the data and returns the restored identity. Returns undefined if the directory is not in that state.
  *
- * It is safe because the node has not voted or acknowledged anything since: the two releases cannot communicate.
+ * This is safe because the two releases cannot communicate, so the node has not voted or acknowledged anything since.
  */
 export async function undoFalseQuarantine(
   disk: Disk,
@@ -23,12 +23,12 @@ export async function undoFalseQuarantine(
   { actor, clusterId, predecessor }: NodeIdentity,
 ): Promise<NodeIdentity | undefined> {
   if (clusterId !== undefined || predecessor === undefined || predecessor.secret !== undefined) return undefined;
-  // Release ad8c9e0 stored this text, so it must not follow the current wording.
+  // Release ad8c9e0 stored this exact text, so do not reword it.
   if (!predecessor.reason.endsWith('hard-state is damaged: neither of its two slots is valid')) return undefined;
   const known = await unlessDamaged(readKnownMembers(disk, path));
   if (known?.self.instance !== predecessor.instance) return undefined;
   const groupsPath = groupsPathOf(path);
-  // After a crash, the data may be back already.
+  // After a crash, the data may already have been restored.
   const isBack = (await disk.list(groupsPath)).length > 0;
   const source = isBack ? groupsPath : (await setAsideFolders(path)).at(-1)?.path;
   if (source === undefined || (await disk.list(source)).join() !== String(DEFAULT_GROUP)) return undefined;
@@ -40,7 +40,7 @@ export async function undoFalseQuarantine(
     actor,
     instance: predecessor.instance,
     clusterId: predecessor.clusterId,
-    // The ids of earlier starts are lost, so peers compare only the counter.
+    // The ids of earlier boots are lost, so peers compare only the counter.
     bootCounter: hardState.newest.boot + 1,
     boots: [],
   };

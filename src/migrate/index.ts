@@ -1,3 +1,5 @@
+/** Checks stored formats and migrates data from earlier releases. */
+
 export { bootstrapCheckpoint } from './bootstrap-checkpoint.js';
 export { ClusterBootstrap } from './cluster-bootstrap.js';
 export { requireKnownFormats } from './known-formats.js';

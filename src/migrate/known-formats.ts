@@ -16,8 +16,9 @@ import { journalMarkerPath, markerPath, Tombstones } from '../storage/log/index.
 import { checkpointPath, footerPath, headerPath } from '../storage/segment/index.js';
 
 /**
- * Rejects, naming the file and its format, if a metadata file of a node was written by a newer release. It only reads,
- * and runs before anything else can write to the directory or quarantine it. Corruption is left to the caller.
+ * Rejects with the file name and format if a newer release wrote one of a node's metadata files. This check is
+ * read-only, and runs before anything can write to the directory or quarantine it. It ignores corruption, which the
+ * caller handles.
  */
 export async function requireKnownFormats(nodePath: string): Promise<void> {
   const groupsPath = groupsPathOf(nodePath);
@@ -35,7 +36,7 @@ export async function requireKnownFormats(nodePath: string): Promise<void> {
 
 async function checkGroup(path: string): Promise<void> {
   await check([readSlots(nodeDisk, hardStatePath(path)), readSlots(nodeDisk, markerPath(path))]);
-  // An interrupted snapshot or repair leaves further folders of segments.
+  // An interrupted snapshot or repair leaves additional `segments*` directories.
   for (const folder of (await namesIn(path)).filter((name) => name.startsWith('segments'))) {
     for (const name of await namesIn(join(path, folder))) {
       const segment = join(path, folder, name);
@@ -48,7 +49,7 @@ async function checkGroup(path: string): Promise<void> {
   }
 }
 
-/** The state in a checkpoint has a format number of its own. */
+/** The state in a checkpoint has a separate format number. */
 async function checkCheckpoint(path: string): Promise<void> {
   const found = await readCheckedFileAndRest<{ stateChecksum: number }>(nodeDisk, path);
   if (found === undefined || crc32(found.rest) !== found.content.stateChecksum) return;

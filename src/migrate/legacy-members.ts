@@ -1,7 +1,10 @@
 import type { Member, Seat } from '../base/index.js';
 import type { Membership } from '../wire/index.js';
 
-/** The members in a configuration of release a8c31cb, which stored addresses there. Empty for a later configuration. */
+/**
+ * Returns the members in a configuration of release a8c31cb, which included addresses. Returns an empty array for a
+ * later configuration.
+ */
 export function legacyMembersOf({ members }: Membership): Member[] {
   return members.filter(hasAddress).map(({ actor, instance, address }) => ({ actor, instance, address }));
 }

@@ -24,10 +24,10 @@ import { legacyMembersOf } from './legacy-members.js';
 import type { LegacyCluster } from './running-peers.js';
 
 /*
- * Migrates the directory of a node of release a8c31cb. No record, segment header or checkpoint is rewritten.
+ * Migrates a node directory from release a8c31cb. No record, segment header or checkpoint is rewritten.
  *
- * 1. Rehearse on a mirror of the groups and reopen the result. The original is only read.
- * 2. Replace the identity. This is the commit point: both earlier releases refuse its format.
+ * 1. Do a dry run on a mirror of the Raft groups, and reopen the result. The original is only read.
+ * 2. Replace the identity. This is the commit point, because both earlier releases reject its format.
  * 3. Add an empty group 0 and update `known-members`. After a crash, this step is repeated.
  * 4. Mark the migration as finished in the identity.
  *
@@ -40,7 +40,7 @@ export interface MigrationOptions {
   readonly actor: ActorId;
   readonly disk?: Disk;
   readonly logger?: Logger;
-  /** Runs last before the commit point, and may reject to leave the directory unchanged. */
+  /** Runs just before the commit point. If it rejects, the directory stays unchanged. */
   readonly beforeCommit?: (cluster: LegacyCluster, log: RecoveredGroup) => Promise<void>;
 }
 
@@ -95,10 +95,10 @@ export async function migrateDirectory(options: MigrationOptions): Promise<void>
   logger?.info({ path, lastIndex: log.tail.index }, 'migration: the directory is upgraded');
 }
 
-/** The predecessor of the ballast file. */
+/** The file that earlier releases used instead of the ballast. */
 const reservePath = (path: string): string => join(path, 'reserve');
 
-/** A node outside any cluster holds no events and no votes, so it can take a regular identity. */
+/** A node outside any cluster holds no events and no votes, so it can get a regular new identity. */
 function unjoinedIdentity({ actor, successorOf }: NodeIdentity & { successorOf?: Predecessor }): NodeIdentity {
   const identity = { ...newIdentity(actor), format: guardFormatOf(VERSION_4) };
   if (successorOf === undefined) return identity;
@@ -126,7 +126,7 @@ async function rehearse(folder: MemberFolder): Promise<RecoveredGroup> {
   }
 }
 
-/** Resolves with the log of the default stream. */
+/** Adds an empty group 0, and returns the default stream's recovered log. */
 function addClusterGroup(folder: MemberFolder): Promise<RecoveredGroup> {
   return withStorage(folder, async (storage) => {
     const { recovered } = storage.group(DEFAULT_GROUP);
@@ -154,7 +154,9 @@ async function withStorage<Result>(
   }
 }
 
-/** Every node that may still be a member. An uncommitted configuration may be replaced, so earlier ones count too. */
+/**
+ * Lists every node that may still be a member. An uncommitted configuration may be replaced, so earlier ones count too.
+ */
 function clusterOf(identity: MemberFolder['identity'], known: KnownMembers, log: RecoveredGroup): LegacyCluster {
   const { clusterId, actor, instance } = identity;
   const committed = log.memberships.findLastIndex(({ index }) => index <= log.commitIndex);

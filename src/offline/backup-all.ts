@@ -15,9 +15,14 @@ import {
   writeBackupList,
 } from './backup-list.js';
 
-/** Without a majority, each stream first waits for a confirmation that does not come. */
+/**
+ * Without a majority, each stream first waits for a confirmation that never arrives, so several are copied
+ * concurrently.
+ */
 const UNCONFIRMED_STREAMS_AT_ONCE = 16;
-/** The list can be large, so it is not rewritten after every small stream. */
+/**
+ * The minimum interval between writes of the list. It can be large, so it is not rewritten after every small stream.
+ */
 const LIST_INTERVAL_MS = 1000;
 
 export interface BackupAllOptions {
@@ -95,7 +100,7 @@ class OtherCluster extends FlotillaError {}
 class ClusterBackup {
   private readonly options: BackupAllOptions;
   private readonly previous: BackupList | undefined;
-  /** The folders that hold a backup, with its cluster id. */
+  /** The cluster id of each subdirectory that holds a backup. */
   private readonly held: Map<string, string>;
   private readonly takenAt = new Date().toISOString();
   /** Set once the source is known to match the directory. */
@@ -128,7 +133,10 @@ class ClusterBackup {
     }
   }
 
-  /** A lagging node or a restricted caller must not drop streams from the list, or bring back revoked accounts. */
+  /**
+   * Writes the list. A lagging node or a restricted caller must not drop streams from it, or bring back revoked
+   * accounts.
+   */
   async writeList(): Promise<void> {
     const { clusterId, previous, held, takenAt } = this;
     if (clusterId === undefined) return;

@@ -29,7 +29,7 @@ const RECORDS_PREFIX = 'records-';
 const LOCK = 'lock';
 export const CHECKPOINT = 'checkpoint';
 
-/** What a file of a backup must be. */
+/** The expected name, size and hash of a backup file. */
 export interface BackupFile {
   readonly name: string;
   readonly bytes: number;
@@ -37,9 +37,9 @@ export interface BackupFile {
   readonly sha256: string;
 }
 
-/** Consecutive records, back to back, each in its envelope. */
+/** A file of consecutive records, each with its envelope. */
 export interface RecordsFile extends BackupFile {
-  /** What its last record is; its first one follows that of the file before. */
+  /** The position of the file's last record. Its first record continues the previous file. */
   readonly tail: LogTail;
 }
 
@@ -48,10 +48,10 @@ export interface BackupManifest {
   /** Locks out older releases; see `guardFormatOf`. Default: 1. */
   readonly format?: number;
   readonly stream: string;
-  /** 32 hexadecimal digits each. */
+  /** The cluster id and the incarnation have 32 hexadecimal digits each. */
   readonly clusterId: string;
   readonly incarnation: string;
-  /** When it was written, ISO 8601. */
+  /** The time at which the manifest was written, in ISO 8601. */
   readonly takenAt: string;
   /** True if a majority confirmed that the copy includes all previously acknowledged events. */
   readonly confirmed: boolean;
@@ -62,16 +62,15 @@ export interface BackupManifest {
 }
 
 /**
- * A backup of one stream, in a folder:
+ * The backup directory of one stream:
  *
- *     manifest               a checked file: what belongs to the backup
- *     checkpoint             what the first record builds on, as it travels between nodes
- *     records-<from>-<to>    records, by their indexes in 16 digits each
- *     lock/                  held while a backup is written
+ *     manifest               a checked file that lists the backup's files
+ *     checkpoint             the snapshot before the first record, in its wire format
+ *     records-<from>-<to>    records; the first and last index have 16 digits each
+ *     lock/                  locked while a backup is being written
  *
- * Files are never changed: they are made under another name, fsynced, renamed,
- * and count once a manifest names them. So a crash leaves the backup before or
- * a later one, each of them whole.
+ * Files are never modified. Each is written under a temporary name, fsynced and renamed, and becomes part of the backup
+ * once the manifest lists it. A crash therefore leaves a valid backup, either the previous one or a later one.
  */
 export class BackupFolder {
   readonly path: string;
@@ -84,7 +83,7 @@ export class BackupFolder {
     this.current = manifest;
   }
 
-  /** Without a manifest where there is no backup yet. Throws DATA_LOSS where the manifest is damaged. */
+  /** `manifest` is undefined if the directory has no backup yet. Throws DATA_LOSS if the manifest is corrupt. */
   static async open(path: string, disk: Disk = nodeDisk): Promise<BackupFolder> {
     return new BackupFolder(
       path,
@@ -97,19 +96,19 @@ export class BackupFolder {
     return this.current;
   }
 
-  /** The manifest of a backup that must be there. */
+  /** Returns the manifest. Throws INVALID_ARGUMENT if there is none. */
   requireManifest(): BackupManifest {
     if (this.current !== undefined) return this.current;
     throw new FlotillaError('INVALID_ARGUMENT', `${this.path} is not a backup: the file "${MANIFEST}" is missing`);
   }
 
-  /** Durable when it resolves; what it names must be. */
+  /** Durably replaces the manifest. The files that it lists must already be durable. */
   async writeManifest(manifest: BackupManifest): Promise<void> {
     await replaceCheckedFile(this.disk, join(this.path, MANIFEST), manifest);
     this.current = manifest;
   }
 
-  /** Removes what an interrupted backup left, and files that later ones have taken the place of. */
+  /** Removes superseded files and those that an interrupted backup left behind. */
   async removeLeftovers(): Promise<void> {
     const named = new Set([this.current?.checkpoint.name, ...(this.current?.files ?? []).map(({ name }) => name)]);
     for (const name of await this.disk.list(this.path)) {
@@ -125,7 +124,7 @@ export class BackupFolder {
     return decoded;
   }
 
-  /** The lowest cluster version that can hold the backup's data. */
+  /** Returns the lowest cluster version that supports the backup's data. */
   async requiredVersion(): Promise<number> {
     const manifest = this.requireManifest();
     const start = Buffer.from((await this.readWhole(manifest.checkpoint)).subarray(0, 32)).toString();
@@ -134,7 +133,7 @@ export class BackupFolder {
     return Math.max(guardedVersionOf(manifest), isLegacy ? VERSION_4 : FIRST_VERSION);
   }
 
-  /** The records of a file, verified; `before` is what the first of them must follow. */
+  /** Reads and verifies a file's records. The first must continue `before`. */
   async readRecords(file: RecordsFile, before: LogTail): Promise<LogRecord[]> {
     const content = await this.readWhole(file);
     const records: LogRecord[] = [];
@@ -151,7 +150,7 @@ export class BackupFolder {
     return records;
   }
 
-  /** All records, in order, verified, a file at a time. */
+  /** Yields all records in order, one verified file at a time. */
   async *records(): AsyncGenerator<LogRecord[], void, undefined> {
     const { begin, files } = this.requireManifest();
     let before = begin;
@@ -189,7 +188,7 @@ export function recordsFileName(from: number, to: number): string {
   return `${RECORDS_PREFIX}${String(from).padStart(16, '0')}-${String(to).padStart(16, '0')}`;
 }
 
-/** What a backup ends with. */
+/** Returns the position of a backup's last record. */
 export function tailOf({ begin, files }: Pick<BackupManifest, 'begin' | 'files'>): LogTail {
   return files.at(-1)?.tail ?? begin;
 }
@@ -198,7 +197,7 @@ export function sha256Of(content: Uint8Array): string {
   return createHash('sha256').update(content).digest('hex');
 }
 
-/** What stands back to back; the last piece is what is left where it is no whole envelope. */
+/** Splits concatenated records. If the content ends in an incomplete record, that remainder is yielded last. */
 function* envelopesOf(content: Uint8Array): Generator<Uint8Array, void, undefined> {
   const view = viewOf(content);
   for (let offset = 0; offset < content.byteLength; ) {
@@ -211,9 +210,8 @@ function* envelopesOf(content: Uint8Array): Generator<Uint8Array, void, undefine
 }
 
 /**
- * Makes the folder where it is missing, and keeps other backups out of it until
- * the returned function is called. Throws INVALID_ARGUMENT where it is in use, or
- * holds what is no backup.
+ * Creates the directory if necessary, and locks it until the returned function is called. Throws INVALID_ARGUMENT if it
+ * is in use, or if it is neither empty nor a backup.
  */
 export async function holdBackupFolder(path: string): Promise<() => Promise<void>> {
   await makeDirectories(path);
@@ -229,7 +227,7 @@ export async function holdBackupFolder(path: string): Promise<() => Promise<void
   return () => lock.release();
 }
 
-/** What an interrupted first backup may leave. */
+/** Whether an interrupted first backup could have left a file with this name. */
 function isOurs(name: string): boolean {
   return name === LOCK || name === CHECKPOINT || name.startsWith(RECORDS_PREFIX) || name.endsWith('.tmp');
 }

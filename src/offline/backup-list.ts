@@ -25,7 +25,7 @@ export interface BackupList {
   /** Streams that existed, but have no backup. */
   readonly missing?: readonly ListedStream[];
   readonly clusterId?: string;
-  /** The position of the newest catalogue that was copied. */
+  /** The group 0 log index of the newest catalogue that was copied. */
   readonly index?: number;
   readonly confirmed?: boolean;
   readonly accounts?: CatalogueCopy['accounts'] & { readonly takenAt: string };
@@ -37,7 +37,7 @@ export interface ListedStream extends Pick<CopiedStream, 'wantedReplicas' | 'ini
   readonly replicas: number;
 }
 
-/** What a cluster backup contains besides its streams, and what it lacks. */
+/** Summarizes a cluster backup's accounts and missing streams. */
 export interface ClusterBackupSummary {
   /** Null if the backup does not include the accounts. */
   readonly accounts: { readonly users: number; readonly apiKeys: number; readonly takenAt: string } | null;
@@ -98,7 +98,7 @@ export function summaryOfList({ accounts, confirmed = true, missing = [] }: Back
   return { accounts: counts ?? null, confirmed, missingStreams: missing.map(nameOfListed) };
 }
 
-/** The cluster id of each stream backup in a directory, by folder name. */
+/** Returns the cluster id of each stream backup in a directory, by subdirectory name. */
 export async function clustersByFolder(directory: string): Promise<Map<string, string>> {
   const found = new Map<string, string>();
   for (const name of (await nodeDisk.list(directory)).filter((each) => STREAM_FOLDER.test(each))) {

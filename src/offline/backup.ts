@@ -154,7 +154,7 @@ export function summaryOf(directory: string, manifest: BackupManifest): BackupSu
   };
 }
 
-/** What a refusal means to whoever holds the backup. `manifest`: undefined before its first run has ended. */
+/** Adds advice for the operator to a rejection from the server. `manifest` is undefined during the first backup. */
 function explained(error: FlotillaError, path: string, manifest: BackupManifest | undefined): FlotillaError {
   if (error.code === 'POSITION_REMOVED' && manifest === undefined) {
     const message = `retention removed records while the first backup into ${path} copied them: run it again`;
@@ -179,27 +179,26 @@ function unwritable(error: unknown, path: string): FlotillaError {
 export interface BackupWriterOptions {
   readonly folder: BackupFolder;
   readonly subject: Pick<BackupManifest, 'stream' | 'clusterId' | 'incarnation'>;
-  /** What the first record builds on, encoded; only for a folder without a backup. */
+  /** The encoded snapshot before the first record. Needed only if the directory has no backup yet. */
   readonly checkpoint: Uint8Array | undefined;
   /** Default: `LIMITS.backupFileBytes`. */
   readonly fileBytes?: number;
 }
 
 /**
- * Adds records to a backup. After each file the manifest is written anew:
- * whatever ends this leaves a whole backup, of fewer records, which the next
- * one goes on from.
+ * Appends records to a backup. The manifest is rewritten after each file, so an interruption leaves a valid, shorter
+ * backup that the next run continues.
  */
 export class BackupWriter {
   private readonly folder: BackupFolder;
   private readonly fileBytes: number;
   private buffer = Buffer.alloc(0);
   private used = 0;
-  /** What the records in `buffer` build on. */
+  /** The log position before the records in `buffer`. */
   private before: LogTail;
   private tail: LogTail;
   private manifest: Omit<BackupManifest, 'takenAt'>;
-  /** The last file, while its records are in `buffer`, too. */
+  /** The last file, if its records have been loaded into `buffer` to be merged into the next one. */
   private superseded: RecordsFile | undefined;
 
   private constructor(
@@ -237,7 +236,7 @@ export class BackupWriter {
     });
   }
 
-  /** The record that follows the last one. A promise where a file is full and is written. */
+  /** Adds the next record. Returns a promise, which the caller must await, if a full file is being written. */
   add(record: LogRecord): Promise<void> | undefined {
     const { bytes } = record;
     this.manifest = guardedFor(this.manifest, versionRequiredByRecord(record));
@@ -249,7 +248,7 @@ export class BackupWriter {
     return undefined;
   }
 
-  /** Durable when it resolves. */
+  /** Writes the remaining records and the manifest durably. */
   async finish(confirmed: boolean): Promise<BackupManifest> {
     const isNamed = await this.flush(confirmed);
     if (!isNamed) await this.name(this.manifest.files, confirmed);
@@ -266,7 +265,7 @@ export class BackupWriter {
     this.used = needed;
   }
 
-  /** So that many small backups do not become many small files. */
+  /** Merges a small last file into the next one, so that frequent backups do not create many small files. */
   private async takeUpSmallFile(): Promise<void> {
     const last = this.manifest.files.at(-1);
     if (last === undefined || last.bytes > this.fileBytes / 4) return;
@@ -276,7 +275,7 @@ export class BackupWriter {
     this.superseded = last;
   }
 
-  /** Whether there was something to write. */
+  /** Writes the buffered records. Returns false if none of them are new. */
   private async flush(confirmed: boolean): Promise<boolean> {
     const isNew = this.used > 0 && this.superseded?.tail.index !== this.tail.index;
     if (isNew) await this.writeFile(this.buffer.subarray(0, this.used), confirmed);

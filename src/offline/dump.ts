@@ -67,9 +67,9 @@ export async function dumpNode({ stream, through, ...node }: DumpOptions, sink: 
 }
 
 /**
- * Opens a stopped node's copy of a stream as a start does, and changes nothing. The action is told how far the node
- * knows it to be committed: as far as its marker says, and where it is the only voter, as far as its log goes, for
- * nobody else has a say.
+ * Opens a stopped node's replica of a stream as startup would, without changing it. `action` also receives the known
+ * commit index. That comes from the marker, but records written while the node was the only voter count as committed
+ * too.
  */
 export async function withStoppedStream<Result>(
   { stream = DEFAULT_STREAM, ...node }: StoppedNodeAddress & { readonly stream?: string | GroupId },
@@ -92,7 +92,7 @@ async function withStoppedGroup<Result>(
   { path, actor, scratchPath }: HeldNode,
   action: (log: StreamLog) => Promise<Result>,
 ): Promise<Result> {
-  // Of a damaged identity no more is known; the log may be whole all the same.
+  // The log may be intact even if the identity is corrupt.
   const found = await readCurrentIdentity(path).catch(rethrowEnvironmentFailure);
   const identity = { ...(found ?? newIdentity(actor)), clusterId: '' };
   const [groupsPath, mirrorPath] = [groupsPathOf(path), groupsPathOf(scratchPath)];
@@ -101,7 +101,7 @@ async function withStoppedGroup<Result>(
       'DATA_LOSS',
       `group ${group} in ${groupsPath} is quarantined; read it with "flotilla salvage"`,
     );
-  // First where it stands, so that damage is told with the path that people know.
+  // Read the journal in place first, so that an error shows the original path instead of the mirror's.
   await readJournal(nodeDisk, groupsPath, found);
   return await withMirror(join(groupsPath, String(group)), join(mirrorPath, String(group)), async () => {
     for (const name of JOURNAL_NAMES)
@@ -115,14 +115,14 @@ async function withStoppedGroup<Result>(
   });
 }
 
-/** The state of the cluster as a stopped node has it. Rejects where its log of that is damaged. */
+/** Returns the cluster state stored on a stopped node. Rejects if its log of group 0 is corrupt. */
 export async function heldClusterState(held: HeldNode): Promise<ClusterState> {
   const identity = await readIdentity(held.path).catch(rethrowEnvironmentFailure);
   if (identity !== undefined && needsMigration(identity)) return ClusterMachine.initial().state;
   return await withStoppedGroup(CLUSTER_GROUP, held, clusterStateIn);
 }
 
-/** By the catalogue, as the node has it. Throws NOT_FOUND where it has no such stream. */
+/** Looks up a stream's Raft group in the node's catalogue. Throws NOT_FOUND if the node has no replica of it. */
 async function groupNamed(stream: string, held: HeldNode): Promise<GroupId> {
   if (stream === DEFAULT_STREAM) return DEFAULT_GROUP;
   const entry = streamNamed(await heldClusterState(held), stream);
@@ -130,7 +130,7 @@ async function groupNamed(stream: string, held: HeldNode): Promise<GroupId> {
   throw new FlotillaError('NOT_FOUND', `stream: this node has no stream ${JSON.stringify(stream)}`);
 }
 
-/** The first event that the node would deliver: retention may have reached into a segment that still stands. */
+/** Returns the counter of the first retained event. The first segment may still contain expired events. */
 async function firstDelivered(log: StreamLog, commitIndex: LogIndex): Promise<Counter> {
   const state = StreamMachine.decode(log.recovered.state);
   for await (const record of recordsBetween(log, state.appliedIndex, commitIndex)) state.apply(record);

@@ -17,7 +17,7 @@ export interface Survivor {
   readonly actorId: number;
   readonly directory: string;
   readonly clusterId: string;
-  /** The other members, as far as this node knows. */
+  /** The other members that this node knows of. */
   readonly others: readonly { readonly actorId: number; readonly address: string }[];
   /** Undefined after an interrupted recovery, when some logs already belong to the new cluster. */
   readonly streams: readonly SurvivingStream[] | undefined;
@@ -34,14 +34,14 @@ export interface SurvivingStream {
   readonly incarnation: string;
   /** The directory of the most up-to-date replica. */
   readonly source: string;
-  /** What is corrupt in that replica and in all others. */
+  /** The data that is corrupt in that replica and in all others. */
   readonly loss: StreamLoss;
   /** The most up-to-date replica has the highest last term or, in a tie, the highest last index. */
   readonly lastTerm: number;
   readonly lastIndex: number;
   /** The last index known to be committed. Later entries may also be committed. */
   readonly commitIndex: number;
-  /** Counter of the last event, 0 for none. */
+  /** The counter of the last event, or 0 if there is none. */
   readonly lastCounter: number;
   readonly voters: readonly number[];
   /** @deprecated Use {@link Survivor.others}. */
@@ -49,7 +49,7 @@ export interface SurvivingStream {
 }
 
 export interface SurvivorOptions extends NodeOnDisk {
-  /** The data directories of further survivors. Those in `dataDir` are always included. */
+  /** The data directories of additional survivors. Nodes in `dataDir` are always included. */
   readonly from?: readonly string[] | undefined;
 }
 
@@ -112,7 +112,7 @@ export async function recoverSurvivor(
   });
 }
 
-/** `own`: of the node's intact replicas of group 0 and `default`, which every member has. */
+/** `own` holds the memberships of the node's intact replicas of group 0 and `default`, which every member has. */
 function requireRecoverable(
   { path, identity }: StoppedFolder,
   own: readonly Membership[],

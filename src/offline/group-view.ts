@@ -28,13 +28,13 @@ import {
   segmentSequenceOf,
 } from '../storage/segment/index.js';
 
-/** A file that was read: its content, that it is not there, or what is wrong with it. */
+/** The result of reading a file: its content, or that it is missing or corrupt. */
 export type Found<Content> =
   | { readonly kind: 'sound'; readonly content: Content }
   | { readonly kind: 'missing' }
   | { readonly kind: 'damaged'; readonly why: unknown };
 
-/** One of the two-slot files. */
+/** The result of reading a two-slot file. */
 export interface FoundSlots<Content> {
   readonly path: string;
   readonly newest: Found<Content>;
@@ -44,31 +44,34 @@ export interface FoundSlots<Content> {
 export interface FoundSegment {
   readonly sequence: number;
   readonly directory: string;
-  /** Missing: it was opened ahead, and is empty. */
+  /** Missing if the segment was created in advance and is empty. */
   readonly header: Found<SegmentHeader>;
-  /** Missing: it is open. */
+  /** Missing if the segment is open. */
   readonly footer: Found<ContentsSummary>;
-  /** Missing before record 1, and where it was not due yet; that of the log's begin must be there. */
+  /** Missing before record 1, or if it was not due yet. Required in the first segment of a truncated log. */
   readonly checkpoint: Found<true>;
-  /** Whether the log begins with it, by the marker. */
+  /** Whether the log starts with this segment, according to the marker. */
   readonly isFirst: boolean;
-  /** Whether its database holds nothing, as far as its files tell. */
+  /** Whether the segment's database is empty, judging by its files. */
   readonly isEmpty: boolean;
 }
 
-/** The files of one group as they stand there; only the databases have not been looked into. */
+/** The metadata files of one Raft group as found on disk. The databases have not been read. */
 export interface GroupView {
   readonly group: GroupId;
   readonly path: string;
   readonly hardState: FoundSlots<StoredHardState>;
-  /** What tells that the group's files are not the latest ones, though each is sound. */
+  /** Describes the problem if the files are valid but outdated. */
   readonly older: string | undefined;
   readonly marker: FoundSlots<Marker>;
-  /** Undefined where the folder is missing. */
+  /** Undefined if the directory is missing. */
   readonly segments: readonly FoundSegment[] | undefined;
 }
 
-/** Reads a group's small files and changes none. `stampedBoot` is of the node's identity, where that can be read. */
+/**
+ * Reads a Raft group's metadata files without changing them. `stampedBoot` comes from the node's identity, if that is
+ * readable.
+ */
 export async function viewGroup(disk: Disk, path: string, group: GroupId, stampedBoot?: number): Promise<GroupView> {
   const hardState = viewSlots(hardStatePath(path), await readSlots<StoredHardState>(disk, hardStatePath(path)));
   const stored = contentOf(hardState.newest);
@@ -79,12 +82,12 @@ export async function viewGroup(disk: Disk, path: string, group: GroupId, stampe
   return { group, path, hardState, older, marker, segments: await viewSegments(disk, path, group, beginIndex) };
 }
 
-/** Undefined where it is not sound. */
+/** Returns undefined if the file is missing or corrupt. */
 export function contentOf<Content>(found: Found<Content>): Content | undefined {
   return found.kind === 'sound' ? found.content : undefined;
 }
 
-/** An outdated file says as little about the present as a corrupt one. */
+/** An outdated file is treated as corrupt, because it does not reflect the current state. */
 function viewSlots<Content>(
   path: string,
   slots: SlotsOnDisk<Content> | undefined,
@@ -139,7 +142,7 @@ async function viewSegments(
   return found;
 }
 
-/** A crash while a snapshot took the log's place leaves both; the marker says which one the next start goes on with. */
+/** A crash during a snapshot installation leaves two logs. The marker determines which one the next startup uses. */
 async function segmentsInForce(
   disk: Disk,
   path: string,

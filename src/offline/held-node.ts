@@ -13,17 +13,17 @@ export interface StoppedNodeAddress {
   readonly actor: number;
 }
 
-/** A stopped node's folder that is looked at and not changed. */
+/** A stopped node's directory, locked for read-only access. */
 export interface HeldNode {
   readonly path: string;
   readonly actor: ActorId;
-  /** Empty, of this process alone, and removed afterwards. */
+  /** An empty temporary directory that is private to this process and removed afterwards. */
   readonly scratchPath: string;
 }
 
 /**
- * Runs `action` while the node can't be started, without writing to its folder. Throws INVALID_ARGUMENT if the node
- * does not exist or is running.
+ * Runs `action` under a lock that prevents the node from starting, without writing to its directory. Throws
+ * INVALID_ARGUMENT if the node does not exist or is running.
  */
 export async function withHeldNode<Result>(
   { dataDir, actor: number }: StoppedNodeAddress,
@@ -71,8 +71,8 @@ async function hold(path: string, actor: ActorId): Promise<() => Promise<void>> 
 }
 
 /**
- * Lets `action` scan a database whose directory must stay as it is; see {@link withMirror}. One segment's worth of room
- * in `scratchPath` is enough. Rejects with DATA_LOSS where there is none, or LevelDB itself finds it damaged.
+ * Lets `action` scan a database without modifying its directory (see {@link withMirror}). `scratchPath` needs space for
+ * one segment. Rejects with DATA_LOSS if the database is missing or LevelDB finds it corrupt.
  */
 export async function withDatabase(
   path: string,

@@ -1,3 +1,5 @@
+/** Provides the tools that inspect, back up, restore, repair and recover a node's data. */
+
 export { actorsIn as nodesIn } from '../storage/directory/index.js';
 export { type BackupOptions, type BackupRun, type BackupSummary, backUp, verifyBackup } from './backup.js';
 export {

@@ -48,7 +48,7 @@ export interface InspectedGroup {
   readonly incarnation: string | undefined;
   readonly hardState: HardState | string;
   readonly marker: Marker | string;
-  /** The latest in the log. */
+  /** The latest membership in the log. */
   readonly membership: InspectedMembership | undefined;
   readonly segments: readonly InspectedSegment[];
   /** The last record's index, if a crash left it only in the journal. */
@@ -90,11 +90,11 @@ export interface InspectedCheckpoint {
 export async function inspectNode(node: StoppedNodeAddress): Promise<InspectedNode> {
   return await withHeldNode(node, async (held) => {
     const { path, actor, scratchPath } = held;
-    // Where the catalogue is damaged, the groups have to be told apart by their numbers.
+    // If the catalogue is corrupt, the Raft groups are shown by id only.
     const cluster = await heldClusterState(held).catch(rethrowEnvironmentFailure);
     const streams = cluster?.streams ?? [];
     const names = (await listIfPresent(nodeDisk, groupsPathOf(path))) ?? [];
-    // To tell of damage is left to verify.
+    // Reporting a corrupt journal is left to `verifyNode`.
     const journaled = await unlessDamaged(readJournal(nodeDisk, groupsPathOf(path)));
     const groups: InspectedGroup[] = [];
     for (const group of groupIdsAmong(names)) {
@@ -188,7 +188,7 @@ async function inspectSegment(
   }
   const { tail, termStarts, memberships } = summary;
   const { index, term } = before;
-  // The first record may begin a term of its own.
+  // The first record may start a new term.
   const firstTerm = termStarts[0]?.index === index + 1 ? termStarts[0].term : term;
   const hasRecords = tail.index > index;
   const hasEvents = tail.nextCounter > before.nextCounter;
