@@ -44,10 +44,10 @@ export interface RevocationOptions extends CallOptions {
   readonly webhooks: 'list' | 'pause';
 }
 
-/** What outlives a revoked API key or a deleted user. */
+/** The webhooks that remain after an API key is revoked or a user is deleted. */
 export interface Revocation {
   readonly webhooks: readonly AccountWebhook[];
-  /** Streams that did not answer in time. They may have further webhooks, which may still be running. */
+  /** Streams that did not respond in time. They may have more webhooks, which may still be running. */
   readonly uncheckedStreams: readonly string[];
 }
 
@@ -124,7 +124,7 @@ const checkToken = optionsCheck<TokenOptions>({
   signal: 'signal',
 });
 
-/** Throws INVALID_ARGUMENT, which names the option. */
+/** Builds the TLS and credential settings. Throws INVALID_ARGUMENT naming the invalid option. */
 export function securityOf(options: AccessOptions): ChannelSecurity {
   checkOptions(options, { ca: 'string', apiKey: 'string' });
   const { ca, apiKey, token = apiKey, identity } = options;
@@ -275,7 +275,7 @@ export class Access {
     if (options.lifetimeMs === 0) throw invalidArgument('lifetimeMs: is 0; omit it for the longest lifetime');
     const { user = '', password = '', permissions = [], lifetimeMs = 0 } = options;
     const request = { user, password, permissions: checked(permissions), lifetimeMs };
-    // It is not given up when it is overdue, as a read is: a busy node takes seconds for a password.
+    // Not sent as a read, whose attempts time out quickly: a busy node can take seconds to verify a password.
     const answer = await askInTurn(
       this.context,
       ACCESS,
@@ -295,8 +295,9 @@ function featureOf({ permissions }: WithPermissions): string | undefined {
 }
 
 /**
- * Withholds a credential whose groups an old node has ignored. Checking the node's version first is not enough: a login
- * has no credentials to ask with, and a load balancer can send the two requests to different nodes.
+ * Throws instead of returning a credential if an old node ignored its consumer group restrictions. Checking the node's
+ * version first is not enough: a login has no credentials for that check, and a load balancer can send the two requests
+ * to different nodes.
  */
 async function requireGroupsKept(
   request: WithPermissions,
@@ -323,7 +324,7 @@ function rateLimitsOf(options: AccountOptions): string[] {
   return [...rateLimits];
 }
 
-/** Permissions from JavaScript may be anything. */
+/** Validates and converts permissions, since untyped callers can pass anything. */
 function checked(permissions: readonly Grant[]): proto.Permission[] {
   if (!Array.isArray(permissions)) throw invalidArgument('permissions: is not a list');
   return permissions.map((permission: unknown, at) => {

@@ -62,7 +62,7 @@ export interface StreamInfo {
   readonly events: number;
   /** The size of the log on this node. It can include expired events whose space has not been freed yet. */
   readonly storedBytes: number;
-  /** The log of this node begins after this index. */
+  /** This node's log starts after this index. */
   readonly beginIndex: number;
   /** The replicas, in ascending order of actor id. */
   readonly replicas: readonly Replica[];
@@ -162,14 +162,14 @@ export function replicasOf(replicas: number = LIMITS.streamReplicasDefault): num
   throw invalidArgument(`replicas: ${replicas} is not a whole number from 1 to ${LIMITS.streamReplicas}`);
 }
 
-/** What the protocol says where there is no bound; 0 there leaves a setting as it is. */
+/** The protocol value for no limit. A value of 0 leaves the setting unchanged. */
 const NO_BOUND = -1;
 
 function boundFrom(value = NO_BOUND): number | null {
   return value === NO_BOUND ? null : value;
 }
 
-/** Throws INVALID_ARGUMENT where a value can be no bound. */
+/** Throws INVALID_ARGUMENT if a setting is invalid. */
 export function streamChangesToProto(changes: StreamChanges): proto.StreamSettings {
   checkChanges(changes, 'changes');
   return settingsToProto(changes);

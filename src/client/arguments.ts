@@ -1,12 +1,12 @@
 import { findWord, invalidArgument, LIMITS } from '../base/index.js';
 import { warnOnce } from './warnings.js';
 
-/** What an option may be, beside undefined. */
+/** The allowed type of an option. Undefined is always allowed. */
 export type Kind = 'string' | 'number' | 'boolean' | 'function' | 'object' | 'signal';
 
 /**
- * Programs without types hand in anything: what would end in a TypeError, or be taken for something else, is refused by
- * its name.
+ * Untyped callers can pass anything. Throws INVALID_ARGUMENT naming any option whose type would cause a TypeError or be
+ * misinterpreted.
  */
 export function checkOptions(options: unknown, kinds: Readonly<Record<string, Kind>>, field = 'options'): void {
   if (typeof options !== 'object' || options === null) throw invalidArgument(`${field}: must be an object`);
@@ -20,14 +20,14 @@ export function checkOptions(options: unknown, kinds: Readonly<Record<string, Ki
   }
 }
 
-/** The contents of these objects are not properties, so they would pass for empty options. */
+/** The contents of these objects are not properties, so they would be mistaken for empty options. */
 function refuseContainer(options: object, field: string): void {
   if (options instanceof Promise) throw invalidArgument(`${field}: is a Promise; await it first`);
   if (Symbol.iterator in options) throw invalidArgument(`${field}: must be a plain object, not an array or collection`);
   if (isSignal(options)) warnOnce(`${field}: an AbortSignal is ignored here; pass { signal }`);
 }
 
-/** Returns one of some fixed words, ignoring case, or throws INVALID_ARGUMENT. */
+/** Returns the entry of `words` that matches `value`, ignoring case, or throws INVALID_ARGUMENT. */
 export function wordOf<Word extends string>(value: unknown, words: readonly Word[], field: string): Word | undefined {
   if (value === undefined || words.includes(value as Word)) return value as Word | undefined;
   const word = findWord(words, value);
@@ -44,13 +44,13 @@ export function checkTexts(values: unknown, field: string): void {
   for (const [position, value] of values.entries()) checkText(value, `${field}[${position}]`);
 }
 
-/** `min` is 0 where no actor has to be named. */
+/** Pass 0 for `min` if the actor id is optional. */
 export function checkActor(value: unknown, field: string, min: 0 | 1 = 1): void {
   if (typeof value === 'number' && Number.isInteger(value) && value >= min && value <= LIMITS.actorIdMax) return;
   throw invalidArgument(`${field}: ${String(value)} is not a valid actor id; use ${min} to ${LIMITS.actorIdMax}`);
 }
 
-/** One of another realm is none of our AbortSignal, and does as well. */
+/** Uses duck typing, because a signal from another realm is not an instance of this realm's AbortSignal. */
 function isSignal(value: unknown): boolean {
   return typeof value === 'object' && value !== null && 'aborted' in value && 'addEventListener' in value;
 }

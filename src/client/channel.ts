@@ -28,7 +28,7 @@ export class Channel {
   readonly name: string;
   private readonly context: ClientContext;
 
-  /** @internal Made by FlotillaClient. */
+  /** @internal Created by FlotillaClient. */
   constructor(context: ClientContext, name: string) {
     checkChannelName(name, 'name');
     this.context = context;
@@ -45,7 +45,7 @@ export class Channel {
   async create(filter: FilterOptions = {}, options: CallOptions = {}): Promise<ChannelInfo> {
     checkFilter(filter, 'filter', this.context.stream);
     const request = { ...this.named(), filter: storedFilterOf(filter) };
-    // An attempt whose outcome is unknown may have made it: then the next one finds it.
+    // Creation is idempotent, so retry after an unknown outcome.
     const goesOn = ({ uncertain }: FlotillaError): boolean => uncertain;
     const asking = { goesOn, signal: signalOf(options) };
     return infoOf(await askInTurn(this.context, CHANNEL, 'createChannel', request, asking));

@@ -53,7 +53,7 @@ const checkClientOptions = optionsCheck<ClientOptions>(
   { isConfiguration: true },
 );
 
-/** What a client begins with. Throws INVALID_ARGUMENT, which names the option. */
+/** Builds a client's initial context. Throws INVALID_ARGUMENT naming the invalid option. */
 export function contextOf(options: ClientOptions): Omit<ClientContext, 'closing' | 'pool' | 'onConnected'> {
   checkClientOptions(options);
   if (options.apiKey !== undefined && options.token !== undefined) warnOnce('apiKey is ignored because token is set');

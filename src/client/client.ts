@@ -61,7 +61,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
   protected readonly context: ClientContext;
   private readonly producer: Producer;
   private readonly publisher: Publisher;
-  /** Those that are open. */
+  /** The open producers. */
   private readonly producers = new Set<Producer>();
   private readonly closing = new AbortController();
   /** @internal */

@@ -21,7 +21,7 @@ export async function diagnose(context: ClientContext, options: DiagnoseOptions)
   if (stalledAfterMs !== undefined && !(Number.isSafeInteger(stalledAfterMs) && stalledAfterMs >= 1))
     throw invalidArgument(`stalledAfterMs: ${stalledAfterMs} is not a positive whole number`);
   const request = { stalledAfterMs: stalledAfterMs ?? 0 };
-  // Not sent as a read, which would give up on a node that is still waiting for a silent peer.
+  // Not sent as a read, which would time out while the node is still waiting for an unresponsive peer.
   const { findings, checkedNodes } = await askInTurn(
     context,
     proto.DiagnosticsServiceDefinition,
@@ -36,7 +36,7 @@ export async function diagnose(context: ClientContext, options: DiagnoseOptions)
   return [...findings.map(findingFromProto), ...probed.flat()];
 }
 
-/** Clients follow leaders to their advertised addresses, so those must also work from here. */
+/** Checks that a member is reachable at its advertised address, which clients use to connect to leaders. */
 async function probe(
   context: ClientContext,
   { actorId: node, address }: proto.MemberAddress,

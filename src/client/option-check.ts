@@ -10,11 +10,11 @@ export type OptionsCheck = (options: unknown, field?: string, stream?: string) =
 export type KindsOf<Options> = { readonly [Key in keyof Options]-?: Kind | 'any' };
 
 interface ExtraKeys {
-  /** Keys of a result that programs pass back in. They are accepted without a warning. */
+  /** Keys of a result that callers may pass back as options. They are accepted without a warning. */
   readonly echoed?: readonly string[];
-  /** Keys of a related call that programs pass the same object to. They only cause a warning. */
+  /** Keys of a related call that callers may pass the same object to. They only cause a warning. */
   readonly shared?: readonly string[];
-  /** Further keys that this call must not ignore. */
+  /** Additional unknown keys that must be rejected instead of ignored. */
   readonly refused?: RegExp;
   /** The object is often a program's whole configuration, so keys such as `limit` are not meant for this call. */
   readonly isConfiguration?: boolean;
@@ -28,13 +28,13 @@ interface UnknownKey {
 
 const CACHED_KEYS = 256;
 
-/** Switching one of these off under another name, as in `tls: false`, changes nothing. */
+/** Options that are off by default, so disabling one under another name, as in `tls: false`, is harmless. */
 const OFF_BY_DEFAULT: ReadonlySet<string | undefined> = new Set(['ca', 'tail', 'backwards', 'dryRun']);
 
 /**
- * Creates the check for one kind of object. Throws INVALID_ARGUMENT for a value of the wrong type, for an unknown key
- * that stands for an option that was not given, and for a restriction that the call does not support. Other unknown
- * keys cause one warning.
+ * Creates a validator for one options type. It throws INVALID_ARGUMENT for a value of the wrong type, for an unknown
+ * key that looks like a misnamed option that was not given, and for a restriction that the call does not support. Other
+ * unknown keys cause one warning.
  */
 export function optionsCheck<Options>(kinds: KindsOf<Options>, extra: ExtraKeys = {}): OptionsCheck {
   const names = Object.keys(kinds);

@@ -1,6 +1,6 @@
 import { distance } from 'fastest-levenshtein';
 
-/** What the CLI, the HTTP API and other systems call each option. */
+/** The names that the CLI, the HTTP API and other systems use for each option. */
 const SYNONYMS: Readonly<Record<string, string>> = {
   ackTimeoutMs: 'timeout ackWait ackDeadline visibilityTimeout lease',
   actions: 'allow role',
@@ -62,7 +62,7 @@ const SYNONYMS: Readonly<Record<string, string>> = {
   where: 'condition query predicate metadata',
 };
 
-/** Ignores case, separators, plurals and time units. */
+/** Normalizes a name by removing case, separators, plurals and time units. */
 export function stemOf(name: string): string {
   return name
     .replace(/(?:Ms|Millis|Secs?|Seconds|Minutes|Hours|Days|_ms)$/, '')
@@ -76,7 +76,7 @@ function isTypo(typed: string, name: string): boolean {
   return edits === 2 && [...typed].sort().join() === [...name].sort().join();
 }
 
-/** Returns the option among `names` that an unknown key probably stands for. */
+/** Returns the option among `names` that an unknown key was probably meant to be. */
 export function intendedOption(key: string, names: readonly string[]): string | undefined {
   const stem = stemOf(key);
   return (

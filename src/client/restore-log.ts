@@ -76,7 +76,7 @@ async function send(call: Call, start: proto.RestoreStart, { checkpoint, records
   call.end();
 }
 
-/** As many records as a message is to hold, at least one each. */
+/** Groups records into messages up to the size limit, with at least one record per message. */
 function* messagesOf(records: readonly Pick<LogRecord, 'bytes'>[]): Generator<Uint8Array[], void, undefined> {
   let message: Uint8Array[] = [];
   let size = 0;
@@ -91,7 +91,7 @@ function* messagesOf(records: readonly Pick<LogRecord, 'bytes'>[]): Generator<Ui
   if (message.length > 0) yield message;
 }
 
-/** The call's failure ends both directions, so that whichever hears of it first tells the same. */
+/** Waits for both directions of the call and returns the response. If the call fails, both report the same error. */
 async function exchanged(call: Call, sending: Promise<void>): Promise<proto.RestoreLogResponse> {
   let answer: proto.RestoreLogResponse | undefined;
   const receiving = call.receive((response) => {

@@ -21,13 +21,13 @@ import { countOf } from './read/bounds.js';
 const WEBHOOK = proto.WebhookServiceDefinition;
 const IDS = proto.WebhookIds;
 
-/** Their positions, less one, are the protocol's numbers. */
+/** The protocol encodes each value as its index plus one. */
 const FORMATS = ['json', 'cloudevents'] as const;
 const UNDELIVERABLE = ['park', 'pause'] as const;
 
 /** Omitted settings take their defaults on creation and are unchanged on update. */
 export interface WebhookChanges extends Omit<GroupOptions, 'start' | 'ackTimeoutMs' | keyof Members> {
-  /** http or https. */
+  /** An HTTP or HTTPS URL. */
   readonly url?: string | undefined;
   /** `json` (default) uses the HTTP API's event format; `cloudevents` uses CloudEvents 1.0. */
   readonly format?: (typeof FORMATS)[number] | undefined;
@@ -35,7 +35,7 @@ export interface WebhookChanges extends Omit<GroupOptions, 'start' | 'ackTimeout
   readonly timeoutMs?: number | undefined;
   /** After the last failed attempt, either park the event (default) or pause the webhook at it. */
   readonly onUndeliverable?: (typeof UNDELIVERABLE)[number] | undefined;
-  /** Redirects that are followed. Default: none. */
+  /** The maximum number of redirects to follow. Default: 0. */
   readonly maxRedirects?: number | undefined;
   /** The maximum number of requests per minute, evenly spaced. Default: 0 (no limit). */
   readonly maxPerMinute?: number | undefined;
@@ -122,7 +122,7 @@ export class Webhook {
   readonly name: string;
   private readonly context: ClientContext;
 
-  /** @internal Made by FlotillaClient. */
+  /** @internal Created by FlotillaClient. */
   constructor(context: ClientContext, name: string) {
     checkText(name, 'name');
     this.context = context;
@@ -216,7 +216,7 @@ function settingsOf(options: WebhookChanges): proto.WebhookSettings {
   const { url = '', timeoutMs = 0, maxRedirects = 0, maxPerMinute = 0 } = options;
   const { filter, order, maxDeliveries, backoffMs, backoffMaxMs } = groupSettingsOf(options);
   return {
-    // 0 stands for what is not said.
+    // The protocol uses 0 for an omitted setting, so an explicit 0 is sent as -1.
     maxRedirects: options.maxRedirects === 0 ? -1 : wholeNumberOf(maxRedirects, 'maxRedirects', -1),
     maxPerMinute: options.maxPerMinute === 0 ? -1 : wholeNumberOf(maxPerMinute, 'maxPerMinute', -1),
     timeoutMs: durationOf(timeoutMs, 'timeoutMs'),

@@ -51,20 +51,20 @@ interface Loaded<State> {
   readonly state: State;
   /** Counter of the last event in the state; 0 if there is none. */
   readonly version: number;
-  /** The end of the stream at the time of the read. The state includes all of its events up to there. */
+  /** The id of the stream's last event at the time of the read. The state includes all matching events up to it. */
   readonly endId: string;
-  /** The node did not check with a majority, so it may have been behind. */
+  /** Whether the read skipped the quorum check, so the state may be stale. */
   readonly isLocal: boolean;
   /** The globs that were read. */
   readonly globs: readonly string[];
-  /** The state before `decide`, which might modify it. */
+  /** A copy of the state taken before `decide`, to detect whether `decide` modified it. */
   undecided: StateCopy<State> | undefined;
 }
 
-/** Errors of an append that mean that the stream has moved on since the load. */
+/** Append errors that mean that the stream has changed since the load. */
 const CONFLICTS: ReadonlySet<ErrorCode> = new Set(['CONDITION_FAILED', 'POSITION_REMOVED']);
 
-/** Errors about the events themselves, which a decision on a stale state may have caused. */
+/** Errors caused by the events themselves, possibly because they were decided from a stale state. */
 const REJECTIONS: ReadonlySet<ErrorCode> = new Set(['INVALID_ARGUMENT', 'SCHEMA_VIOLATION', 'MESSAGE_TOO_LARGE']);
 
 /** State derived from events, with optimistic concurrency control for changes. */
@@ -79,7 +79,7 @@ export class Aggregate<State, Out, In> {
   private readonly initial: State;
   private readonly evolve: Evolve<State, Out>;
 
-  /** @internal Made by FlotillaClient. */
+  /** @internal Created by FlotillaClient. */
   constructor(
     source: Source,
     context: ClientContext,
@@ -148,7 +148,7 @@ export class Aggregate<State, Out, In> {
           }
           rejection = { error };
         }
-        // No append has validated the state, so a read has to.
+        // No conditional append has confirmed that the state is current, so confirm it with a read.
         const { version } = loaded;
         if (loaded.isLocal) loaded = await this.refresh(loaded, undefined, signal);
         if (loaded.version !== version) continue;
@@ -186,7 +186,7 @@ export class Aggregate<State, Out, In> {
     if (!CONFLICTS.has(error.code)) throw error;
     await contender.lost(error);
     const loaded = await this.refresh(stale, 'confirmed', signal);
-    // The conflicting event is one that this caller may not read.
+    // The conflicting event is not readable by this caller, so a retry would fail again.
     if (error.code === 'CONDITION_FAILED' && loaded.version === stale.version) throw error;
     return loaded;
   }
@@ -265,7 +265,7 @@ function checkState<State>(state: State, initial: State, copy: StateCopy<State> 
 }
 
 /**
- * The id after which an event would be new to the state. The end of the read is better than the aggregate's last event:
+ * The `after` id for conditions and refreshes. Uses the end of the read instead of the aggregate's last event, because
  * retention removes it later, the leader has less to search, and concurrent commands can share a condition.
  */
 function positionOf({ version, endId }: Loaded<unknown>): string | undefined {

@@ -2,16 +2,16 @@ import { FlotillaError } from '../../base/index.js';
 import type { ClientContext } from '../connection/attempts.js';
 import { pause, unlessStopped } from '../connection/signals.js';
 
-/** The random delay before a retry is at most this at first, and doubles with each conflict up to the maximum. */
+/** The initial upper limit of the random retry delay. It doubles with each conflict, up to the maximum. */
 const BACKOFF_MIN_MS = 2;
 const BACKOFF_MAX_MS = 100;
 
-/** The next command proceeds after this time at the latest: the current `decide` might be waiting for it. */
+/** The maximum length of a turn. It prevents a deadlock if the current `decide` is waiting for the next command. */
 const TURN_MS = 250;
 
 type ContenderContext = Pick<ClientContext, 'timeoutMs' | 'closing'>;
 
-/** For each client and contended aggregate, a promise of the end of the last queued turn. */
+/** For each client and contended aggregate, a promise that resolves when the last queued turn ends. */
 const QUEUES = new WeakMap<ContenderContext, Map<string, Promise<void>>>();
 
 /**

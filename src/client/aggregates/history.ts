@@ -5,12 +5,15 @@ import { askInTurn } from '../connection/ask-in-turn.js';
 import type { ClientContext } from '../connection/attempts.js';
 import { warnOnce } from '../warnings.js';
 
-/** Nodes older than 0.2.0 must be asked about retention. For a mere warning, a client asks this often. */
+/** Nodes older than 0.2.0 report retention only in a separate call. This limits how often it is made just to warn. */
 const ASK_INTERVAL_MS = 1000;
 
 const askedMs = new WeakMap<ClientContext, number>();
 
-/** Reports that retention may have removed some of an aggregate's events. `reported` is 0 if the node did not say. */
+/**
+ * Warns, or throws POSITION_REMOVED if `isRequired`, when retention may have removed some of an aggregate's events.
+ * `reported` is the first retained counter, or 0 if the node did not report it.
+ */
 export async function checkHistory(
   context: ClientContext,
   reported: number,
@@ -42,7 +45,7 @@ async function sampleFirstCounter(context: ClientContext, signal: AbortSignal | 
   try {
     return await askFirstCounter(context, signal);
   } catch (error) {
-    // A missing warning must not fail a load that succeeded.
+    // This check only produces a warning, so its failure must not fail the load.
     if (error instanceof FlotillaError && !error.retryable) askedMs.set(context, Number.POSITIVE_INFINITY);
     return 0;
   }

@@ -9,7 +9,7 @@ export type AggregateScope = string | { readonly glob: string | readonly string[
 
 const checkScope = optionsCheck<Exclude<AggregateScope, string>>({ glob: 'any' });
 
-/** Two globs per level, and a condition can have 16. */
+/** Each level needs two globs, and a condition can have at most 16. */
 const DOTTED_LEVELS_MAX = 7;
 
 /**

@@ -37,7 +37,7 @@ export class SnapshotRead<State> extends EventRead {
   override request(): proto.ReadRequest {
     const request = super.request();
     this.coverage.globs = request.filter?.globs ?? [];
-    // A resumed read keeps its first end, which another node's snapshot might exceed.
+    // A resumed read keeps its original end, and another node's snapshot might be newer than that.
     return this.coverage.incarnation === '' ? { ...request, snapshotKey: this.snapshots.key } : request;
   }
 

@@ -39,7 +39,7 @@ const OVER_LIMIT =
 /** The events that a state summarizes, and the node that served them. */
 export type Coverage = Omit<proto.SaveSnapshotRequest, 'stream' | 'snapshotKey' | 'state'> & { address: string };
 
-/** The saves of each client. Aggregates are often created per command, so they cannot hold this themselves. */
+/** The snapshot saves in flight per client. Stored here because aggregates are often created per command. */
 const SAVES = new WeakMap<ClientContext, { readonly running: Set<string>; pausedUntilMs: number }>();
 
 /** Decodes and saves the snapshots of one kind of state. Snapshots are a cache, so their failures only warn. */

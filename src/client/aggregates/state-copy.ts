@@ -7,7 +7,7 @@ import { inspect, isDeepStrictEqual } from 'node:util';
 export class StateCopy<State> {
   readonly state: State;
   private readonly copies = new Map<object, object>();
-  /** The shared instances, and how they looked at the time of the copy. */
+  /** The shared instances, each with its `inspect` output at the time of the copy. */
   private instances: Map<object, string> | undefined;
 
   constructor(original: State) {
@@ -71,7 +71,7 @@ export function isFrozenConstant(value: object): boolean {
   return Object.isFrozen(value) && !Object.values(value).some(isObject);
 }
 
-/** Containers are filled later. Undefined if the value cannot be copied. */
+/** Containers are filled later. Returns undefined if the value cannot be copied. */
 function shallowCopyOf(value: object): object | undefined {
   const prototype: object | null = Object.getPrototypeOf(value);
   if (prototype === null || Object.getPrototypeOf(prototype) === null)

@@ -15,7 +15,7 @@ export function encodeState(state: unknown): Uint8Array {
   return bytes;
 }
 
-/** Finds the losses that a deep comparison would miss or could not name. */
+/** Throws for values that encoding would lose and that a deep comparison would miss or could not identify. */
 function requirePlainData(state: unknown): void {
   // The iteration includes the values that it adds.
   const values = new Set([state]);

@@ -1,3 +1,5 @@
+/** Deprecated client APIs, kept for backward compatibility. */
+
 import type { Producer } from '../produce/producer.js';
 
 export type { Retry } from './deprecated-options.js';

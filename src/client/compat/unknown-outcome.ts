@@ -4,7 +4,10 @@ import type { Batch } from '../produce/batch.js';
 import type { PendingBatches } from '../produce/pending-batches.js';
 import type { DeprecatedClientOptions } from './deprecated-options.js';
 
-/** Applies `onUnknown` and `onRetry` to a batch whose last attempt had no outcome. Returns true if its calls failed. */
+/**
+ * Applies `onUnknown` and `onRetry` to a batch whose last attempt had an unknown outcome. Returns true if it rejected
+ * the batch's calls.
+ */
 export function applyOnUnknown(
   { onUnknown, onRetry }: DeprecatedClientOptions,
   pending: PendingBatches,

@@ -21,7 +21,7 @@ export async function callApplication<Result>(call: () => Result): Promise<Await
   }
 }
 
-/** Commits the checkpoint to Flotilla after the work, which a crash in between repeats. */
+/** Commits the checkpoint to Flotilla after the work. A crash between the two causes the work to be repeated. */
 export class FlotillaCheckpoints implements Checkpoints<undefined> {
   private readonly lease: Lease;
 
@@ -62,7 +62,7 @@ export class StoreCheckpoints<Transaction> implements Checkpoints<Transaction> {
 
   async begin(reset: Work<Transaction>): Promise<Start> {
     this.stored = (await callApplication(() => this.store.load())) ?? '';
-    // If the epoch is current after the load, the loaded value cannot be that of a successor.
+    // If the epoch is still current after the load, the loaded value cannot have been written by a successor.
     await this.lease.confirm();
     const start = this.start();
     if (start.isFresh && this.stored !== '' && reset === undefined)

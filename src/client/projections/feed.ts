@@ -10,7 +10,7 @@ import { counterOf, type Status } from './projection-info.js';
 /** Where an epoch starts reading. */
 export interface Start {
   readonly position: string;
-  /** The read model was just cleared, so it starts at the first retained event. */
+  /** Whether the read model was just cleared, so that reading may start at the first retained event. */
   readonly isFresh: boolean;
 }
 

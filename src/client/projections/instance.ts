@@ -115,7 +115,7 @@ export class Instance<Out, Transaction> {
       );
   }
 
-  /** A stop does not cancel the call, because it might leave a lease that nobody releases. */
+  /** Tries to acquire the lease. Stopping does not cancel the call, because that could leak a lease. */
   private async acquire(): Promise<Lease | undefined> {
     const { id: instance, leaseMs, hasJoined } = this;
     const { context, name, filter } = this.definition;
@@ -134,7 +134,7 @@ export class Instance<Out, Transaction> {
       await callApplication(() => onActive?.(true));
       if (!this.stop.signal.aborted) await this.follow(lease);
     } catch (error) {
-      // A handler that obeys its signal fails with an error that hides the cause.
+      // A handler that was aborted by its signal throws an error that hides the cause, so throw the cause instead.
       lease.signal.throwIfAborted();
       throw error;
     } finally {

@@ -8,14 +8,14 @@ import { PROJECTION, type Status, statusOf } from './projection-info.js';
 /** Another instance has taken over, or the projection was reset. */
 export class Superseded extends Error {}
 
-/** The time between two renewals, or two attempts of a standby. */
+/** The interval between lease renewals, and between a standby's attempts to acquire the lease. */
 export function pollMsOf(leaseMs: number): number {
   return Math.min(leaseMs / 3, LIMITS.projectionPollMs);
 }
 
 /** One epoch of an active instance. Renews the lease and commits checkpoints to Flotilla. */
 export class Lease {
-  /** The projection at the start of the epoch. */
+  /** The projection's status at the start of the epoch. */
   readonly status: Status;
   /** The end of the stream as of the last response. */
   endCounter: number;
@@ -48,13 +48,15 @@ export class Lease {
     this.signal.throwIfAborted();
   }
 
-  /** Like {@link confirm}, but asks the leader only if the lease may have expired, as after a pause of the process. */
+  /**
+   * Like {@link confirm}, but contacts the leader only if the lease may have expired, such as after a process pause.
+   */
   async requireValid(): Promise<void> {
     this.signal.throwIfAborted();
     if (performance.now() >= this.validUntilMs) await this.confirm();
   }
 
-  /** Starts to commit a checkpoint. While a commit is in flight, only the newest further checkpoint is kept. */
+  /** Starts committing a checkpoint. While a commit is in flight, only the newest later checkpoint is queued. */
   commit(checkpoint: string): void {
     this.wanted = checkpoint;
     if (this.isBehind) this.committing ??= this.keepCommitting();
@@ -66,7 +68,7 @@ export class Lease {
     this.signal.throwIfAborted();
   }
 
-  /** Lets a standby take over. If that fails, the lease expires. */
+  /** Releases the lease so that a standby can take over. If the request fails, the lease is left to expire. */
   async release(): Promise<void> {
     await this.committing;
     await this.update(undefined, true);

@@ -49,7 +49,7 @@ export async function getStatus(
   );
 }
 
-/** The first matching event after the checkpoint, or with `backwards` the last. */
+/** Returns the first matching event after the checkpoint, or the last one with `backwards`. */
 export async function unhandledEvent(
   context: ClientContext,
   status: Status,

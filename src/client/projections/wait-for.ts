@@ -4,7 +4,7 @@ import { pause } from '../connection/signals.js';
 import { counterOf, getStatus, type Status, unhandledEvent } from './projection-info.js';
 import type { ProjectionWaitOptions } from './projection-options.js';
 
-/** Waits until a projection has handled all matching events up to an id of 25 digits, or up to the current end. */
+/** Waits until a projection has handled all matching events up to a 25-digit id, or up to the current end. */
 export async function waitFor(
   context: ClientContext,
   name: string,
@@ -27,7 +27,7 @@ export async function waitFor(
   }
 }
 
-/** The checkpoint to wait for. The filter may skip the event `id`, and then no checkpoint needs to reach it. */
+/** Returns the checkpoint to wait for. If the filter skips the event `id`, the checkpoint need not reach it. */
 async function targetOf(context: ClientContext, status: Status, id?: string, signal?: AbortSignal): Promise<string> {
   const { first } = context.incarnation;
   if (first !== '' && first !== status.incarnation)
@@ -39,7 +39,7 @@ async function targetOf(context: ClientContext, status: Status, id?: string, sig
   return (await unhandledEvent(context, status, { backwards: true, endAt: id, signal }))?.id ?? status.checkpoint;
 }
 
-/** The first instance may still be starting. */
+/** Retries on NOT_FOUND until the deadline, because the first instance may still be starting. */
 async function statusOnceCreated(
   context: ClientContext,
   name: string,

@@ -9,7 +9,7 @@ import type { UnresolvedSends } from './unresolved-sends.js';
 
 interface Sending {
   readonly stream: string;
-  /** The event that these respond to. */
+  /** The event being responded to. */
   readonly cause?: object | undefined;
   /** Set for a named producer. */
   readonly unresolved?: UnresolvedSends | undefined;

@@ -2,7 +2,7 @@ import type { Attributes, Link } from '@opentelemetry/api';
 import type { NewEvent } from '../../event/index.js';
 import { spanContextOf, type Telemetry } from './telemetry.js';
 
-/** The SDK drops further links by default. */
+/** The OpenTelemetry SDK's default limit on links per span. */
 const LINKS_MAX = 128;
 
 export type Described = Pick<NewEvent, 'namespace' | 'type' | 'metadata'>;

@@ -46,7 +46,7 @@ export class UnresolvedSends {
     this.entries = [...this.entries, entry].sort((a, b) => a.call - b.call).slice(-2 * LIMITS.producerBatches);
   }
 
-  /** A call with different events settles the oldest open sequence number. */
+  /** Removes the retried entry. If the call had different events, it resolved the oldest entry's sequence number. */
   private resolve(call: number, retried: Unresolved | undefined): void {
     const resolved = retried ?? this.entries.find((entry) => entry.call < call);
     this.entries = this.entries.filter((entry) => entry !== resolved);

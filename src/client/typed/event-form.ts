@@ -5,7 +5,7 @@ import type { Event } from '../read/event.js';
 export interface EventForm<Out, In> {
   /** Throws UNEXPECTED_EVENT if the event cannot be converted. */
   decode(event: Event): Out;
-  /** Throws INVALID_ARGUMENT, which names the event and what is wrong with it. */
+  /** Throws INVALID_ARGUMENT naming the invalid event and the problem. */
   encode(inputs: readonly In[]): readonly EventInput[];
 }
 

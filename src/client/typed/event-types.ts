@@ -9,7 +9,7 @@ export interface EventSchemas {
 
 /** An event that matches its definition. */
 export interface TypedEvent<Template extends string = string, Data = unknown> {
-  /** 25 digits; a position to resume a read after. */
+  /** The 25-digit id, which can be used to resume a read. */
   readonly id: string;
   /** The matching template, such as `/orders/{id}/placed`. Use it to narrow the event type. */
   readonly template: Template;

@@ -8,12 +8,12 @@ type ParameterNames<Template extends string> = Template extends `${string}{${inf
   ? Name | ParameterNames<Rest>
   : never;
 
-/** The namespaces of a template: `/orders/${string}`. */
+/** The type of the namespaces that match a template, such as `/orders/${string}`. */
 export type NamespaceOf<Template extends string> = Template extends `${infer Before}{${string}}${infer After}`
   ? `${Before}${string}${NamespaceOf<After>}`
   : Template;
 
-/** Whether a glob may select namespaces of a template. */
+/** Whether a glob can match any namespace of a template. */
 export type MaySelect<Glob extends string, Template extends string> = string extends Glob
   ? true
   : Glob extends '**' | `**/${string}`
@@ -28,7 +28,7 @@ export type MaySelect<Glob extends string, Template extends string> = string ext
         ? false
         : MayBe<Glob, Template>;
 
-/** The same for what stands between two slashes. */
+/** Whether one path component of a glob can match one of a template. */
 type MayBe<Part extends string, Other extends string> = string extends Part
   ? true
   : Part extends `${string}${'*' | '?' | '['}${string}`
@@ -40,8 +40,8 @@ type MayBe<Part extends string, Other extends string> = string extends Part
 type Part = { readonly literal: string } | { readonly parameter: string };
 
 /**
- * A form that namespaces have. A parameter stands for one whole part between slashes, so that a namespace can be taken
- * apart in one way only.
+ * A namespace pattern such as `/orders/{id}`. A parameter matches one whole path component, so a match is never
+ * ambiguous.
  */
 export class NamespaceTemplate {
   readonly text: string;
@@ -54,12 +54,12 @@ export class NamespaceTemplate {
     if (new Set(names).size < names.length) throw refused(text, 'a parameter appears twice');
   }
 
-  /** What selects its namespaces. */
+  /** The glob that matches the template's namespaces. */
   get glob(): string {
     return this.parts.map((part) => ('parameter' in part ? '*' : part.literal)).join('/');
   }
 
-  /** Whether there are namespaces that both have. */
+  /** Whether any namespace matches both templates. */
   overlaps(other: NamespaceTemplate): boolean {
     if (this.parts.length !== other.parts.length) return false;
     return this.parts.every((part, position) => {
@@ -70,8 +70,8 @@ export class NamespaceTemplate {
   }
 
   /**
-   * The parameters of a namespace, of which the parts between slashes are given; undefined where it has another form.
-   * No parameter is empty, or begins with a dot: its glob would not select it.
+   * Extracts the parameters from a namespace's path components. Returns undefined if it does not match. A parameter
+   * cannot be empty or start with a dot, because the template's glob would not match it.
    */
   match(namespace: readonly string[]): Record<string, string> | undefined {
     if (namespace.length !== this.parts.length) return undefined;

@@ -17,7 +17,7 @@ interface SchemaIssue {
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
 }
 
-/** What a program hands in, and what it gets back: they differ where a schema changes values. */
+/** A schema's input type. It differs from the output type if the schema transforms values. */
 export type SchemaInput<Schema extends StandardSchema> = NonNullable<Schema['~standard']['types']>['input'];
 export type SchemaOutput<Schema extends StandardSchema> = NonNullable<Schema['~standard']['types']>['output'];
 
@@ -26,11 +26,11 @@ export function isSchema(value: unknown): value is StandardSchema {
   return isObject && '~standard' in value;
 }
 
-/** The value as the schema gives it back. Throws a TypeError that says what is wrong, and where. */
+/** Returns the schema's output for a value. Throws a TypeError that lists each issue and its path. */
 export function validate(schema: StandardSchema, value: unknown): unknown {
   const result = schema['~standard'].validate(value);
   if (result instanceof Promise) {
-    // Its outcome is nobody's business any more.
+    // Avoid an unhandled rejection.
     result.catch(() => undefined);
     throw new TypeError('asynchronous schemas are not supported');
   }

@@ -9,8 +9,9 @@ export interface StoredData {
 }
 
 /**
- * Validates a value and chooses the bytes to store. Readers run the schema again, so its output is stored only if that
- * leaves it unchanged. If not, the input is stored, with the schema's added and removed keys if possible.
+ * Validates a value and chooses the bytes to store. Readers run the schema again, so its output is stored only if a
+ * second pass leaves it unchanged. Otherwise the input is stored, if possible with the keys that the schema adds and
+ * without those that it strips.
  */
 export function storedData(schema: StandardSchema, value: unknown, contentType: string): StoredData {
   const encode = (each: unknown) => (each === undefined ? undefined : encodePayload(each, contentType));
@@ -47,7 +48,7 @@ function hasInstance(value: unknown): boolean {
   return !(value instanceof Date || value instanceof Uint8Array || value instanceof URL);
 }
 
-/** The input's values under the output's keys. */
+/** Returns the input with its keys added or removed to match the output. */
 function withKeysOf(output: unknown, input: unknown): unknown {
   if (input === undefined) return output;
   if (Array.isArray(output) && Array.isArray(input)) return input.map((each, at) => withKeysOf(output[at], each));

@@ -31,7 +31,7 @@ type GlobOf<Scope extends AggregateScope> = Scope extends string
       : Glob
     : never;
 
-/** What is needed of a FlotillaClient. */
+/** The FlotillaClient methods that a typed client delegates to. */
 interface UntypedClient {
   append(events: readonly EventInput[], options?: AppendOptions): Promise<Receipt>;
   publish(events: readonly EventInput[], options?: CallOptions): Promise<number>;
@@ -48,19 +48,19 @@ export class TypedClient<Schemas extends EventSchemas> {
   private readonly context: ClientContext;
   private readonly events: EventDefinitions<Schemas>;
 
-  /** @internal Made by FlotillaClient. */
+  /** @internal Created by FlotillaClient. */
   constructor(client: UntypedClient, context: ClientContext, events: EventDefinitions<Schemas>) {
     this.client = client;
     this.context = context;
     this.events = events;
   }
 
-  /** Appends one event: see {@link FlotillaClient.produce}. */
+  /** Appends one event. See {@link FlotillaClient.produce}. */
   produce(event: InputAt<Schemas>, options?: CallOptions): Promise<Receipt> {
     return this.append([event], options);
   }
 
-  /** Appends events as one batch, with conditions or without: see {@link FlotillaClient.append}. */
+  /** Appends events as one atomic batch, optionally with conditions. See {@link FlotillaClient.append}. */
   async append(events: readonly InputAt<Schemas>[], options?: AppendOptions): Promise<Receipt> {
     return await this.client.append(this.events.encode(events), options);
   }
@@ -83,7 +83,7 @@ export class TypedClient<Schemas extends EventSchemas> {
     return new TypedEvents(this.client.read(this.selecting(options, checkReadOptions)), this.formOf<Glob>());
   }
 
-  /** One event by its id: see {@link FlotillaClient.get}. */
+  /** Returns an event by id. See {@link FlotillaClient.get}. */
   async get(id: string, options?: CallOptions): Promise<EventAt<Schemas>> {
     return this.events.decode(await this.client.get(id, options));
   }
@@ -130,12 +130,12 @@ export class TypedClient<Schemas extends EventSchemas> {
     options: Options & { readonly glob?: unknown },
     check: OptionsCheck,
   ): Options {
-    // Once the default glob is added, a misspelled one would look redundant.
+    // Check before adding the default glob, which would make a misspelled `glob` key look redundant.
     check(options, 'options', this.context.stream);
     return { ...options, glob: options.glob ?? this.events.globs };
   }
 
-  /** A glob lets only such events through. */
+  /** The cast is safe because the glob filters out all other event types. */
   private formOf<Glob extends string>(): EventForm<EventAt<Schemas, Glob>, InputAt<Schemas>> {
     return this.events as unknown as EventForm<EventAt<Schemas, Glob>, InputAt<Schemas>>;
   }

@@ -22,7 +22,7 @@ export class TypedEvents<Out> implements AsyncIterable<Out>, AsyncIterator<Out, 
     try {
       return { done: false, value: this.form.decode(next.value) };
     } catch (error) {
-      // A loop does not end what has failed.
+      // `for await` does not call `return` after `next` throws, so close the read here.
       await this.events.return();
       throw error;
     }
