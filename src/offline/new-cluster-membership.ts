@@ -29,14 +29,14 @@ import {
   tailAfter,
 } from '../wire/index.js';
 
-/** A stopped node's folder. */
+/** A stopped node's directory and identity. */
 export interface StoppedFolder {
   readonly path: string;
   readonly identity: NodeIdentity;
   readonly disk: Disk;
 }
 
-/** Opens and verifies all groups as a start does. */
+/** Opens and verifies all Raft groups, as startup does. */
 export async function openFolder(
   { path, identity, disk }: StoppedFolder,
   segmentBytes?: number,
@@ -46,22 +46,21 @@ export async function openFolder(
   return await openStorage({ directory, clock: systemClock, machines: MACHINES, disk, ...size });
 }
 
-/** As the only member of its cluster. */
+/** Returns a configuration with this replica as its only member. */
 export function aloneWith(seat: ReplicaSeat): Membership {
   return { voters: [seat.actor], outgoing: [], learners: [], members: [replicaSeat(seat, seat.replica)] };
 }
 
-/** The cluster that a node begins alone; its members and streams, until its own log says otherwise. */
+/** Identifies the new single-node cluster that a recovery, repair or restore creates. */
 export interface NewCluster {
   readonly clusterId: string;
-  /** The incarnation that each group has from now on. */
+  /** The new incarnation of each Raft group. */
   readonly incarnations: ReadonlyMap<GroupId, string>;
 }
 
 /**
- * Appends to each log of a stopped node a membership of this node alone, in a
- * term of its own, unless it is there. What stands before it counts as committed
- * from then on, because nobody is left to say otherwise.
+ * Appends a configuration with only this node to each of a stopped node's logs, in a new term, unless the log already
+ * has it. All earlier records then count as committed, because no other voter remains.
  */
 export async function beginNewCluster(folder: StoppedFolder, cluster: NewCluster): Promise<void> {
   const { identity } = folder;
@@ -75,7 +74,7 @@ export async function beginNewCluster(folder: StoppedFolder, cluster: NewCluster
         continue;
       }
       if (group === CLUSTER_GROUP && identity.migration !== undefined && tail.index === 0) {
-        // The majority was lost before the migration could fill group 0. The node announces its address at start.
+        // The majority was lost before the migration could fill group 0. The node announces its address at startup.
         const alone = {
           ...aloneWith(identity),
           members: [{ actor: identity.actor, instance: identity.instance, address: '' }],
@@ -97,8 +96,8 @@ export async function beginNewCluster(folder: StoppedFolder, cluster: NewCluster
 }
 
 /**
- * The membership comes last: where it is in the log, all that belongs to it is. `before`: the cluster's state, for its
- * group only.
+ * Returns the records that start the new cluster. The configuration comes last, so its presence implies that the others
+ * were written. `before` is the cluster state, and is given only for group 0.
  */
 function recordsOf(
   before: ClusterState | undefined,
@@ -112,14 +111,14 @@ function recordsOf(
     const unsealed = { kind, term: newTerm, eventCount: 0, payloadBytes: body.byteLength };
     records.push(sealRecord(tailAfterAll(tail, records), unsealed, (payload) => payload.set(body)));
   };
-  // Without a first record there is nothing to replace: the node founds its cluster when it starts.
+  // If the cluster was never founded, there is nothing to replace. The node founds it at startup.
   if (before !== undefined && before.clusterId !== '')
     append('cluster', encodeContent(foundingOf(before, seat, cluster)));
   append('configuration', encodeMembership(aloneWith(seat)));
   return records;
 }
 
-/** The cluster's state as all of a log says it, whether that is known to be committed or not. */
+/** Returns the cluster state after applying the whole log, including records not known to be committed. */
 export async function clusterStateIn(log: GroupLog): Promise<ClusterState> {
   const { state, tail } = log.recovered;
   const machine = ClusterMachine.decode(state);
@@ -127,7 +126,7 @@ export async function clusterStateIn(log: GroupLog): Promise<ClusterState> {
   return machine.state;
 }
 
-/** Those behind `after`, up to `to`. */
+/** Yields the records after `after`, up to and including `to`. */
 export async function* recordsBetween(log: GroupLog, after: LogIndex, to: LogIndex): AsyncGenerator<LogRecord> {
   for (let last = after; last < to; ) {
     const records = await log.read(logIndex(last + 1), to, LIMITS.readChunkBytes);
@@ -136,17 +135,17 @@ export async function* recordsBetween(log: GroupLog, after: LogIndex, to: LogInd
   }
 }
 
-/** The streams that the node holds stay; nobody is left that has the others. */
+/** Returns the content of the new cluster's founding record. Streams without a surviving replica are dropped. */
 export function foundingOf(
   state: ClusterState,
   { actor, instance }: Seat,
   { clusterId, incarnations }: NewCluster,
 ): Founding {
-  // At its old address: where it is started elsewhere, it says so itself.
+  // Keep the old address. If the node starts with another one, it announces that.
   const { address = '' } = state.members.find((each) => sameSeat(each, { actor, instance })) ?? {};
   const streams = state.streams.flatMap((entry) => {
     const incarnation = incarnations.get(entry.group);
-    // What was being restored is not known to be whole.
+    // A stream that was still being restored may be incomplete.
     if (incarnation === undefined || entry.restoredBy !== undefined) return [];
     const { placement, ...stream } = { ...entry, incarnation };
     return placement === undefined
@@ -174,7 +173,7 @@ export function isMember({ members }: Membership, { instance }: NodeIdentity): b
   return members.some((member) => member.instance === instance);
 }
 
-/** A rebuilt replica has a new replica id, so a configuration from before the rebuild does not name it. */
+/** A rebuilt replica has a new replica id, so a configuration from before the rebuild does not include it. */
 function isOnlyMember(membership: Membership, seat: ReplicaSeat): boolean {
   const isSelf = (member: ReplicaSeat): boolean => sameSeat(member, seat) && member.replica === seat.replica;
   return membership.members.length === 1 && membership.members.every(isSelf) && isVoter(membership, seat.actor);

@@ -12,7 +12,7 @@ import { withSources } from './salvage/replica-folder.js';
 import { isLossless, type StreamLoss } from './salvage/stream-loss.js';
 
 export interface RepairOptions extends NodeOnDisk {
-  /** Further places to search for the node's data, such as quarantined folders that were moved elsewhere. */
+  /** Additional paths to search for the node's data, such as quarantine directories that were moved elsewhere. */
   readonly from?: readonly string[] | undefined;
   /** Report what a repair would do without changing anything. */
   readonly dryRun?: boolean | undefined;
@@ -24,7 +24,7 @@ export interface Repair {
   readonly found: 'intact' | 'corrupt' | 'interrupted';
   /** The affected streams. Each gets a new incarnation. */
   readonly streams: readonly { readonly stream: string; readonly lastCounter: number; readonly loss: StreamLoss }[];
-  /** Streams of which nothing is left. The repair deletes them. */
+  /** Streams with no remaining data. The repair deletes them. */
   readonly lostStreams: readonly string[];
   /** False if changes to the list of streams or to the accounts may be lost. */
   readonly isCatalogueComplete: boolean;

@@ -5,12 +5,12 @@ import { type BackupFolder, tailOf } from './backup-folder.js';
 
 /** The last event or time to restore. */
 export type RestorePoint =
-  /** Through the batch that holds this event. */
+  /** Restores through the batch that contains this event. */
   | { readonly kind: 'event'; readonly counter: number; readonly id?: EventId | undefined }
-  /** Up to the first batch with a later time; times need not rise from one to the next. */
+  /** Stops before the first batch with a later timestamp. Batch timestamps are not necessarily increasing. */
   | { readonly kind: 'time'; readonly utcMs: number };
 
-/** Where the point is an event, it must be one of the backup's. */
+/** Throws INVALID_ARGUMENT if the restore point is an event that the backup does not contain. */
 export function requireWithin(backup: BackupFolder, point: RestorePoint | undefined): void {
   if (point?.kind !== 'event') return;
   const { begin } = backup.requireManifest();
@@ -20,7 +20,7 @@ export function requireWithin(backup: BackupFolder, point: RestorePoint | undefi
   throw new FlotillaError('INVALID_ARGUMENT', `the backup has no event ${point.counter}: ${held}`);
 }
 
-/** The records of a backup up to a point, in groups of which each is worth a write. */
+/** Yields a backup's records up to the restore point, in chunks sized for one write. */
 export async function* recordsThrough(
   backup: BackupFolder,
   point: RestorePoint | undefined,
@@ -39,7 +39,7 @@ export async function* recordsThrough(
         bytes += kept.bytes.byteLength;
       }
       if (cut !== undefined) {
-        // A time before all that there is was hardly meant.
+        // A time before the first event is almost certainly a mistake.
         if (tail.nextCounter === begin.nextCounter)
           throw new FlotillaError('INVALID_ARGUMENT', 'the backup has no event at or before that time');
         yield waiting;
@@ -55,9 +55,9 @@ export async function* recordsThrough(
 }
 
 /**
- * What is kept of the record in which the point lies: all of it, the batches
- * before the point, sealed anew, or nothing. Undefined where the point lies
- * behind the record, which is kept whole then. `before` is what it follows.
+ * If the restore point is in this record, returns the part to keep: the whole record, a resealed record with the
+ * batches up to that point, or nothing. Returns undefined if the point is later, so the record is kept unchanged.
+ * `before` is the log position before the record.
  */
 function cutRecord(
   record: LogRecord,

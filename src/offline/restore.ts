@@ -28,7 +28,7 @@ import { aloneWith, beginNewCluster, openFolder, type StoppedFolder, tailAfterAl
 import { type RestorePoint, recordsThrough, requireWithin } from './restore-point.js';
 
 export interface RestoreOptions {
-  /** A backup of one stream, or of all that a cluster has. */
+  /** The backup of one stream or of a whole cluster. */
   readonly backupDirectory: string;
   readonly dataDir: string;
   readonly actor: number;
@@ -66,9 +66,9 @@ export interface RestoredLog {
   readonly lastCounter: number;
 }
 
-/** Where a backup goes in the new cluster. */
+/** A stream backup and its destination in the new cluster. */
 interface Source {
-  /** How many replicas it is to get. */
+  /** The desired number of replicas. */
   readonly wanted: number;
   readonly initialSettings: InitialSettings | undefined;
   readonly backup: BackupFolder;
@@ -117,7 +117,8 @@ export async function restoreFrom(options: RestoreOptions): Promise<Restored> {
   if (lock === undefined)
     throw new FlotillaError('INVALID_ARGUMENT', `actor ${actor} is being restored in ${parent} by another process`);
   try {
-    // An older release that backs up a newer node cannot tell which version the data requires.
+    // Use the newest format, because an older release that backs up a newer node cannot determine which version the
+    // data requires.
     const folder = { path, identity: { ...newIdentity(actor), format: NEWEST_GUARD_FORMAT, clusterId }, disk };
     const streams = await fill(folder, contents, options).finally(() => lock.release());
     await disk.rename(path, directory);
@@ -130,7 +131,7 @@ export async function restoreFrom(options: RestoreOptions): Promise<Restored> {
       ...deprecatedRestoredFields(streams),
     };
   } catch (error) {
-    // What can't be removed now is made anew by the next restore.
+    // If the removal fails, the next restore recreates the contents.
     await disk.remove(path).catch(() => undefined);
     throw error;
   }
@@ -198,7 +199,7 @@ async function found(
       return id === DEFAULT_GROUP ? entry : { ...entry, placement: { wanted, ...alone } };
     })
     .sort((a, b) => a.group - b.group);
-  // Where the node is started, it says so itself.
+  // The node announces its real address when it starts.
   const founding: Founding = { clusterId, members: [{ actor, instance, address }], streams };
   const records: LogRecord[] = [];
   const append = (kind: RecordKind, content: object): void => {

@@ -4,7 +4,7 @@ import { databasePath, SegmentContents } from '../storage/segment/index.js';
 import { follows, type LogRecord, type LogTail, openRecord, tailAfter } from '../wire/index.js';
 import { withDatabase } from './held-node.js';
 
-/** Records of a segment that are not what was written. */
+/** A range of corrupt or missing records in a segment. */
 export interface RecordDamage {
   readonly from: LogIndex;
   readonly to: LogIndex;
@@ -12,17 +12,17 @@ export interface RecordDamage {
 }
 
 /**
- * Reads a segment record by record and notes all that is wrong with it, where a
- * start stops at the first: it is for people who want to know how much is left.
+ * Reads a segment record by record and collects all corruption, so that an operator can see how much data is left.
+ * Startup, in contrast, stops at the first error.
  */
 export class SegmentScan {
   readonly damages: RecordDamage[] = [];
   records = 0;
   bytes = 0;
-  /** Of the unbroken chain from the segment's begin. */
+  /** The summary of the unbroken chain of records from the start of the segment. */
   readonly contents: SegmentContents;
   private next: LogIndex;
-  /** What the next record builds on; undefined behind damage. */
+  /** The position that the next record must continue. Undefined after a corrupt record. */
   private tail: LogTail | undefined;
   private readonly visit: (record: LogRecord) => void;
 
@@ -33,12 +33,12 @@ export class SegmentScan {
     this.visit = visit;
   }
 
-  /** The last record there is. */
+  /** The index of the last record found. */
   get lastIndex(): LogIndex {
     return logIndex(this.next - 1);
   }
 
-  /** Rejects where the segment's database can't be opened. */
+  /** Rejects if the segment's database cannot be opened. */
   async run(directory: string, scratchPath: string): Promise<void> {
     await withDatabase(databasePath(directory), scratchPath, async (scan) => {
       try {
@@ -53,7 +53,7 @@ export class SegmentScan {
     });
   }
 
-  /** The segment is known to reach up to `index`. */
+  /** Reports records as missing if the segment does not reach `index`. */
   requireThrough(index: LogIndex): void {
     if (this.lastIndex < index) this.note(this.next, index, 'missing');
   }
@@ -82,7 +82,7 @@ export class SegmentScan {
       if (record.index === index) return record;
       this.note(index, index, `found record ${record.index} instead`);
     } catch (error) {
-      // A newer version's record is no damage, but nothing that this version can say anything of.
+      // A record from a newer release is not corrupt, but this release cannot verify it.
       if (error instanceof FlotillaError && error.code !== 'DATA_LOSS') throw error;
       rethrowEnvironmentFailure(error);
       this.note(index, index, 'damaged');

@@ -20,7 +20,7 @@ export interface Damage {
   /** The affected records, if any. */
   readonly records?: { readonly from: LogIndex; readonly to: LogIndex };
   readonly what: string;
-  /** What to do about it. */
+  /** How the corruption can be repaired. */
   readonly remedy: Remedy;
 }
 
@@ -44,7 +44,7 @@ export interface VerifiedGroup {
 /** Called periodically with the progress. */
 export type OnProgress = (progress: { readonly file: string; readonly records: number }) => void;
 
-/** Checks everything that one group has on disk; see {@link verifyNode}. */
+/** Verifies all files of one Raft group. See {@link verifyNode}. */
 export class GroupVerification {
   private readonly view: GroupView;
   private readonly scratchPath: string;
@@ -87,7 +87,7 @@ export class GroupVerification {
         this.damaged(path, `slot ${slot} of two is corrupt; the other one is valid`, 'start');
   }
 
-  /** Without what is opened ahead, or given up and not yet removed. */
+  /** Returns the segments of the log, excluding one created in advance and any that are waiting for deletion. */
   private segmentsInForce(): FoundSegment[] {
     const { view } = this;
     const found = view.segments;
@@ -114,7 +114,7 @@ export class GroupVerification {
     return used.slice(Math.max(first, 0));
   }
 
-  /** Resolves with what the log ends with as of this segment; undefined where that can't be said. */
+  /** Returns the log's tail at the end of this segment, or undefined if it is unknown. */
   private async verifySegment(
     segment: FoundSegment,
     before: LogTail | undefined,
@@ -131,7 +131,7 @@ export class GroupVerification {
     const scan = await this.scan(directory, header.content, remedy);
     const footer = this.footerOf(segment, next !== undefined);
     const end = footer?.tail ?? (next && contentOf(next.header)?.before);
-    // A footer on the youngest is left by a crash, and all that it names was there before.
+    // A footer on the last segment is left over from a crash. All records that it covers must still exist.
     if (end !== undefined) scan.requireThrough(end.index);
     else if (next === undefined && this.marker !== undefined) scan.requireThrough(this.marker.index);
     for (const { from, to, what } of scan.damages)
@@ -142,7 +142,7 @@ export class GroupVerification {
   }
 
   private checkCheckpoint({ directory, checkpoint, isFirst }: FoundSegment): void {
-    // The state that a log begins with is nowhere else.
+    // The first checkpoint cannot be rebuilt locally.
     if (checkpoint.kind === 'damaged')
       this.damaged(checkpointPath(directory), messageOf(checkpoint.why), isFirst ? 'replace' : 'start');
   }

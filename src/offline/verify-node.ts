@@ -122,7 +122,7 @@ async function quarantinedIn(groupsPath: string, names: readonly string[]): Prom
   }));
 }
 
-/** Resolves with the node's identity where that can be read. */
+/** Returns the node's identity, if it is readable. */
 async function verifyNodeFiles(
   path: string,
   actor: ActorId,
@@ -144,12 +144,12 @@ async function verifyNodeFiles(
   const groupsPath = groupsPathOf(path);
   for (const name of (await listIfPresent(nodeDisk, groupsPath)) ?? [])
     await new Tombstones(nodeDisk, groupsPath, identity).load([name]).catch(note(join(groupsPath, name), 'replace'));
-  // Made anew from the log and from the next hellos.
+  // The node recreates this file from the log and from subsequent handshakes.
   await readKnownMembers(nodeDisk, path).catch(note(join(path, 'known-members'), 'start'));
   return identity;
 }
 
-/** Resolves with its records, where they can be relied on. */
+/** Returns the journal's records, or none if it is corrupt. */
 async function verifyJournal(
   groupsPath: string,
   identity: NodeIdentity | undefined,

@@ -18,15 +18,15 @@ import { assess, NO_LOSS, type StreamLoss } from '../salvage/stream-loss.js';
 import { logOf, type Survey, surveyCluster } from '../salvage/survey.js';
 import { GroupVerification } from '../verify-group.js';
 
-/** The best surviving data for a node that is to continue alone. */
+/** The best surviving data for a node that will continue as the only member. */
 export interface Inventory {
   readonly sources: Sources;
   /** The node's own `groups/`. */
   readonly home: ReplicaFolder;
   readonly survey: Survey;
-  /** The node's own group 0 is intact, is the most advanced one, and lists every stream. */
+  /** Whether the node's own group 0 is intact, is the most up-to-date copy and lists every stream. */
   readonly isCatalogueInPlace: boolean;
-  /** The journal and the tombstones are intact, and no files of a deleted replica have reappeared. */
+  /** Whether the journal and the tombstones are intact, and no files of a deleted replica have reappeared. */
   readonly areSharedFilesIntact: boolean;
   readonly streams: readonly InventoryStream[];
   readonly lostStreams: readonly LostStream[];
@@ -34,9 +34,9 @@ export interface Inventory {
 
 export interface InventoryStream {
   readonly entry: CatalogueEntry;
-  /** The directory of the most advanced replica. Empty if `default` has none. */
+  /** The directory of the most up-to-date replica. Empty if `default` has none. */
   readonly source: string;
-  /** That replica is the node's own and is intact, so it need not be copied. */
+  /** Whether that replica is the node's own and is intact, so that it need not be copied. */
   readonly isInPlace: boolean;
   readonly last: Pick<LogTail, 'index' | 'term'>;
   readonly commitIndex: number;
@@ -47,7 +47,7 @@ export interface InventoryStream {
 
 export interface LostStream {
   readonly stream: string;
-  /** The members assigned a replica. */
+  /** The members that were assigned a replica. */
   readonly actorIds: readonly number[];
 }
 

@@ -24,7 +24,7 @@ import { installStaged, stage } from './staging.js';
  * A recovery or repair turns a node into the only member of its cluster:
  *
  * 1. Stage the replicas that must be copied or rebuilt. The node's data is still unchanged.
- * 2. Write the plan. From here on, the node refuses to start until the plan is complete.
+ * 2. Write the plan. After this, the node refuses to start until the plan is complete.
  * 3. Install the staged replicas, and keep the replaced files in `replaced-N/`.
  * 4. Write the new incarnations into the markers and segment headers.
  * 5. Append a configuration with only this node to each log, which commits all earlier records.
@@ -59,18 +59,21 @@ export async function completePlan(node: StoppedFolder, { clusterId, groups }: N
   // The staged journal has no boot stamp.
   const { trackedBoot: __, ...untracked } = node.identity;
   await beginNewCluster({ ...node, identity: untracked }, { clusterId, incarnations });
-  // The replicas may come from survivors that saw a version activated which this node missed.
+  // The replicas may come from survivors that saw the activation of a cluster version that this node missed.
   const { promised: _, ...identity } = { ...node.identity, clusterId, format: NEWEST_GUARD_FORMAT };
   await writeIdentity(node.path, identity, node.disk);
   await removePlan(node.disk, node.path);
 }
 
-/** Does not open the log, because after an interruption its segments have two incarnations. */
+/**
+ * Writes the new incarnation without opening the log, because after an interruption its segments have mixed
+ * incarnations.
+ */
 async function renewIncarnation({ path, disk }: StoppedFolder, group: GroupId, incarnation: string): Promise<void> {
   const folder = join(groupsPathOf(path), String(group));
   const marker = await TwoSlotFile.open<Marker>(disk, markerPath(folder));
   await marker.writeBoth({ ...marker.current, incarnation }).finally(() => marker.close());
-  // A crash during a snapshot or a segment repair leaves further folders of segments, which startup may install.
+  // A crash during a snapshot or a segment repair leaves extra `segments*` directories, which startup may install.
   const paths = (await disk.list(folder)).map((name) => join(folder, name));
   for (const segments of paths.filter((each) => each.startsWith(segmentsPath(folder)))) {
     for (const sequence of (await disk.list(segments)).flatMap((name) => segmentSequenceOf(name) ?? [])) {

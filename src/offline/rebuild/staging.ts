@@ -20,14 +20,14 @@ const REPLACED_PREFIX = 'replaced-';
 const stagingPathOf = (nodePath: string): string => join(nodePath, 'recovery-staged');
 const swapPathOf = (nodePath: string): string => join(stagingPathOf(nodePath), 'swap');
 
-/** The entries of `groups/` that must move to `folder` before the staged ones take their place. */
+/** The entries of `groups/` that must move to `folder` before the staged ones replace them. */
 interface Swap {
   readonly names: readonly string[];
   readonly folder: string;
 }
 
 /**
- * Builds the replicas that cannot stay in place, and a journal for the others, beside the node's data. Returns the
+ * Builds the replicas that cannot stay in place, and a journal for the others, in a staging directory. Returns the
  * directory that will receive the replaced files, or undefined if nothing needs replacing.
  */
 export async function stage(
@@ -110,7 +110,7 @@ async function copyLog(storage: LevelStorage, group: GroupId, incarnation: strin
   await storage.persist([{ group, records }]);
 }
 
-/** Only the state of group 0 matters, so it restarts from a snapshot. */
+/** Only the state of group 0 matters, not its history, so it is rebuilt from a snapshot. */
 async function buildCatalogue(
   storage: LevelStorage,
   { identity }: StoppedFolder,

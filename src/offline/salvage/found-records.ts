@@ -5,7 +5,7 @@ import { traitsOf } from '../../machine/index.js';
 import { piecesOfDatabase } from '../../storage/level/index.js';
 import { follows, type LogRecord, openRecord, RECORD_HEADER_BYTES, tailAfter } from '../../wire/index.js';
 
-/** If the record is not intact, its headers are consistent but a batch body is corrupt. */
+/** A record found during salvage. If it is not intact, its headers are consistent but a batch body is corrupt. */
 export interface FoundRecord {
   readonly record: LogRecord;
   readonly isIntact: boolean;
@@ -46,7 +46,7 @@ export async function recordsInDatabase(path: string, first: number, last: numbe
       }
     }
   }
-  // A truncated record stays visible if its replacement is unreadable. The next record then exposes it.
+  // A truncated record stays visible if its replacement is unreadable. The next record then shows that it is stale.
   for (const [index, found] of [...records].sort(([left], [right]) => right - left)) {
     const next = records.get(index + 1);
     if (next?.isIntact && next.record.term > found.record.term && !continues(found, next)) records.delete(index);
@@ -72,7 +72,7 @@ function* recordsIn(content: Uint8Array, first: number, last: number): Generator
   }
 }
 
-/** The length of the record that may start here, judging by its fixed bytes. */
+/** Returns the length of the record at this offset, or undefined if the fixed header bytes do not match. */
 function lengthAt(content: Uint8Array, at: number): number | undefined {
   if (at + RECORD_HEADER_BYTES > content.byteLength) return undefined;
   if (content[at] !== 1 || content[at + 2] !== 0 || content[at + 3] !== 0) return undefined;
@@ -80,7 +80,7 @@ function lengthAt(content: Uint8Array, at: number): number | undefined {
   return at + length <= content.byteLength ? length : undefined;
 }
 
-/** The batches of an events record, if their lengths and counters agree with its envelope. */
+/** Returns the batches of an events record, if their lengths and counters agree with its envelope. */
 function consistentBatches(bytes: Uint8Array): StoredBatch[] | undefined {
   if (bytes[1] !== traitsOf('events').code) return undefined;
   const view = viewOf(bytes);

@@ -3,10 +3,10 @@ import { BATCH_HEADER_BYTES, type BatchHeader, NO_PRODUCER, writeBatchHeader } f
 import { batchesOf, type LogRecord, type LogTail, packBody, sealRecord } from '../../wire/index.js';
 import { hasIntactBody } from './found-records.js';
 
-/** Counters have no gaps, so an empty event in this system namespace takes the place of each lost event. */
+/** Counters have no gaps, so each lost event is replaced with an empty event in this system namespace. */
 export const LOST_NAMESPACE = '/$lost';
 
-/** A record that stands in for an unreadable one, with `count` placeholder events. */
+/** Returns a record with `count` placeholder events, to replace an unreadable one. */
 export function placeholderRecord(tail: LogTail, term: LogTail['term'], count: number, actor: ActorId): LogRecord {
   const batches: Uint8Array[] = [];
   for (let done = 0; done < count; done += LIMITS.eventsPerBatch) {
@@ -20,8 +20,9 @@ export function placeholderRecord(tail: LogTail, term: LogTail['term'], count: n
 }
 
 /**
- * Replaces the corrupt batches of a record. They keep their producer stamps, so that sequences stay unbroken. Group
- * progress and schedule updates have no checksum of their own and are dropped, which can cause redeliveries.
+ * Replaces the corrupt batches of a record with placeholders. They keep their producer stamps, so that sequences have
+ * no gaps. Consumer group progress and schedule updates have no separate checksum and are dropped, which can cause
+ * redeliveries.
  */
 export function withPlaceholders(tail: LogTail, record: LogRecord): LogRecord {
   const batches = batchesOf(record).map((batch) =>

@@ -21,7 +21,7 @@ interface PlacedSegment {
   readonly footer: ContentsSummary | undefined;
 }
 
-/** Where a log starts. The state is absent at index 0, and if its checkpoint is corrupt. */
+/** The start of a log. The state is absent at index 0, or if its checkpoint is corrupt. */
 export interface LogStart {
   readonly before: LogTail;
   readonly state: Uint8Array | undefined;
@@ -30,11 +30,11 @@ export interface LogStart {
 /** No log has this many records, so a higher number in a corrupt file is not an index. */
 const INDEX_MAX = 2 ** 40;
 
-/** One stored replica in any state of corruption. It is never modified, and one segment at a time is held in memory. */
+/** Reads one stored replica, however corrupt it is. Never modifies it, and holds one segment at a time in memory. */
 export class ReplicaCopy {
   readonly folder: ReplicaFolder;
   readonly view: GroupView;
-  /** After the last readable record. */
+  /** The position of the last readable record. */
   tail: LogTail = EMPTY_LOG_TAIL;
   /** The latest readable configuration. */
   membership: Membership | undefined;
@@ -71,7 +71,7 @@ export class ReplicaCopy {
     return contentOf(this.view.marker.newest)?.commitIndex ?? 0;
   }
 
-  /** Whether this is the replacement of a quarantined replica, and has yet to catch up. */
+  /** Whether this replica replaces a quarantined one and has not caught up yet. */
   get isReplacement(): boolean {
     return this.folder.path.endsWith('groups') && this.folder.names.includes(`${this.view.group}.quarantined`);
   }
@@ -108,11 +108,11 @@ export class ReplicaCopy {
     const last = this.segments[at + 1]?.before.index ?? INDEX_MAX;
     const records = await recordsInDatabase(databasePath(segment.directory), segment.before.index + 1, last);
     const marker = contentOf(this.view.marker.newest) ?? EMPTY_LOG_TAIL;
-    // These were truncated, and their replacement is unreadable.
+    // Drop records that were truncated, but whose replacement is unreadable.
     for (const [index, { record }] of records)
       if (index >= marker.index && record.term < marker.term) records.delete(index);
     const { before, footer } = segment;
-    // So were these, but the database is a copy from before the truncation.
+    // Also drop truncated records that remain because the database is a copy from before the truncation.
     if (footer !== undefined && isSamePlace(footer.tail, this.segments[at + 1]?.before))
       for (const [index, { record, isIntact }] of records)
         if (isIntact && record.term !== termAt(index, before, footer.termStarts)) records.delete(index);
@@ -121,7 +121,7 @@ export class ReplicaCopy {
   }
 }
 
-/** Undefined if no segment header is readable. */
+/** Returns undefined if no segment header is readable. */
 export function incarnationIn({ segments = [] }: GroupView): string | undefined {
   return segments.flatMap(({ header }) => contentOf(header) ?? [])[0]?.incarnation;
 }

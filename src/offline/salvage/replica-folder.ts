@@ -15,16 +15,16 @@ import { readJournal, readJournalRemains } from '../../storage/log/index.js';
 import { withHeldNode } from '../held-node.js';
 import { examineRecord, type FoundRecord } from './found-records.js';
 
-/** A folder of replicas with their journal: a node's `groups/`, or one of its `damaged-N/`. */
+/** A directory of replicas with their journal: a node's `groups/`, or one of its `damaged-N/`. */
 export interface ReplicaFolder {
   readonly path: string;
   readonly names: readonly string[];
   readonly journaled: ReadonlyMap<GroupId, readonly FoundRecord[]>;
-  /** `corrupt`: every affected record is known. `incomplete`: any group may have lost records. */
+  /** With `corrupt`, all affected records are known. With `incomplete`, any Raft group may have lost records. */
   readonly journal: 'intact' | 'corrupt' | 'incomplete';
 }
 
-/** The places to search for replicas. The first folder is the `groups/` of the node that was named. */
+/** The directories to search for replicas. The first is the target node's `groups/`. */
 export interface Sources {
   readonly clusterId: string | undefined;
   readonly folders: readonly ReplicaFolder[];
@@ -45,7 +45,7 @@ export async function openReplicaFolder(path: string): Promise<ReplicaFolder> {
   let { frames, isComplete } = await readJournalRemains(nodeDisk, path, boots);
   for (const { entries, isIntact } of frames) {
     const found = entries.map(({ bytes }) => examineRecord(bytes));
-    // Unless a corrupt record explains the frame's checksum, one of its group ids may be wrong.
+    // Unless a corrupt record explains the frame's checksum mismatch, one of its Raft group ids may be wrong.
     const areIdsTrusted = isIntact || found.some((each) => each?.isIntact !== true);
     if (!areIdsTrusted || (!isIntact && found.includes(undefined))) isComplete = false;
     for (const [at, { group, bytes }] of entries.entries()) {
@@ -60,8 +60,8 @@ export async function openReplicaFolder(path: string): Promise<ReplicaFolder> {
 }
 
 /**
- * Runs `action` on the current and quarantined replicas of a node, of the other nodes of its cluster in the same data
- * directory, and of `from`. The caller holds the first node's lock; this function takes the others.
+ * Runs `action` on the current and quarantined replicas of a node, of other cluster members in the same data directory,
+ * and of the paths in `from`. The caller must hold the first node's lock. This function locks the others.
  */
 export async function withSources<Result>(
   nodePath: string,

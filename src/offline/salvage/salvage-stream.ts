@@ -15,7 +15,7 @@ import { logOf, surveyCluster } from './survey.js';
 export interface SalvageOptions extends StoppedNodeAddress {
   /** The stream's name, or its Raft group id. */
   readonly stream: string | number;
-  /** Further data directories of stopped nodes, or folders of quarantined replicas. */
+  /** Additional data directories of stopped nodes, or directories of quarantined replicas. */
   readonly from?: readonly string[] | undefined;
   /** A new or empty directory in which to write the stream as a backup. */
   readonly backupDirectory?: string | undefined;
@@ -25,7 +25,7 @@ export interface SalvageOptions extends StoppedNodeAddress {
 
 export interface SalvagedStream {
   readonly stream: string;
-  /** The directory of the most advanced replica. */
+  /** The directory of the most up-to-date replica. */
   readonly source: string;
   readonly firstCounter: number;
   readonly lastCounter: number;
@@ -35,8 +35,8 @@ export interface SalvagedStream {
 }
 
 /**
- * Reads every readable event of a stream from a stopped node's current and quarantined replicas, and reports which
- * are missing. It changes nothing in the node's directory. Rejects with NOT_FOUND if there is no replica.
+ * Reads every readable event of a stream from a stopped node's current and quarantined replicas, and reports which are
+ * missing. It changes nothing in the node's directory. Rejects with NOT_FOUND if there is no replica.
  *
  * @example
  * const { loss } = await salvageStream({ dataDir: './data', actor: 1, stream: 'orders', backupDirectory: './saved' });

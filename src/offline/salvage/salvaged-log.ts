@@ -6,15 +6,15 @@ import { type FoundRecord, hasIntactBody } from './found-records.js';
 import { placeholderRecord, resealed, withPlaceholders } from './placeholders.js';
 import type { LogStart, ReplicaCopy } from './replica-copy.js';
 
-/** A record of the salvaged log, and what was lost at its index. */
+/** A record of the salvaged log, with the events lost at its index. */
 export interface SalvagedRecord {
   readonly record: LogRecord;
   readonly missing: readonly CounterRange[];
-  /** Something other than events may be lost. */
+  /** Whether data other than events may have been lost. */
   readonly isUnreadable: boolean;
 }
 
-/** The most complete log of one Raft group: its most advanced replica, with gaps filled from the other replicas. */
+/** The most complete log of one Raft group: its most up-to-date replica, with gaps filled from the other replicas. */
 export class SalvagedLog {
   readonly best: ReplicaCopy;
   readonly start: LogStart;
@@ -26,7 +26,7 @@ export class SalvagedLog {
     this.start = start;
   }
 
-  /** Compares logs as a Raft election does. Of equal copies, the earlier one wins. */
+  /** Picks the best copy by comparing logs as a Raft election does. In a tie, the first copy wins. */
   static async of(copies: readonly ReplicaCopy[]): Promise<SalvagedLog | undefined> {
     const [best, ...others] = copies.toSorted(
       (a, b) =>
@@ -46,14 +46,16 @@ export class SalvagedLog {
     return lacksState(this.start);
   }
 
-  /** An unbroken chain of records with their original indexes and counters. Placeholders fill the remaining gaps. */
+  /**
+   * Yields an unbroken chain of records with their original indexes and counters. Placeholders fill the remaining gaps.
+   */
   async *records(): AsyncGenerator<SalvagedRecord, void, undefined> {
-    // The two differ in their checksums from the first placeholder on.
+    // The original and the salvaged tail have different checksums after the first placeholder.
     let [original, tail] = [this.start.before, this.start.before];
     let actor = actorId(1);
     function* fillUntil(index: number, nextCounter: number): Generator<SalvagedRecord> {
       while (tail.index < index) {
-        // Placeholders go as late as possible, so that no retention record points past a retained event.
+        // Insert placeholder events as late as possible, so that no retention record points past a retained event.
         const count = Math.max(0, nextCounter - tail.nextCounter - LIMITS.eventsPerBatch * (index - tail.index - 1));
         const record = placeholderRecord(tail, term(Math.max(1, tail.term)), count, actor);
         tail = tailAfter(record);

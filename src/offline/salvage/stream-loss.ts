@@ -4,15 +4,18 @@ import { type CounterRange, joined, StreamMachine, without } from '../../machine
 import type { Checkpoint, LogTail } from '../../wire/index.js';
 import type { SalvagedLog } from './salvaged-log.js';
 
-/** What no surviving replica of a stream can provide. */
+/** The data of a stream that no surviving replica can provide. */
 export interface StreamLoss {
   /** The missing events, as inclusive ranges of the counters in their ids. */
   readonly missing: readonly { readonly firstCounter: number; readonly lastCounter: number }[];
   /** If false, an unknown number of events after the stream's last counter may also be missing. */
   readonly isEndKnown: boolean;
-  /** Log entries of unknown content. Besides events, they may have held changes to settings, groups or producers. */
+  /**
+   * The number of log entries with unknown content. Besides events, they may have held changes to settings, consumer
+   * groups or producers.
+   */
   readonly unreadableEntries: number;
-  /** True if the settings, schemas, channels, groups and webhooks from before the oldest segment are lost. */
+  /** True if the settings, schemas, channels, consumer groups and webhooks from before the oldest segment are lost. */
   readonly isStateLost: boolean;
 }
 
@@ -29,7 +32,7 @@ export function isLossless({ missing, isEndKnown, unreadableEntries, isStateLost
   return missing.length === 0 && isEndKnown && unreadableEntries === 0 && !isStateLost;
 }
 
-/** Reads the whole log. Events that retention had deleted do not count as missing. */
+/** Reads the whole log to determine its losses. Events that retention had deleted do not count as missing. */
 export async function assess(log: SalvagedLog): Promise<Assessment> {
   const { best, start, isStateLost } = log;
   const machine = StreamMachine.decode(stateAtStart(log));
@@ -54,7 +57,10 @@ export async function assess(log: SalvagedLog): Promise<Assessment> {
   };
 }
 
-/** The checkpoint from which a salvaged stream is rebuilt. It has no members: the caller appends a configuration. */
+/**
+ * Returns the checkpoint from which a salvaged stream is rebuilt. It has no members, so the caller must append a
+ * configuration.
+ */
 export function checkpointOf(log: SalvagedLog, incarnation: string): Checkpoint {
   const { before } = log.start;
   const membership = { voters: [], outgoing: [], learners: [], members: [] };
@@ -67,7 +73,10 @@ export function checkpointOf(log: SalvagedLog, incarnation: string): Checkpoint 
   };
 }
 
-/** If the oldest segment is gone, the state must stop offering its events. The state's first line is JSON. */
+/**
+ * Sets the state's first retained event to the start of the salvaged log, in case the oldest segment is lost. The
+ * state's first line is JSON.
+ */
 function beginningAt({ index, nextCounter }: LogTail, state: Uint8Array): Uint8Array {
   const lineEnd = state.includes(0x0a) ? state.indexOf(0x0a) : state.byteLength;
   const line = JSON.parse(Buffer.from(state.subarray(0, lineEnd)).toString()) as object;

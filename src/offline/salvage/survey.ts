@@ -23,7 +23,7 @@ import { SalvagedLog } from './salvaged-log.js';
 /** The cluster's state according to all surviving copies of group 0. */
 export interface Survey {
   readonly log: SalvagedLog | undefined;
-  /** Its catalogue also lists `default`, and replicas whose entry was lost, as `recovered-GROUP`. */
+  /** Its catalogue always lists `default`. Replicas whose entry was lost are listed as `recovered-GROUP`. */
   readonly state: ClusterState;
   readonly hasUnlistedStreams: boolean;
   /** False if changes to streams or accounts may be missing. */
@@ -31,8 +31,8 @@ export interface Survey {
 }
 
 /**
- * Combines the replicas of a Raft group. Quarantined data can predate a recovery, so only one incarnation counts: that
- * of the named node's current replica, or else `expected`.
+ * Combines the replicas of a Raft group. Quarantined data can predate a recovery, so only one incarnation is used: that
+ * of the target node's current replica, or else `expected`.
  */
 export async function logOf({ folders }: Sources, group: GroupId, expected = ''): Promise<SalvagedLog | undefined> {
   const copies: ReplicaCopy[] = [];
@@ -92,7 +92,9 @@ async function replay(log: SalvagedLog, sources: Sources): Promise<{ state: Clus
   return { state: machine.state, hasGaps: hasGaps || machine.appliedIndex < log.best.last.index };
 }
 
-/** Streams are numbered in order of creation, so after a lost record the number must come from the stored replicas. */
+/**
+ * Raft group ids are assigned in order of creation, so after a lost record the id must come from the stored replicas.
+ */
 function preparedFor(
   { payload }: LogRecord,
   { appliedIndex, state }: ClusterMachine,
