@@ -1,9 +1,9 @@
 // Usage: npm run setup && node bench/active-streams.mjs [STREAMS …] (default: 100 500)
-// Three nodes on loopback. So many streams take events at the same time, each by a client of its own, in turn with
-// one stream that takes the same load: see LOADS. That stream has a cluster of its own, because it is slower beside
-// many others, which would flatter them. Prints one JSON object for each pair: events a second of all streams together,
-// the ratio to the one stream, and the nodes' processor time. BENCH_LOADS is a pattern that chooses loads.
-// The clients share their connections, unless BENCH_SHARED is 0.
+// Compares appends to many concurrent streams, each with a separate client, against one stream under the same load (see
+// LOADS). Runs alternate between the two, on three local nodes each. The single stream gets a separate cluster, because
+// it is slower next to many others, which would inflate the ratio. Prints one JSON line per pair: total events per
+// second, the ratio to the single stream, and the nodes' CPU time. BENCH_LOADS is a pattern that selects loads. The
+// clients share their connections unless BENCH_SHARED is 0.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaClient } from '../dist/src/client/index.js';
 import { processorTimeUs, startCluster } from './cluster.mjs';
@@ -21,8 +21,8 @@ const IS_SHARED = process.env.BENCH_SHARED !== '0';
 const BATCH = Array.from({ length: 480 }, () => EVENT);
 
 /**
- * A caller stays with its stream, or sends each call to the next one: then no two events of a stream come together.
- * Only a load with at least as many callers as streams keeps all streams busy at once.
+ * With `stays`, each caller uses one stream. Otherwise calls go to the streams in round-robin order, so no two events
+ * of a stream are batched. All streams are busy at once only if there are at least as many callers as streams.
  */
 const LOADS = {
   '32 batches of 64 KiB': { events: BATCH, inFlight: 32, stays: false },
@@ -32,7 +32,7 @@ const LOADS = {
   '2,000 single events, scattered': { events: [EVENT], inFlight: 2000, stays: false },
 };
 
-/** What a cluster does after its load, such as sealing segments, would slow the other one. */
+/** Waits until a cluster is idle. Its background work, such as sealing segments, would slow down the other cluster. */
 async function untilAtRest(children) {
   for (;;) {
     const beforeUs = processorTimeUs(children);
@@ -72,7 +72,7 @@ try {
           IS_SHARED ? admin.forStream(stream) : new FlotillaClient({ hosts: cluster.hosts, stream }),
         ),
       );
-      // They connect a few at a time, as the programs of a real installation would.
+      // Connect the clients a few at a time, as in a real deployment.
       await Promise.all(clients.slice(-names.length).map((client) => client.produce(EVENT)));
     }
     for (const [name, load] of Object.entries(LOADS).filter(([each]) => CHOSEN.test(each)))

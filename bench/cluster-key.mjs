@@ -1,10 +1,10 @@
-// The key of a secured cluster, for the benchmarks beside this file.
+// Creates the cluster key for benchmarks of a secure cluster.
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { CertificateAuthority, ClusterKey } from '../dist/src/security/index.js';
 
-/** A new key in a scratch file. `ca` and `identity` make a client that may do everything. */
+/** Generates a key in a temporary file. `ca` and `identity` configure a client with full permissions. */
 export async function scratchKey() {
   const folder = await mkdtemp(join(tmpdir(), 'flotilla-bench-key-'));
   const key = ClusterKey.generate();

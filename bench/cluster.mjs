@@ -1,4 +1,4 @@
-// A cluster of the built server, of three nodes or `size`, in a scratch folder, for the benchmarks beside this file.
+// Runs a cluster of the built server in a temporary directory, for the benchmarks. It has three nodes by default.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { openSync, readFileSync } from 'node:fs';
@@ -12,7 +12,7 @@ import { fileURLToPath } from 'node:url';
 
 const COMMAND = fileURLToPath(new URL('../cli/flotilla.cjs', import.meta.url));
 
-/** `ca`: the certificate of its authority, where `serverArguments` give it a key. */
+/** `ca` is the cluster's CA certificate, which is needed if `serverArguments` include a cluster key. */
 export async function startCluster({ portBase = 7200, size = 3, serverArguments = [], ca } = {}) {
   const directory = await mkdtemp(join(tmpdir(), 'flotilla-bench-'));
   const ports = Array.from({ length: size }, (_, offset) => portBase + offset);
@@ -37,7 +37,7 @@ export async function startCluster({ portBase = 7200, size = 3, serverArguments 
     );
   };
   const children = ports.map((_, position) => start(position));
-  // Where a node can't start, another cluster may be ready on its port, and would be measured.
+  // Fail if a node exits. Otherwise another cluster that is listening on its port would be measured.
   const failed = children.map((child, position) =>
     once(child, 'exit').then(() => Promise.reject(new Error(`node ${position + 1} did not start; see ${directory}`))),
   );

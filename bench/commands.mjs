@@ -1,6 +1,7 @@
 // Usage: npm run setup && node bench/commands.mjs [VARIANT...] [--events N] [--seconds S] [--pause S] [--port P]
-// The work of an event-sourced service on three replicas: get an event, load an aggregate, run a command. Each variant
-// fills a new cluster and prints one JSON line per measurement. Without a VARIANT, all of them run; --help lists them.
+// Measures the operations of an event-sourced service on three replicas: getting an event, loading an aggregate and
+// running a command. Each variant fills a new cluster and prints one JSON line per measurement. All variants run by
+// default, and --help lists them.
 import assert from 'node:assert/strict';
 import { createHash, randomInt } from 'node:crypto';
 import { once } from 'node:events';

@@ -19,7 +19,7 @@ const SLICE_BATCHES = 400;
 const AGGREGATE_EVENTS = 20;
 const VARIANTS = {
   bulk: { payload: 'json', namespaces: 10 },
-  // Aggregates that are spread over the whole log, so the index copies their events.
+  // These aggregates are spread over the whole log, so the index copies their events.
   scattered: { payload: 'json' },
   random: { payload: 'random', namespaces: 10, onlyWrites: true },
 };
@@ -40,7 +40,9 @@ async function slice(cluster, { calls, inFlight }, call) {
   return { perSecond, clientCpuUs: (user + system) / done, nodesCpuUs };
 }
 
-/** Medians as [plain, compressed], and the quartiles of the ratio of the rates. One more round warms up. */
+/**
+ * Returns the medians as [plain, compressed], and the quartiles of the rate ratio. An extra first round is a warm-up.
+ */
 async function compare(cluster, sides, terms, call) {
   const pairs = [];
   for (let round = 0; round <= terms.rounds; round++) {
@@ -54,7 +56,7 @@ async function compare(cluster, sides, terms, call) {
   return { ratio: [0.25, 0.5, 0.75].map((share) => quantile(ratios, share)), ...Object.fromEntries(medians) };
 }
 
-/** The TCP payload per event of a client that appends through a proxy, and then reads the same events. */
+/** Measures the TCP payload per event of a client that appends through a proxy and then reads the same events. */
 async function wireBytes(host, { stream, compression, batch }) {
   const sockets = [];
   const proxy = createServer((socket) => {
@@ -82,7 +84,7 @@ async function countRead(client, options) {
   return bytes / 512;
 }
 
-/** The size of one replica of each of the two newest streams, including its index. */
+/** Returns the size of one replica of each of the two newest streams, including its index. */
 function diskBytes(directory) {
   const sizes = [];
   for (const path of readdirSync(directory, { recursive: true })) {

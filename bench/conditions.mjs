@@ -1,9 +1,8 @@
 // Usage: npm run setup && node bench/conditions.mjs [ROUNDS]
-// Conditional appends beside plain ones: three replicas on loopback, one client, and a log of BENCH_EVENTS events (10
-// million) of 128 bytes in a tenth as many namespaces. Slices of single events that are appended plainly, and of others
-// on condition that their namespace was never used, take turns, with 1, 16 and 64 in flight. It prints appends a
-// second, latency and the processor time that the nodes take for one, and the medians of the ratios. One JSON object a
-// line.
+// Compares conditional and plain appends, with three local replicas and one client. The log holds BENCH_EVENTS events
+// (default: 10 million) of 128 bytes, with ten per namespace. Time slices alternate between plain single-event appends
+// and appends that require an unused namespace, with 1, 16 and 64 in flight. Prints JSON lines with appends per second,
+// latency, the nodes' CPU time per append, and the median ratios.
 import { FlotillaClient } from '../dist/src/client/index.js';
 import { processorTimeUs, startCluster } from './cluster.mjs';
 import { print, quantile } from './slices.mjs';
@@ -14,7 +13,7 @@ const NAMESPACES = EVENTS / 10;
 const BATCH_EVENTS = 4000;
 const IN_FLIGHT = [1, 16, 64];
 const SLICE_MS = 1000;
-/** These are not counted: V8 takes some thousand entries of the log to compile what deals with them. */
+/** Warm-up rounds are not counted. V8 needs a few thousand log entries to optimize the hot code. */
 const WARM_UP_ROUNDS = 8;
 const data = Buffer.alloc(128, 65);
 
@@ -26,7 +25,7 @@ async function fill(client) {
       while (sent < EVENTS) {
         const first = sent;
         sent += BATCH_EVENTS;
-        // Each namespace comes again all over the log.
+        // Each namespace recurs throughout the log.
         const namespace = (n) => `/users/${(first + n) % NAMESPACES}`;
         await client.append(Array.from({ length: BATCH_EVENTS }, (_, n) => ({ namespace: namespace(n), data })));
       }

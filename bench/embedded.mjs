@@ -11,7 +11,7 @@ import { startCluster } from './cluster.mjs';
 const option = (value) => ({ type: 'string', default: value });
 const { values } = parseArgs({ options: { rounds: option('30'), loads: option('2000'), port: option('7200') } });
 
-/** Runs the actions in turn, so that they see the same noise, after a warm-up of a fifth of the rounds. */
+/** Alternates between the actions, so that noise affects them equally. An extra fifth of the rounds is a warm-up. */
 async function measure(rounds, actions) {
   const runs = Object.entries(actions).map(([name, action]) => ({ name, action, times: [] }));
   for (let round = -Math.ceil(rounds / 5); round < rounds; round++) {

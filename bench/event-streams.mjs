@@ -1,5 +1,6 @@
-// The readers of http.mjs: follows an URL with so many event streams, tells its parent when all have begun, and ends
-// when all have the event "the end". It parses nothing, because it shares the processors with the nodes.
+// The subscriber process for http.mjs. Opens the given number of SSE connections to a URL, notifies its parent when all
+// are open, and exits when all have received the event "the end". It does not parse events, because it shares the CPUs
+// with the nodes.
 import { once } from 'node:events';
 import { connect } from 'node:net';
 

@@ -1,10 +1,10 @@
 // Usage: npm run setup && node bench/failover.mjs [ROUNDS]
-// Three replicas on loopback under eight writers that await each receipt. So many times (default 20) the leader gets
-// SIGKILL, then as many times SIGTERM, and is started again. One JSON object a line:
-//   nextMs   from the signal to the first receipt of a write that was sent after it
-//   gapMs    the longest time without any receipt, from the signal until the next leader has taken in 200 events
-//   beforeMs the same for the second before the signal: what the machine does to such a figure without any fault
-// The load average stands beside the summary: on a machine that is busy with other things these figures say little.
+// Measures failover on three local replicas, with eight writers that await each receipt. The leader is stopped and
+// restarted ROUNDS times (default: 20) with SIGKILL, and then as often with SIGTERM. Prints JSON lines with:
+//   nextMs   the time from the signal to the first receipt for a write sent after it
+//   gapMs    the longest time without a receipt, from the signal until the new leader has accepted 200 events
+//   beforeMs the same for the second before the signal, as a baseline without faults
+// The summary includes the load average, because these figures are unreliable on a busy machine.
 import { once } from 'node:events';
 import { loadavg } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -22,7 +22,7 @@ const payload = Buffer.alloc(128, 65);
 
 const round1 = (number) => Math.round(number * 10) / 10;
 
-/** Writers without end, and when each receipt came for a write that was sent when. */
+/** Writes continuously, and records the send time and the receipt time of each write. */
 class Writers {
   receipts = [];
   stopped = false;
@@ -46,7 +46,7 @@ class Writers {
     this.receipts = [];
   }
 
-  /** The longest time without a receipt since `sinceMs`. */
+  /** Returns the longest time without a receipt since `sinceMs`. */
   gapSince(sinceMs) {
     let lastMs = sinceMs;
     let longestMs = 0;
@@ -81,7 +81,7 @@ async function round(cluster, client, writers, signal) {
   const ended = once(cluster.children[position], 'exit');
   cluster.children[position].kill(signal);
   const signalMs = performance.now();
-  // All others may be waiting for the receipts of what they had sent: this one is sent now.
+  // All writers may be blocked on earlier writes, so send a new one now.
   await Promise.all([ended, writers.write()]);
   const goal = writers.receipts.length + EVENTS_AFTERWARDS;
   while (writers.receipts.length < goal) await sleep(POLL_MS);

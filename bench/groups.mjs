@@ -1,16 +1,16 @@
 // Usage: npm run setup && node bench/groups.mjs [ROUNDS]
-// A consumer group beside a plain read of the same events, and beside a pull consumer of NATS JetStream with explicit
-// acknowledgements: three replicas on loopback, events of 128 bytes in 10,000 namespaces, one process that consumes.
-// Each round reads the same events plainly, then with one member and with eight, each beside as many that pull from one
-// consumer of JetStream. A group keeps the order of each namespace and JetStream keeps none, so one member also reads
-// without an order. A row has events a second and the processor time that nodes and client take for an event, and the
-// last rows are the medians of the ratios. At the end a tail, and eight members, follow a producer that appends as fast
-// as it can.
-// The machine's speed drifts: only the ratios last.
+// Compares a consumer group with a plain read of the same events, and with a NATS JetStream pull consumer that uses
+// explicit acknowledgements. The setup has three local replicas, 128-byte events in 10,000 namespaces, and one
+// consuming process. Each round runs a plain read, then one consumer and eight consumers, each against the same number
+// of JetStream pullers. A consumer group preserves the order within each namespace and JetStream does not, so one
+// consumer also runs unordered. Finally, a tail and eight consumers follow a producer that appends at full speed.
 //
-// JetStream takes part where `nats-server` is on the PATH (Debian's package has that name), and where its makers'
-// client is installed beside this checkout or named by NATS_CLIENT, a folder in which somebody has run
-// `npm install @nats-io/jetstream@3 @nats-io/transport-node@3`.
+// Each row has the events per second and the CPU time per event of the nodes and the client. The last rows are the
+// median ratios. The machine's speed varies, so only the ratios are reliable.
+//
+// JetStream is included if `nats-server` is on the PATH (Debian's package has that name) and the official client is
+// installed next to this checkout or in the directory NATS_CLIENT. Install it there with:
+// `npm install @nats-io/jetstream@3 @nats-io/transport-node@3`
 import { spawn, spawnSync } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
@@ -25,17 +25,17 @@ import { print } from './slices.mjs';
 const rounds = Number(process.argv[2] ?? 3);
 const EVENTS = Number(process.env.BENCH_EVENTS ?? 200_000);
 /**
- * These are printed and not counted: V8 takes some ten thousand entries of the log to compile what deals with them.
- * JetStream's servers are compiled already, and take part in the last two, for the sake of its client.
+ * Warm-up rounds are printed but not counted. V8 needs about ten thousand log entries to optimize the hot code.
+ * JetStream's servers are native code, so it joins only the last two rounds, to warm up its client.
  */
 const WARM_UP_ROUNDS = 10;
 const NAMESPACES = 10_000;
 const BATCH_EVENTS = 500;
-/** Events that a member deals with at once, and that JetStream's client asks for. */
+/** The number of events that a consumer handles concurrently, and that JetStream's client requests at once. */
 const CONCURRENCY = Number(process.env.BENCH_CONCURRENCY ?? 500);
 const payload = Buffer.alloc(128, 65);
 
-/** Runs `consume`, which resolves with how many events it has seen, and prints what that took. */
+/** Runs `consume`, which returns the number of events received, and prints its rate and CPU cost. */
 async function measure(label, children, consume) {
   const nodesUs = processorTimeUs(children);
   const client = process.cpuUsage();
@@ -60,7 +60,7 @@ async function readPlainly(client) {
   return seen;
 }
 
-/** Every event is acknowledged, and the acknowledgement committed, when this resolves. */
+/** Resolves once every event has been acknowledged and the acknowledgements are committed. */
 async function readAsGroup(client, name, members, order = 'namespace') {
   const stop = new AbortController();
   let seen = 0;
@@ -85,7 +85,7 @@ async function fill(client) {
     );
 }
 
-/** Both begin at the end of the stream, and are done when they have what is appended meanwhile. */
+/** Like `tailAsGroup`, starts at the end of the stream and returns once it has received all newly appended events. */
 async function tailPlainly(client) {
   const { lastId: startAfter } = await client.stream();
   const filled = fill(client);
@@ -120,7 +120,7 @@ async function startFlotilla() {
   };
 }
 
-/** The client of NATS's makers, or undefined where JetStream can't take part. */
+/** Returns the official NATS client, or undefined if it or the server is not installed. */
 async function natsClient() {
   if (spawnSync('nats-server', ['--version']).error !== undefined) return undefined;
   const require = createRequire(join(resolve(process.env.NATS_CLIENT ?? import.meta.dirname), 'here.js'));
@@ -181,7 +181,7 @@ async function startNats({ connect, jetstream, jetstreamManager, AckPolicy }) {
   };
 }
 
-/** JetStream has no leader at first. */
+/** Retries a call, because JetStream has no leader right after startup. */
 async function untilItWorks(call) {
   for (let attempt = 1; ; attempt++) {
     try {

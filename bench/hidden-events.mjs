@@ -1,7 +1,7 @@
 // Usage: npm run setup && node bench/hidden-events.mjs [ROUNDS]
-// Whether time tells a caller that is limited to /a/** of other events. It makes pairs of calls that differ only in
-// what is hidden from it, in turn: the first meets some of 100,000 hidden events, the second none. One JSON object a
-// line, with the quartiles of both in milliseconds.
+// Measures whether response times reveal hidden events to a caller that is restricted to /a/**. It alternates between
+// pairs of calls that differ only in hidden data: the first matches 100,000 hidden events, and the second none. Prints
+// one JSON line per pair, with the quartiles of both in milliseconds.
 import { FlotillaClient } from '../dist/src/client/index.js';
 import { startCluster } from './cluster.mjs';
 import { scratchKey } from './cluster-key.mjs';
@@ -10,7 +10,7 @@ import { print, quantile } from './slices.mjs';
 const rounds = Number(process.argv[2] ?? 40);
 const { keyFile, ca, identity, removeKey } = await scratchKey();
 
-/** A refusal is an answer, too. */
+/** Times a call. NOT_FOUND and PERMISSION_DENIED count as normal responses. */
 async function timeOf(call) {
   const startMs = performance.now();
   try {

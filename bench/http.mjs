@@ -1,7 +1,7 @@
 // Usage: npm run setup && node bench/http.mjs [produce | tails]
-// The HTTP port of three replicas on loopback, with events of 128 bytes. One JSON object a line.
-//   produce  batches as NDJSON beside the same batches over gRPC, in alternating slices
-//   tails    a producer of 1,000 events a second, alone and while 1,000 event streams follow it at the leader
+// Measures the HTTP API on three local replicas, with 128-byte events. Prints JSON lines.
+//   produce  compares NDJSON batches with the same batches over gRPC, in alternating time slices
+//   tails    produces 1,000 events per second, first alone and then with 1,000 SSE subscribers on the leader
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -30,7 +30,7 @@ async function produce({ client, url }) {
   print({ ndjsonToGrpc: await alternate(() => client.append(batchOf(bytes)), post, { inFlight: 8 }) });
 }
 
-/** Sends an event for each millisecond, however long receipts take. */
+/** Sends one event per millisecond, regardless of how long receipts take. */
 async function steadily(client) {
   const receipts = [];
   const startMs = performance.now();

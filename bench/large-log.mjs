@@ -1,9 +1,11 @@
 // Usage: npm run setup && node bench/large-log.mjs [MILLIONS] [-- SERVER ARGUMENTS]
-// One node with a long log of events of 128 bytes of JSON, hardly two of them alike, in batches of 64 KiB: how fast it
-// takes them in at the begin and at the end, how soon it is ready again after SIGTERM and after SIGKILL, how fast it
-// gives them out (all of them, the newest ten, the first of a time, single ones), how soon half of them are gone from
-// the disk (and, after that, how soon a copy of that half is gone with plain rm: file systems differ much in it), and
-// the most that it takes in memory meanwhile. One JSON object a line. The folder is removed.
+// Fills one node with a long log of varied 128-byte JSON events, in batches of 64 KiB, and measures:
+// - the append rate at the start and at the end
+// - the time until it is ready again after SIGTERM and after SIGKILL
+// - reads of all events, of the newest ten, from a given time and by id
+// - the time to delete half of the log, compared with `rm` on a copy, because file systems differ widely
+// - the peak memory of each step
+// Prints JSON lines, and removes the data directory afterwards.
 import { execFile, spawn } from 'node:child_process';
 import { randomInt, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
@@ -37,11 +39,11 @@ const secondsSince = (start) => Number(((performance.now() - start) / 1000).toFi
 const client = new FlotillaClient({ hosts: `127.0.0.1:${PORT}` });
 
 let child;
-/** The most since it was last printed. */
+/** The peak memory since it was last printed. */
 let peak = {};
 const sampling = setInterval(() => sample(), 25);
 let produced = 0;
-/** When each million was complete, from none on. */
+/** The time at which each million events was reached, starting with zero. */
 const atMillions = [Date.now()];
 
 try {
@@ -79,7 +81,7 @@ try {
   await rm(directory, { recursive: true, force: true, maxRetries: 5 });
 }
 
-/** Resolves with the seconds until it was ready. */
+/** Starts the node and returns the seconds until it is ready. */
 async function start() {
   const log = openSync(join(directory, 'node.log'), 'a');
   const begun = performance.now();
@@ -116,7 +118,7 @@ async function produceMillion() {
   return Math.round((produced - before) / ((performance.now() - begun) / 1000));
 }
 
-/** Ids at random, and fields from small sets, as in most people's events: it can be compressed about as well. */
+/** Returns an event with random ids and low-cardinality fields, which compresses about as well as typical events. */
 function order() {
   const id = randomUUID();
   const fields = {
@@ -150,7 +152,7 @@ async function readAll(what, options = {}) {
   print({ event: `read ${what}`, seconds, perSecond: Math.round(seen / seconds), ...peakMemory() });
 }
 
-/** Until nothing is left of their directories, which go last. */
+/** Deletes half of the events, and measures the time until their segment directories are gone. */
 async function dropHalf() {
   const before = await diskBytes();
   const copy = await copyHalf();
@@ -174,7 +176,7 @@ async function dropHalf() {
   });
 }
 
-/** A folder with what half of the segments hold. */
+/** Copies the older half of the segments, and returns the copy's path. */
 async function copyHalf() {
   const names = (await readdir(SEGMENTS)).sort();
   const copy = join(directory, 'copy');
@@ -184,7 +186,7 @@ async function copyHalf() {
   return copy;
 }
 
-/** Those that are being removed included. */
+/** Includes segments that are being deleted. */
 async function segmentCount() {
   return (await readdir(SEGMENTS)).length;
 }
@@ -206,7 +208,10 @@ function peakMemory() {
   return most;
 }
 
-/** Of the server, where the system tells; mapped are pages of files, which the system takes back when it needs them. */
+/**
+ * Returns the server's memory usage, if /proc is available. `mappedMiB` counts file pages, which the kernel can
+ * reclaim.
+ */
 function memory() {
   try {
     const status = readFileSync(`/proc/${child.pid}/status`, 'utf8');

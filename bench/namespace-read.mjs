@@ -1,8 +1,8 @@
 // Usage: npm run setup && node bench/namespace-read.mjs [EVENTS]
-// One node, EVENTS events (default 10 million) of 128 bytes in 100 namespaces, in two shapes: each batch of one
-// namespace, and all namespaces within each batch. Then the whole stream and one of the namespaces are read in turn,
-// decoded in the client; the first round of each is printed on its own, because it opens what has never been read. One
-// JSON object a line; `ratio` is of the medians, `cpuRatio` that of the processor time of node and client.
+// Fills one node with EVENTS events (default: 10 million) of 128 bytes in 100 namespaces. There are two layouts: one
+// namespace per batch, and all namespaces in each batch. It then alternates between reading the whole stream and one
+// namespace, with decoding in the client. The first round is printed separately, because it reads cold data. Prints
+// JSON lines, in which `ratio` compares the median times and `cpuRatio` the CPU time of node and client.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { openSync, readFileSync } from 'node:fs';
@@ -25,7 +25,7 @@ const payload = Buffer.alloc(128, 65);
 const round = (number, digits = 3) => Number(number.toFixed(digits));
 const medianOf = (rows, name) => rows.map((row) => row[name]).sort((a, b) => a - b)[Math.floor(rows.length / 2)];
 
-/** How the n-th batch's events are spread over the namespaces. */
+/** How the events of the nth batch are distributed over the namespaces. */
 const SHAPES = {
   'one namespace a batch': (batch) => () => NAMESPACES[batch % NAMESPACES.length],
   'all namespaces in each batch': (batch) => (position) =>
@@ -67,12 +67,12 @@ async function produce(client, namespaceOf) {
 async function indexBytes(directory) {
   const path = join(directory, 'node-1', 'groups', '1', 'index');
   let bytes = 0;
-  // A merge may delete a file meanwhile.
+  // A concurrent merge may delete a file.
   for (const name of await readdir(path)) bytes += (await stat(join(path, name)).catch(() => ({ size: 0 }))).size;
   return bytes;
 }
 
-/** Seconds of processor time that the node and this process have used: what a busy machine does not change much. */
+/** Returns the CPU seconds used by the node and this process, which depend little on the machine's load. */
 function cpuSeconds(child) {
   const fields = readFileSync(`/proc/${child.pid}/stat`, 'utf8').split(') ')[1].split(' ');
   const { user, system } = process.cpuUsage();
@@ -92,7 +92,7 @@ async function measure(client, child, label, total) {
   const all = [];
   const one = [];
   for (let at = 0; at < ROUNDS; at++) {
-    // The namespace first: in the first round everything is cold for it.
+    // Read the namespace first, so that its first round runs with cold caches.
     const glob = NAMESPACES[(7 + 13 * at) % NAMESPACES.length];
     const part = await timeRead(client, child, glob);
     const whole = await timeRead(client, child);

@@ -7,7 +7,7 @@ const WORDS = Array.from({ length: 2000 }, () => Array.from({ length: randomInt(
 /** As in natural text, a few words are much more frequent than the rest. */
 const word = () => WORDS[Math.floor(WORDS.length ** Math.random()) - 1];
 
-/** A JSON text of exactly 512 bytes. */
+/** Returns a JSON document of exactly 512 bytes. */
 export function orderJson() {
   const name = [pick(WORDS), pick(WORDS)];
   const item = () => ({ sku: `SKU-${randomInt(1e5)}`, quantity: randomInt(1, 9), price: randomInt(1e4) / 100 });

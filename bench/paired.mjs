@@ -1,10 +1,11 @@
 // Usage: node bench/paired.mjs OTHER_CHECKOUT [PAIRS] [LOAD …]
-// This checkout against another one, both built: a cluster of each runs, and short slices of the same load go to one
-// and the other in turn, so that the drift of the machine's speed meets both. The other cluster stands still
-// meanwhile (SIGSTOP), so that each pays for its own background work. Two clusters of the same code differ by a
-// sixth and more for as long as they run, so the loads are measured on several pairs of new clusters. For each load it
-// prints the quartiles, over the pairs, of this checkout's rate divided by the other's, and the same of the processor
-// time that the nodes spend on an event (there, more than 1 is worse). One JSON object a line.
+// Compares this checkout with another one. Both must be built. It runs a cluster of each and alternates short time
+// slices of the same load, so that changes in the machine's speed affect both. The idle cluster is paused with SIGSTOP,
+// so that each pays for its own background work. Two clusters of the same code can differ by a sixth or more for their
+// whole lifetime, so each load is measured on several pairs of new clusters.
+//
+// Prints one JSON line per load, with the quartiles over the pairs of two ratios (this checkout / the other): the event
+// rate, and the nodes' CPU time per event, for which a value above 1 is worse.
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { processorTimeUs } from './cluster.mjs';
@@ -19,7 +20,7 @@ const payload = Buffer.alloc(128, 65);
 const SLICE_MS = 1000;
 const ROUNDS = 8;
 const BATCH_EVENTS = 480;
-/** Log entries after which V8 has compiled what a node runs all the time. */
+/** The number of log entries after which V8 has optimized a node's hot code. */
 const WARM_UP_ENTRIES = 6000;
 const WARM_UP_SLICE = 500;
 
@@ -58,8 +59,8 @@ async function produce(side, { concurrency, batch }, isOver) {
 const CONSUMED_EVENTS = 1000 * BATCH_EVENTS;
 
 /**
- * The same batches on both sides: how many events went together before depends on the speed. As many follow them, so
- * that they come from the disk, as nearly all do in bench/throughput.mjs.
+ * Writes identical batches to both clusters, because the batching of earlier loads depends on their speed. It writes
+ * twice as many as will be read, so that they come from the disk, as nearly all do in bench/throughput.mjs.
  */
 async function fill(side) {
   const batch = () => side.client.append(Array.from({ length: BATCH_EVENTS }, () => event(side.produced++)));
@@ -89,11 +90,14 @@ async function warmUp(sides) {
   }
 }
 
-/** Slices of one load to both sides in turn; returns events a second and microseconds an event of each. */
+/**
+ * Alternates time slices of one load between both clusters. Returns each one's event rate and CPU microseconds per
+ * event.
+ */
 async function measurePair(sides, run) {
   const totals = sides.map(() => ({ events: 0, elapsedMs: 0, costUs: 0 }));
   for (let round = 0; round < ROUNDS; round++) {
-    // Whoever goes first in one round goes second in the next.
+    // Swap the order in every round.
     for (const which of round % 2 === 0 ? [0, 1] : [1, 0]) {
       runAlone(sides, which);
       const costBeforeUs = processorTimeUs(sides[which].cluster.children);
@@ -109,7 +113,7 @@ async function measurePair(sides, run) {
   }));
 }
 
-/** Starts a cluster of each checkout, this one first where `isFirst`, and returns the figures by load. */
+/** Starts a cluster of each checkout, this one first if `isFirst` is set, and returns the figures for each load. */
 async function withNewClusters(loads, isFirst) {
   const sides = [];
   try {
@@ -143,7 +147,7 @@ const produceLoads = LOADS.map((load) => ({
   name: load.load,
   run: (side) => produce(side, load, (elapsedMs) => elapsedMs >= SLICE_MS),
 }));
-// Before the large loads: the nodes index what those have written for a long time after.
+// Consume before the heavy loads, because the nodes keep indexing their events long afterwards.
 const loads = produceLoads
   .toSpliced(2, 0, { name: 'consume', prepare: fill, run: consume })
   .filter(({ name }) => wanted.length === 0 || wanted.some((part) => name.startsWith(part)));

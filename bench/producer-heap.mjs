@@ -1,6 +1,7 @@
 // Usage: npm run setup && node --expose-gc bench/producer-heap.mjs [BATCHES] (default: 1000000)
-// A client with its defaults sends one node so many batches of one event. Prints ten JSON objects: the client's heap
-// after a collection, and the least that the node's heap was seen to hold since the line before. Neither may grow.
+// A client with default options sends BATCHES single-event batches to one node. Prints ten JSON lines, each with the
+// client's heap after garbage collection and the node's smallest observed heap since the previous line. Neither should
+// grow.
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { FlotillaClient } from '../dist/src/client/index.js';
 import { startCluster } from './cluster.mjs';
@@ -10,7 +11,7 @@ const BATCHES = Number(process.argv[2] ?? 1_000_000);
 const PORT = Number(process.env.BENCH_PORT ?? 7600);
 const LINES = 10;
 const SCRAPES_PER_LINE = 50;
-/** The window is never full, so that the calls of two turns never share a batch. */
+/** Small enough that the window never fills, so calls from different event loop iterations never share a batch. */
 const IN_FLIGHT = 15;
 const EVENT = { namespace: '/heap', data: Buffer.alloc(128, 65) };
 
@@ -31,7 +32,7 @@ async function heapOfNode() {
   return Number(/^nodejs_heap_size_used_bytes\S* (\d+)$/m.exec(text)[1]);
 }
 
-// A small cache is full early, and does not look like growth.
+// A small cache fills up early, so it is not mistaken for growth.
 const cluster = await startCluster({ portBase: PORT, size: 1, serverArguments: ['--max-cache-memory', '1MiB'] });
 const client = new FlotillaClient({ hosts: cluster.hosts });
 try {

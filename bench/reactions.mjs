@@ -1,5 +1,6 @@
 // Usage: npm run setup && node bench/reactions.mjs
-// How quickly a cluster reacts to refusals and failures. Prints one JSON line per reaction, with the expected limit.
+// Measures how quickly a cluster reacts to rejections and failures. Prints one JSON line per reaction, with the
+// expected limit.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -19,7 +20,7 @@ async function time(reaction, expectedMs, run) {
   print({ reaction, ms: Math.round(performance.now() - startMs), expectedMs });
 }
 
-/** Polls an HTTP path of the node at a position until the response matches. */
+/** Polls an HTTP path on the node with this index until the response matches. */
 async function untilShown(position, path, pattern) {
   const url = `http://127.0.0.1:${PORT + 1000 + position}${path}`;
   for (let polls = 0; polls < 2000; polls++) {

@@ -1,5 +1,5 @@
 // Usage: npm run setup && node bench/scheduled.mjs [--events 1000000] [--namespaces 1000000] [--due 5000] [--nodes 1]
-// What pending scheduled events cost in memory, compared with the same events unscheduled, and how late due events
+// Measures the memory of pending scheduled events, compared with the same events unscheduled, and how late due events
 // arrive while the others are pending. Prints one JSON line per figure. Memory is read from /proc.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
@@ -73,7 +73,7 @@ async function measure(isScheduled) {
     await fill(client, option('events'), (number) =>
       isScheduled ? HOUR_MS + scatter(number, 24 * HOUR_MS) : undefined,
     );
-    // Lets the index finish its merges.
+    // Let the index finish its merges.
     await sleep(5000);
     const loadedMb = residentMb(cluster);
     if (isScheduled) await measureLateness(client, 'loaded');

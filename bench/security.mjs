@@ -1,7 +1,7 @@
 // Usage: npm run setup && node bench/security.mjs [PAIRS]
-// What TLS and authorization cost: three replicas with a cluster key and a producer that is limited to some namespaces,
-// beside three without, in alternating slices. Two clusters of one kind differ for as long as they run, so it takes
-// several pairs of them (default 3). One JSON object a line, with quartiles.
+// Measures the cost of TLS and authorization. It alternates time slices between two clusters of three replicas: an
+// unsecured one, and one with a cluster key and a producer restricted to some namespaces. Even identical clusters
+// differ for their whole lifetime, so it measures several pairs (default: 3). Prints JSON lines with quartiles.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaClient } from '../dist/src/client/index.js';
 import { startCluster } from './cluster.mjs';
@@ -17,7 +17,7 @@ async function limitedClient({ hosts }) {
   const admin = new FlotillaClient({ hosts, ca, identity });
   const { secret } = await admin.access.createKey('bench', [{ actions: ['append'], namespaces: ['/s/**'] }]);
   await admin.close();
-  // Every node knows a key within a second.
+  // A new key reaches every node within a second.
   await sleep(1000);
   return new FlotillaClient({ hosts, ca, apiKey: secret });
 }

@@ -1,11 +1,11 @@
-// Compares two kinds of calls in short slices, one after the other, so that the drift of the machine meets both.
+// Compares two kinds of calls in short, alternating time slices, so that changes in the machine's speed affect both.
 export const print = (row) => process.stdout.write(`${JSON.stringify(row)}\n`);
 
 export function quantile(values, share) {
   return Number(values.toSorted((a, b) => a - b)[Math.floor(values.length * share)].toFixed(3));
 }
 
-/** Calls a second, and their median latency. */
+/** Returns the calls per second and their median latency. */
 async function slice(call, inFlight, ms) {
   const latencies = [];
   const startMs = performance.now();
@@ -19,7 +19,7 @@ async function slice(call, inFlight, ms) {
   return { perSecond: (1000 * latencies.length) / (performance.now() - startMs), p50Ms: quantile(latencies, 0.5) };
 }
 
-/** The quartiles of the rate of `other` divided by that of `base`, and of how much longer its median call takes. */
+/** Returns the quartiles of the rate ratio (`other` / `base`), and of the difference in median latency. */
 export async function alternate(base, other, { inFlight, rounds = 10, warmUpMs = 2000 }) {
   for (const call of [base, other]) await slice(call, inFlight, warmUpMs);
   const pairs = [];

@@ -1,6 +1,7 @@
 // Usage: npm run setup && node bench/snapshots.mjs [--events 10000] [--aggregates 50] [--loads 500] [--nodes 3]
-// The time to load long aggregates with and without snapshots, against aggregates of 25 events. Each long aggregate
-// has 25 events after its snapshot, which is the average for the default interval. Prints one JSON line per case.
+// Measures the time to load long aggregates with and without snapshots, against aggregates of 25 events. Each long
+// aggregate has 25 events after its snapshot, which is the average for the default interval. Prints one JSON line per
+// case.
 import assert from 'node:assert/strict';
 import { parseArgs } from 'node:util';
 import { FlotillaClient } from '../dist/src/client/index.js';

@@ -1,9 +1,10 @@
 // Usage: npm run setup && node bench/streams.mjs [STREAMS [NODES]] (default: 1000 3)
-// Nodes on loopback with so many streams, each on all of them, in which nothing happens. Prints one JSON object a
-// line: how long it took to make them; what each node then takes of processor time (as a share of one core, over
-// BENCH_SECONDS, default 120), memory and open files; how soon a node is ready again that was stopped; and how soon
-// every stream has a leader again after the node that leads most was killed. Processor time hardly depends on what else
-// runs on the machine; all other times do, and the load average stands beside them.
+// Runs local nodes with STREAMS idle streams, each replicated on every node. Prints JSON lines with:
+// - the time to create the streams
+// - each idle node's CPU usage (as a share of one core, over BENCH_SECONDS, default 120), memory and open files
+// - the time until a restarted node is ready
+// - the time until every stream has a leader again, after killing the node that leads the most
+// CPU time depends little on the machine's load. The other times do, so each line includes the load average.
 import { once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
 import { loadavg } from 'node:os';
@@ -16,7 +17,9 @@ const POSITIONS = Array.from({ length: Number(process.argv[3] ?? 3) }, (_, posit
 const SECONDS = Number(process.env.BENCH_SECONDS ?? 120);
 const PORT_BASE = Number(process.env.BENCH_PORT ?? 7400);
 const CREATED_AT_ONCE = 8;
-/** Compilers come to rest, and a node collects the garbage of a burst, for the last time 40 s after it. */
+/**
+ * Time for JIT compilation to finish and for the garbage collections after a burst, the last of which runs 40 s later.
+ */
 const SETTLE_MS = 60_000;
 const POLL_MS = 50;
 const SETTLED_WITHIN_MS = 180_000;
@@ -33,7 +36,7 @@ async function create(client) {
   await Promise.all(Array.from({ length: CREATED_AT_ONCE }, work));
 }
 
-/** What a node's metrics say of its groups. */
+/** Reads the Raft group and stream counts from a node's metrics. */
 async function figuresOf(position) {
   const text = await (await fetch(`http://127.0.0.1:${httpPort(position)}/metrics`)).text();
   const read = (metric) =>

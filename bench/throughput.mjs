@@ -1,10 +1,11 @@
 // Usage: npm run setup && node bench/throughput.mjs
-// Three replicas on loopback, fsync before acknowledging, 128-byte payloads, one client: events acknowledged per second
-// and latency with one, 16 and 2,000 awaiting producers, then in batches of 64 KiB, then consumed from the start. One
-// JSON object a line. Before it measures it awaits WARM_UP_ENTRIES events one by one: until then V8 runs much of the
-// nodes' code interpreted, and one in flight takes two to three times as long as it does for the rest of a node's life.
-// The warm-up's own figure is printed too. The machine's speed drifts: compare only with what was measured in turn with
-// it. The payload is one repeated byte, unless BENCH_PAYLOAD is "random".
+// Measures throughput and latency with three local replicas, fsync before acknowledgement, 128-byte payloads and one
+// client. It runs 1, 16 and 2,000 concurrent producers, then batches of 64 KiB, then a read from the start. Prints JSON
+// lines.
+//
+// It first appends WARM_UP_ENTRIES events one at a time, and prints that figure too. Until then, V8 interprets much of
+// the nodes' code, and a single append takes two to three times as long. The machine's speed varies, so compare only
+// runs that were interleaved. The payload is one repeated byte, unless BENCH_PAYLOAD is "random".
 import { FlotillaClient } from '../dist/src/client/index.js';
 import { startCluster } from './cluster.mjs';
 import { randomPayloads } from './payloads.mjs';
@@ -13,17 +14,17 @@ import { print } from './slices.mjs';
 const REPEATED = Buffer.alloc(128, 65);
 const payload = process.env.BENCH_PAYLOAD === 'random' ? randomPayloads(128) : () => REPEATED;
 const NAMESPACES = Array.from({ length: 10 }, (_, n) => `/s/a/${n}`);
-/** About 64 KiB of encoded batch. */
+/** The number of events in an encoded batch of about 64 KiB. */
 const BATCH_EVENTS = 480;
 const seconds = Number(process.env.BENCH_SECONDS ?? 3);
 
-/** Log entries after which latency no longer falls. */
+/** The number of log entries after which latency stops improving. */
 const WARM_UP_ENTRIES = 6000;
 
 let produced = 0;
 const event = () => ({ namespace: NAMESPACES[produced++ % NAMESPACES.length], data: payload() });
 
-/** `until`: given the milliseconds since the start and the number of calls, whether it is over. */
+/** `until` receives the elapsed milliseconds and the number of completed calls, and returns true to stop. */
 async function inFlight(label, concurrency, until, eventsPerCall, call) {
   const latencies = [];
   const start = performance.now();

@@ -1,4 +1,4 @@
-/** Generates the protocol's code into a temporary folder and compares it with what is checked in. */
+/** Generates the protocol code into a temporary directory and compares it with the checked-in files. */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

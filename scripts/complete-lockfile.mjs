@@ -18,7 +18,7 @@ const path = fileURLToPath(new URL('../package-lock.json', import.meta.url));
 const lockfile = JSON.parse(readFileSync(path, 'utf8'));
 const added = complete(lockfile.packages);
 if (added.length > 0) {
-  // In npm's own order, so that npm does not reorder it.
+  // Sort as npm does, so that npm does not reorder the file.
   lockfile.packages = Object.fromEntries(
     Object.entries(lockfile.packages).sort(([one], [other]) => one.localeCompare(other, 'en')),
   );

@@ -52,7 +52,7 @@ class Comparison {
     if (before === 'void' || before === INTERNAL || (after === 'unknown' && direction === 'in')) return [];
     const [old, now] = [resolve(before, this.released), resolve(after, this.current)];
     if (!isMembers(old) || !isMembers(now)) return old === now || primitiveOf(old) === now ? [] : undefined;
-    // Programs cannot write these themselves. They pass on what Flotilla gave them, which is checked as an output.
+    // Programs cannot construct these types. They only forward values from Flotilla, which are checked as outputs.
     if (direction === 'in' && (CLASS in old || 'exposition' in old)) return [];
     if (typeof before !== 'string') return this.members(path, old, now, direction);
     const key = JSON.stringify([before, after, direction]);

@@ -17,12 +17,12 @@ export interface Members {
 }
 
 export interface ApiReport {
-  /** By `ENTRY value NAME` or `ENTRY type NAME`. */
+  /** Keyed by `ENTRY value NAME` or `ENTRY type NAME`. */
   readonly exports: Members;
   readonly types: Members;
 }
 
-/** Stands for a class of the server's implementation, whose members are not part of the API. */
+/** A placeholder for a server implementation class, whose members are not part of the API. */
 export const INTERNAL = 'internal';
 /** The key that marks an instance of a class. */
 export const CLASS = '(class)';
@@ -120,7 +120,7 @@ class TypeDescriber {
     return Object.fromEntries(found.map((each, position) => [`${name}<${position}>`, this.shapeOf(each)]));
   }
 
-  /** Stores a type that has a name once, which also ends recursion. */
+  /** Stores each named type once and returns a reference to it, which also stops recursion. */
   private named(type: ts.Type, describe: () => Shape): Shape {
     const symbol = type.isClassOrInterface() ? type.symbol : type.aliasSymbol;
     if (symbol === undefined || type.aliasTypeArguments !== undefined) return describe();

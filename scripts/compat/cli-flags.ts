@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Command } from 'commander';
 
-/** Imports a module from the `dist` folder of a built checkout. */
+/** Imports a module from the `dist` directory of a built checkout. */
 export async function importBuilt<Module>(root: string, path: string): Promise<Module> {
   return await import(pathToFileURL(join(root, 'dist', path)).href);
 }

@@ -105,7 +105,7 @@ export class JsonKeys {
     this.commands = commands;
   }
 
-  /** Needs a new node that allows webhooks to loopback. Leaves a backup in `backup`, next to the data directory. */
+  /** Requires a new node that allows webhooks to loopback. Leaves a backup in `backup`, next to the data directory. */
   async online(cluster: Cluster): Promise<void> {
     const attributes = { type: 't', contentType: 'text/plain', metadata: { key: 'value' } };
     const { FlotillaClient } = await importBuilt<typeof import('../../src/client/index.js')>(
@@ -127,7 +127,7 @@ export class JsonKeys {
     }
   }
 
-  /** Starts a secure cluster of three nodes, of which two remain. */
+  /** Starts a secure cluster of three nodes, and removes one of them at the end. */
   async secure(cluster: Cluster): Promise<void> {
     const [first, second, late] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     const options = ['-H', first.address, '--cluster-key', cluster.key.path];
@@ -138,7 +138,7 @@ export class JsonKeys {
     for (const rows of [SECURE, SECURE_LATER, MEMBERS]) await this.runAll(cluster, rows, options);
   }
 
-  /** Needs the node of {@link online}, stopped. */
+  /** Requires the node used for {@link online}, which must be stopped. */
   async offline(cluster: Cluster): Promise<void> {
     const folder = join(dirname(cluster.dataDir), 'flotilla');
     await mkdir(folder);
@@ -146,7 +146,7 @@ export class JsonKeys {
     await this.runAll(cluster, OFFLINE, []);
   }
 
-  /** Needs a stopped cluster of several nodes. */
+  /** Requires a stopped multi-node cluster. */
   async recovery(cluster: Cluster): Promise<void> {
     await this.runAll(cluster, [['cluster recover -d data -A 1 --json']], []);
   }
@@ -176,7 +176,7 @@ export class JsonKeys {
       return EVENTUAL.test(line) && !stdout.includes('{') ? undefined : stdout;
     });
     const label = line.includes('--verify-only') ? `${name} --verify-only` : name;
-    // A document is on one line, or indented up to its closing bracket.
+    // A JSON document is either on one line, or indented until its closing bracket.
     for (const text of output.match(/^[[{](?:.+|[\s\S]*?^[\]}])/gm) ?? [])
       this.found.push(...keysOf(JSON.parse(text), `${label}: `));
   }

@@ -52,7 +52,7 @@ async function withNodes<Result>(
   }
 }
 
-/** Each metric with its type, and the labels that a single node exports. */
+/** Lists each metric with its type, and the labels that a single node exports. */
 async function metricNames(node: ClusterNode): Promise<string[]> {
   const text = (await node.http('/metrics'))?.text ?? '';
   const labels = [...text.matchAll(/^(flotilla_\w+)\{(.*)\}/gm)].flatMap(([, name, pairs = '']) =>
@@ -61,7 +61,7 @@ async function metricNames(node: ClusterNode): Promise<string[]> {
   return [...(text.match(/(?<=^# TYPE )flotilla_.*/gm) ?? []), ...labels];
 }
 
-/** Each route with its parameters and the keys of its request and response bodies. */
+/** Lists each route with its parameters and the keys of its request and response bodies. */
 async function httpRoutes(node: ClusterNode): Promise<string[]> {
   const entries: string[] = [];
   for (const path of OTHER_PATHS) if ((await node.http(path))?.status === 200) entries.push(`GET ${path}`);

@@ -11,7 +11,7 @@ export interface KnownEvent {
   readonly data: string;
 }
 
-/** A node gave out what was never so, or left out what must be there and did not say so. */
+/** A node returned wrong data, or omitted data without reporting an error. */
 export class WrongAnswer extends Error {}
 
 export const GLOB = '/damage/3/**';
@@ -21,26 +21,25 @@ const COUNTER_DIGITS = 20;
 
 export const counterOf = (id: string): number => Number(id.slice(0, COUNTER_DIGITS));
 
-/** What one question was answered with: all of it, or so much before it failed. */
+/** The result of one query: all items, or those received before it failed. */
 interface Answer<Item> {
   readonly items: readonly Item[];
   readonly failure: FlotillaError | undefined;
 }
 
-/** How a node stood up to all questions. */
+/** The outcome of running all queries against a node. */
 export interface Verdict {
-  /** The questions that were refused with DATA_LOSS; all others had exactly the right answer. */
+  /** The queries that failed with DATA_LOSS. All others returned exactly the expected result. */
   readonly refused: readonly string[];
-  /** What was said, once each. */
+  /** The distinct error messages. */
   readonly messages: readonly string[];
-  /** How many events came, forwards and backwards, before the first refusal. */
+  /** The number of events read before the first error, forwards and backwards. */
   readonly reached: readonly [number, number];
 }
 
 /**
- * Asks one very node, without a client that would turn to another, and compares
- * each answer with what was acknowledged. What is refused may be refused with
- * DATA_LOSS only, and what came before it must be right.
+ * Queries one specific node, without client failover, and compares each result with the acknowledged events. A query
+ * may fail only with DATA_LOSS, and the items received before the failure must be correct.
  */
 export class Questions {
   private readonly address: string;
@@ -53,23 +52,23 @@ export class Questions {
     this.consistency = consistency;
   }
 
-  /** The events from the first to the last, in order, each once, and nothing else. */
+  /** Checks that a forward read returns exactly the known events, in order. */
   async forwards(known: readonly KnownEvent[], { orRefused = false } = {}): Promise<FlotillaError | undefined> {
     const { items, failure } = await this.read({});
-    // While a node starts it may refuse for many reasons.
+    // A node that is starting may reject reads with many different errors.
     const what = `${this.stream} forwards`.trim();
     if (!orRefused || failure === undefined) return this.compare(what, known, { items, failure });
     this.compare(what, known.slice(0, items.length), { items, failure: undefined });
     return failure;
   }
 
-  /** The last of the known events, from the first of these on. */
+  /** Checks a read that starts at the first of `known`, which must be a suffix of the stream. */
   async rest(known: readonly KnownEvent[]): Promise<FlotillaError | undefined> {
     const [first] = known;
     return first && this.compare('remaining events', known, await this.read({ startAt: first.id }));
   }
 
-  /** Asks in every way that there is. */
+  /** Runs every kind of query. */
   async all(known: readonly KnownEvent[]): Promise<Verdict> {
     const matches = known.filter(({ namespace }) => compileGlob(GLOB, 'glob').matches(namespace));
     const middle = known[known.length >> 1];
@@ -101,7 +100,7 @@ export class Questions {
     };
   }
 
-  /** One after the other by its id; resolves with those that were refused with DATA_LOSS. */
+  /** Gets each event by id, and returns those that failed with DATA_LOSS. */
   async byId(known: readonly KnownEvent[]): Promise<KnownEvent[]> {
     const client = new RpcClient(proto.EventServiceDefinition, this.address);
     const refused: KnownEvent[] = [];
@@ -167,7 +166,10 @@ export class Questions {
     return undefined;
   }
 
-  /** Undefined where the answer is whole and right, the failure where it is right as far as it goes. */
+  /**
+   * Returns undefined if the result is complete and correct, or the failure if it is a correct prefix. Otherwise
+   * throws.
+   */
   private compare(
     what: string,
     known: readonly KnownEvent[],

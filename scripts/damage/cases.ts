@@ -2,25 +2,25 @@ import { cpSync, existsSync, readdirSync, readFileSync, rmSync, statSync, trunca
 import { join } from 'node:path';
 import { fingerprint, folderAt, type Place, type SegmentState, segmentNamed } from './node-folder.js';
 
-/** `absent`: there is nothing of that kind to damage. `unchanged`: what is there would not be another one. */
+/** `absent` means that no such file exists. `unchanged` means that the corruption had no effect on the files. */
 export type Applied = 'damaged' | 'absent' | 'unchanged';
 
 export interface DamageCase {
   readonly name: string;
-  /** Needs a copy of the node's folder from before. */
+  /** Whether the case needs an older copy of the node's directory. */
   readonly needsOlder: boolean;
-  /** Needs a segment of this state. */
+  /** The state of the segment that the case needs, if any. */
   readonly needsSegment: SegmentState | undefined;
-  /** Needs an open segment that was there before the node's latest start, so that part of it is in a table. */
+  /** Whether the case needs an open segment that predates the node's last start, so that part of it is in a table. */
   readonly needsTables: boolean;
-  /** The folder could not be told from a sound one where this node is the only one. */
+  /** Whether the case rolls back the whole directory, which a single node cannot detect. */
   readonly isWholeFolder: boolean;
   apply(folder: string, older: string): Applied;
 }
 
 /**
- * Kinds of files, by the folder of the stopped node that they are in. Where there are several, the last by name, which
- * is the latest, is taken.
+ * Each kind of file, with its location in a stopped node's directory and its name pattern. If several files match, the
+ * last by name is used, which is the newest.
  */
 export const KINDS: Readonly<Record<string, readonly [Place, RegExp]>> = {
   identity: ['', /^identity$/],
@@ -79,7 +79,7 @@ const FILE_DAMAGES: Readonly<Record<string, FileDamage>> = {
   'cut in half': (path) => truncateSync(path, statSync(path).size >> 1),
   'cut by a little': (path) => truncateSync(path, Math.max(0, statSync(path).size - 100)),
   zeroed: (path) => change(path, (content) => content.fill(0)),
-  // A sector in the middle; of the two-slot files it is the second slot.
+  // Zeroes a sector in the middle. In a two-slot file, that is the second slot.
   'zeroed in part': (path) =>
     change(path, (content) =>
       content
@@ -91,14 +91,14 @@ const FILE_DAMAGES: Readonly<Record<string, FileDamage>> = {
   older: (path, older) => (older === undefined ? rmSync(path) : cpSync(older, path)),
 };
 
-/** Damages of two-slot files, which bear damage in one slot. */
+/** Corrupts both slots of a two-slot file, which tolerates one corrupt slot. */
 const BOTH_SLOTS: FileDamage = (path) =>
   change(path, (content) => {
     flip(content, 2);
     flip(content, (content.length >> 1) + 2);
   });
 
-/** What has no bytes can only go, or get some that no node wrote. */
+/** An empty file can only be removed or filled with garbage. */
 const OF_EMPTY_FILES: Readonly<Record<string, FileDamage>> = {
   filled: (path) => writeFileSync(path, Buffer.alloc(100, 'filled ')),
   removed: (path) => rmSync(path),
@@ -121,7 +121,7 @@ function flip(content: Buffer, at: number): void {
   content[position] = (content[position] ?? 0) ^ 1;
 }
 
-/** Parts of the folder that go, or are replaced by an older copy. */
+/** The directories to remove or to replace with an older copy. */
 export const FOLDERS: Readonly<Record<string, readonly [Place, string]>> = {
   lock: ['', 'lock'],
   'sealed db': ['groups/1/segments/SEALED', 'db'],
@@ -191,7 +191,10 @@ function needs(name: string): Omit<DamageCase, 'apply'> {
   };
 }
 
-/** The older copy of a sealed segment is from when it was open: one from when it was sealed would be the same. */
+/**
+ * Resolves a location. For `older`, picks a sealed segment that was still open in the older copy, because one that was
+ * already sealed would be identical.
+ */
 function where(folder: string, older: string, place: Place, what: string): string | undefined {
   const openThen = what === 'older' && place.includes('SEALED') ? segmentNamed(older, 'OPEN') : undefined;
   if (openThen !== undefined && openThen !== segmentNamed(folder, 'OPEN')) return place.replace('SEALED', openThen);

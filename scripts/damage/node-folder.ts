@@ -2,7 +2,9 @@ import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** Where the matrix looks in a stopped node's folder: SEALED and the like stand for a segment of that state. */
+/**
+ * A location in a stopped node's directory. SEALED and the other states are placeholders for a segment in that state.
+ */
 export type Place =
   | ''
   | 'lock'
@@ -12,10 +14,10 @@ export type Place =
   | `groups/1/segments/${SegmentState}/db`;
 export type SegmentState = 'FIRST' | 'SEALED' | 'OPEN' | 'AHEAD';
 
-/** Names of a group's segments, oldest first. */
+/** The names of a Raft group's segments, oldest first. */
 export interface FoundSegments {
   readonly begun: readonly string[];
-  /** Opened ahead of its use. */
+  /** The segment that was created in advance, if any. */
   readonly ahead: string | undefined;
 }
 
@@ -27,8 +29,8 @@ export function segmentsOf(folder: string): FoundSegments {
 }
 
 /**
- * Undefined where there is none. SEALED is neither the first nor the open one, so that it has a checkpoint which can be
- * made again.
+ * Returns the name of a segment in this state, or undefined if there is none. SEALED is neither the first nor the open
+ * segment, so its checkpoint can be rebuilt.
  */
 export function segmentNamed(folder: string, state: SegmentState): string | undefined {
   const { begun, ahead } = segmentsOf(folder);
@@ -38,7 +40,7 @@ export function segmentNamed(folder: string, state: SegmentState): string | unde
   return begun.length > 2 ? begun[1] : undefined;
 }
 
-/** Undefined where there is no segment of that state. */
+/** Returns undefined if there is no segment in the required state. */
 export function folderAt(folder: string, place: Place): string | undefined {
   const state = (['FIRST', 'SEALED', 'OPEN', 'AHEAD'] as const).find((name) => place.includes(name));
   if (state === undefined) return place;
@@ -46,7 +48,7 @@ export function folderAt(folder: string, place: Place): string | undefined {
   return name === undefined ? undefined : place.replace(state, name);
 }
 
-/** Digest of every name and every byte in a node's folder, but for what was put aside. */
+/** Hashes all file names and contents in a node's directory, except for quarantined data. */
 export function fingerprint(folder: string): string {
   const hash = createHash('sha256');
   const visit = (path: string): void => {
@@ -63,7 +65,7 @@ export function fingerprint(folder: string): string {
   return hash.digest('hex');
 }
 
-/** Which node this was when the folder was copied; undefined where that can't be read. */
+/** Returns the instance id stored in a node's directory, or undefined if it is unreadable. */
 export function instanceOf(folder: string): string | undefined {
   const path = join(folder, 'identity');
   return existsSync(path) ? /"instance":"([0-9a-f]{32})"/.exec(readFileSync(path, 'utf8'))?.[1] : undefined;

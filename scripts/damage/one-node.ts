@@ -21,17 +21,17 @@ const ARGS = [
 const EVENTS_AT_FIRST = 500;
 const EVENTS_BETWEEN = 15;
 
-/** What every case begins with. */
+/** The saved directories from which every case starts. */
 interface Samples {
-  /** Ended by SIGTERM, and by SIGKILL. */
+  /** One saved after SIGTERM, and one after SIGKILL. */
   readonly stopped: readonly [Saved, Saved];
   readonly older: Saved;
 }
 
 /**
- * The only node there is, in each case with the same folder and another damage:
- * it refuses to start, or refuses what is damaged, and says so, or it gives out
- * exactly what was acknowledged; and so do the tools that look into the folder.
+ * Applies each kind of corruption to a copy of the same single-node directory. The node must refuse to start, reject
+ * reads of the corrupt data with an error, or return exactly the acknowledged events. The same applies to the offline
+ * tools.
  */
 export async function damageTheOnlyOne(cases: readonly DamageCase[], table: Table): Promise<void> {
   if (cases.length === 0) return;
@@ -75,7 +75,7 @@ async function makeSamples(cluster: Cluster): Promise<Samples> {
   await produced.produce(2 * MORE_THAN_A_SEGMENT);
   const stopped: Saved[] = [];
   for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
-    // A table and a write-ahead log in the open segment, and one more that is opened ahead.
+    // Continue until the open segment has a table and a write-ahead log, and the next segment has been created.
     for (let attempt = 0; !isComplete(folder); attempt++) {
       assert.ok(attempt < 60, 'failed to create a data directory with every file type');
       if (attempt % 3 === 2) await node.kill('SIGTERM');
