@@ -1,4 +1,7 @@
-/** docs/reference/errors.md is written from the table in src/base/errors.ts: `--write` writes it, a test compares. */
+/**
+ * Generates docs/reference/errors.md from the table in src/base/errors.ts. `--write` updates the file, and a test
+ * checks that it is current.
+ */
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { ERRORS } from '../src/base/index.js';

@@ -49,17 +49,17 @@ import { slowSync } from './faults/slow-sync.js';
 import { streamLives } from './faults/stream-lives.js';
 
 /**
- * Size of the small disk, which holds what all the rounds write: where one of three has it, the other two go on taking
- * events while it is full.
+ * The size of the small disk, which must hold the writes of all rounds. With `3-one`, the other two nodes keep
+ * accepting events while it is full.
  */
 const TMPFS_BYTES = { '1': 160 * 2 ** 20, '3': 160 * 2 ** 20, '3-one': 2 ** 30 };
-/** What a round leaves free on the small disk before its load begins. */
+/** The space that each round leaves free on the small disk before its load starts. */
 const ROUND_BYTES = 8 * 2 ** 20;
-/** The file that takes the space. A node has one of its own, `ballast`. */
+/** The file that fills the disk. It is unrelated to the node's `ballast` file. */
 const FILLER = 'filler';
 const WORKERS = 16;
 const FIU = '/usr/lib/fiu';
-/** A node is started this often, one start after the other, while its disk is full. */
+/** The number of consecutive restarts of a node while its disk is full. */
 const STARTS_WHILE_FULL = 3;
 
 type Shape = keyof typeof TMPFS_BYTES;
@@ -102,7 +102,7 @@ if (run === undefined || !isShape(shapeName)) {
 }
 const shape: Shape = shapeName;
 const nodes = shape.startsWith('1') ? 1 : 3;
-/** Rounds of other kinds are over sooner so; a pause is held against what users have. */
+/** Settings that speed up the rounds. The pause tests use the default settings instead, as users do. */
 const QUICK = ['--segment-bytes', '1MiB', '--election-timeout', '400ms', '--heartbeat-interval', '50ms'];
 const cluster = await Cluster.plan({ nodes, args: kind === 'pause' || kind === 'member' ? [] : QUICK });
 const mounts: string[] = [];
@@ -140,7 +140,7 @@ function produce(extraBytes: number, pauseMs: () => number = () => 0): RecordedP
         if (pauseMs() > 0) await sleep(pauseMs());
         return receipt;
       } catch (error) {
-        // A producer that is refused waits a little.
+        // Back off briefly after a rejection.
         await sleep(20);
         throw error;
       }
@@ -149,7 +149,7 @@ function produce(extraBytes: number, pauseMs: () => number = () => 0): RecordedP
   );
 }
 
-/** All nodes run and have caught up: their dumps, held against what the producers were told. */
+/** Waits until all nodes are running and have caught up, and checks their dumps against the producers' receipts. */
 async function settle(producers: RecordedProducers): Promise<void> {
   await producers.stop();
   for (const node of cluster.nodes) if (!node.running) node.start();
@@ -177,7 +177,8 @@ async function verifyFolder(node: ClusterNode): Promise<void> {
 
 async function kill(_: Cluster, rounds: number): Promise<void> {
   await cluster.start();
-  // Producers are busy only around a kill: a longer log takes longer to verify, and would grow the more meanwhile.
+  // Produce at the full rate only around a kill. A longer log takes longer to verify, and would grow even more
+  // meanwhile.
   let isBusy = true;
   const producers = produce(1000, () => (isBusy ? 30 : 500));
   for (let round = 1; round <= rounds; round++) {
@@ -188,7 +189,7 @@ async function kill(_: Cluster, rounds: number): Promise<void> {
     isBusy = false;
     await verifyFolder(node);
     node.start();
-    // Also a node that has just begun to start.
+    // Sometimes skip the wait, so that nodes are also killed during startup.
     if (Math.random() < 0.8) await cluster.ready();
     if (round % 20 === 0) print({ round, acknowledged: producers.acknowledged.size });
   }
@@ -273,7 +274,7 @@ async function disk(_: Cluster, rounds: number): Promise<void> {
   for (const node of cluster.nodes) await verifyFolder(node);
 }
 
-/** Leaves so much free on the node's disk. */
+/** Fills the node's disk until only `freeBytes` are left. */
 function fill(node: ClusterNode, freeBytes: number): void {
   const { bavail, bsize } = statfsSync(folderOf(node));
   const bytes = bavail * bsize - freeBytes;
@@ -282,7 +283,7 @@ function fill(node: ClusterNode, freeBytes: number): void {
   try {
     writeFileSync(file, Buffer.alloc(bytes), { flag: 'a' });
   } catch (error) {
-    // The node writes beside this: to the last byte is a race for it.
+    // The node writes concurrently, so it may take the last bytes first.
     if (!(error instanceof Error && 'code' in error && error.code === 'ENOSPC')) throw error;
   }
 }
@@ -291,7 +292,10 @@ async function isReady(node: ClusterNode): Promise<boolean> {
   return (await node.readiness())?.status === 200;
 }
 
-/** Also where it has ended: others may have filled the disk before it looked. */
+/**
+ * Whether a node reports disk pressure. Also true if it has exited, because the disk may have filled before its next
+ * poll.
+ */
 async function isShort(node: ClusterNode): Promise<boolean> {
   if (!node.running) return true;
   return /^flotilla_disk_pressure\{state="ok"\} 0$/m.test((await node.http('/metrics'))?.text ?? '');
@@ -299,7 +303,7 @@ async function isShort(node: ClusterNode): Promise<boolean> {
 
 async function sync(_: Cluster, rounds: number): Promise<void> {
   const fifo = join(cluster.dataDir, '..', 'fiu');
-  // Not write: with every one failing, Node's own wake-ups between threads fail, too, and it aborts.
+  // `write` is excluded, because failing all such calls also breaks Node.js's wake-ups between threads, and it aborts.
   const names = ['posix/io/sync/fdatasync', 'posix/io/sync/fsync', 'posix/io/rw/pwrite'];
   for (const node of cluster.nodes) startFragile(node, fifo);
   await cluster.ready();
@@ -329,7 +333,7 @@ async function sync(_: Cluster, rounds: number): Promise<void> {
   await settle(producers);
 }
 
-/** With the library that makes calls fail when it is told to. */
+/** Starts a node with libfiu preloaded, which makes system calls fail on demand. */
 function startFragile(node: ClusterNode, fifo: string): void {
   process.env['LD_PRELOAD'] = `${FIU}/fiu_run_preload.so ${FIU}/fiu_posix_preload.so`;
   process.env['FIU_CTRL_FIFO'] = fifo;

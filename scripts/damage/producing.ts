@@ -3,21 +3,21 @@ import type { FlotillaClient } from '../../src/client/index.js';
 import { counterOf, type KnownEvent } from './answers.js';
 
 /**
- * Size of one event: some segments are filled in a moment. Half of them can be compressed to nothing, half of them
- * hardly.
+ * The event size, large enough to fill segments quickly. Half of the events are highly compressible, and half are
+ * random.
  */
 const DATA_BYTES = 8 * 1024;
 const dataOf = (number: number): string =>
   number % 2 === 0 ? 'x'.repeat(DATA_BYTES) : randomBytes(DATA_BYTES).toString('base64').slice(0, DATA_BYTES);
 const NAMESPACES = 7;
-/** At once: several are in one record, and of different namespaces, so that the index keeps copies. */
+/** The number of concurrent appends. Records then hold events of several namespaces, so the index stores copies. */
 const TOGETHER = 15;
-/** So many make more than a segment. */
+/** An event count that fills more than one segment. */
 export const MORE_THAN_A_SEGMENT = 10 * TOGETHER;
 const KEPT_AFTER_TRIMMING = 200;
 const TRIM_ABOVE = 700;
 
-/** What was produced and acknowledged. */
+/** Produces events and tracks the acknowledged ones. */
 export class ProducedEvents {
   private readonly client: FlotillaClient;
   private readonly acknowledged = new Map<string, KnownEvent>();
@@ -27,7 +27,7 @@ export class ProducedEvents {
     this.client = client;
   }
 
-  /** Ascending: the events that there are now. */
+  /** The retained events, in order. */
   get known(): KnownEvent[] {
     return [...this.acknowledged.values()].sort((a, b) => counterOf(a.id) - counterOf(b.id));
   }
@@ -51,7 +51,7 @@ export class ProducedEvents {
     }
   }
 
-  /** Cuts the log's front: what is read stays small, and its begin has a checkpoint that can't be made again. */
+  /** Deletes a log prefix. That keeps reads short, and gives the log a first checkpoint that cannot be rebuilt. */
   async trim(): Promise<void> {
     const before = this.known;
     const firstKept = before.at(-KEPT_AFTER_TRIMMING);

@@ -5,9 +5,9 @@ import { folderAt, type Place, segmentNamed } from './node-folder.js';
 
 /** Copies of a node's directory from before its last start. */
 export interface StaleCopies {
-  /** From the previous run. Its open segment is still the open one. */
+  /** A copy from the previous run. Its open segment is still open. */
   readonly recent: string;
-  /** Older. Its open segment has been sealed since. */
+  /** An older copy. Its open segment has been sealed since. */
   readonly early: string;
   /** The Raft group of a stream that both copies have, and that has been deleted since. */
   readonly deletedGroup: string;
@@ -15,7 +15,7 @@ export interface StaleCopies {
 
 export interface StaleCase {
   readonly name: string;
-  /** Only peers can detect it. */
+  /** Set if only peers can detect the stale data. */
   readonly needsPeers?: true;
   apply(folder: string, copies: StaleCopies): Applied;
 }
@@ -78,7 +78,7 @@ function markerOf(place: Place, kind: string): string | undefined {
   return place.startsWith('groups/1') && !/^(marker|group)$/.test(kind) ? 'groups/1/marker' : undefined;
 }
 
-/** LevelDB and the index number their files, so an old one can replace its successor or reappear beside it. */
+/** LevelDB and the index number their files, so an old file can either replace its successor or reappear next to it. */
 function fileCases(kind: string, [place, pattern]: readonly [Place, RegExp]): StaleCase[] {
   const find = (folder: string, copy: string): Restore | undefined => {
     const under = resolve(folder, copy, place);

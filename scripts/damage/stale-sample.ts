@@ -10,9 +10,9 @@ import { MORE_THAN_A_SEGMENT, ProducedEvents } from './producing.js';
 import type { StaleCopies } from './stale-cases.js';
 import { caughtUp } from './three-nodes.js';
 
-/** They are written concurrently, so their records go through the journal. */
+/** These streams are written concurrently, so their records go through the journal. */
 const JOURNALED_STREAMS = Array.from({ length: 8 }, (_, at) => `journaled-${at + 1}`);
-/** The stale journal is longer than the current one, so its length does not give it away. */
+/** The stale journal is longer than the current one, so its length alone does not reveal it. */
 const STALE_JOURNAL_BYTES = 100_000;
 const EVENTS_AT_FIRST = 500;
 const LAST_EVENTS = 10;
@@ -26,8 +26,8 @@ export interface StaleSample {
 }
 
 /**
- * Runs a cluster until the victim has acknowledged events that its copies lack, in a segment, in the journal and in
- * group 0. `lagging` is killed before these, so it can only form a majority that lacks them with the victim's vote.
+ * Runs a cluster until the victim has acknowledged events that its stale copies lack, in a segment, in the journal and
+ * in group 0. `lagging` is killed before these events, so a majority without them would need the victim's vote.
  */
 export async function makeStaleSample(
   cluster: Cluster,
@@ -72,9 +72,9 @@ export async function makeStaleSample(
   await lagging?.kill('SIGKILL');
   await client.createStream('created');
   const { firstId } = await client.forStream('created').produce({ namespace: '/created', data: 'last' });
-  // Waits for the elections, so that the last appends are concurrent.
+  // Wait for the elections, so that the last appends are concurrent.
   await journaled.append(1);
-  // Otherwise the journal would hold the events of the default stream too, and make up for a stale segment.
+  // Otherwise the journal would also hold the default stream's events, and mask a stale segment.
   await until('the journal is drained', () => journalBytes() === 0);
   await produced.produce(LAST_EVENTS);
   for (let round = 0; round < LAST_EVENTS; round++) await journaled.append(1);

@@ -33,7 +33,7 @@ export class Table {
     return this.rows.some(({ outcome }) => outcome === 'FAILED');
   }
 
-  /** How often each outcome, and what failed once more. */
+  /** Prints the count of each outcome, and repeats the failed cases. */
   print(title: string): void {
     const counts = new Map<Outcome, number>();
     for (const { outcome } of this.rows) counts.set(outcome, (counts.get(outcome) ?? 0) + 1);

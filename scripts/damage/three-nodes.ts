@@ -27,10 +27,9 @@ const EVENTS_AT_FIRST = 500;
 const EVENTS_BETWEEN = 20;
 
 /**
- * One node of three is stopped, damaged and started, case after case, each time
- * another one. No client may get a wrong event or miss an acknowledged one, from
- * any node and at any time; the damaged node must vote again by itself, be able to
- * lead, and be found sound when it is stopped the next time.
+ * For each case, stops, corrupts and restarts one of three nodes, rotating between them. No node may ever return a
+ * wrong event or omit an acknowledged one. The corrupted node must become a voter again automatically, be able to lead,
+ * and pass verification when it is next stopped.
  */
 export async function damageOneOfThree(cases: readonly DamageCase[], table: Table): Promise<void> {
   let round: Round | undefined;
@@ -51,7 +50,7 @@ export async function damageOneOfThree(cases: readonly DamageCase[], table: Tabl
   await round?.end();
 }
 
-/** How a node dealt with corruption, according to its log. */
+/** Returns how a node handled the corruption, according to its log. */
 export function outcomeIn(log: string): Outcome {
   if (log.includes('rejoining the cluster')) return 'resynced from peers';
   if (log.includes('was quarantined')) return 'replaced the replica';
@@ -114,7 +113,7 @@ class Round {
     return outcomeIn(readFileSync(node.logPath, 'utf8').slice(logBegin));
   }
 
-  /** Ends with whatever is left sound. */
+  /** Stops the cluster and verifies every node. */
   async end(): Promise<void> {
     await this.client.close();
     for (const node of this.cluster.nodes) {
@@ -124,7 +123,7 @@ class Round {
     await this.cluster.close();
   }
 
-  /** What failed is kept. */
+  /** Stops the cluster and keeps its data for debugging. */
   async abandon(): Promise<void> {
     await Promise.all(this.cluster.nodes.map((node) => node.kill('SIGKILL')));
     await this.client.close();
@@ -133,7 +132,7 @@ class Round {
   private async prepare(one: DamageCase, node: ClusterNode, older: string): Promise<void> {
     const folder = join(this.cluster.dataDir, `node-${node.actor}`);
     const isOf = (copy: string): boolean => existsSync(copy) && instanceOf(copy) === instanceOf(folder);
-    // What was open then is to be sealed now, and still there.
+    // The segment that was open in the older copy must still exist, and be sealed by now.
     const wasOpen = isOf(older) ? segmentsOf(older).begun.at(-1) : undefined;
     const { begun } = segmentsOf(folder);
     const fits = wasOpen !== undefined && begun.includes(wasOpen) && wasOpen !== begun.at(-1);
@@ -208,7 +207,7 @@ class Round {
     return isVoter && quarantinedReplicas.length === 0 && (await node.readiness())?.status === 200;
   }
 
-  /** From the first moment on, whatever the node gives out as confirmed must be all that was acknowledged. */
+  /** Checks continuously during startup that every successful confirmed read returns all acknowledged events. */
   private async watch(node: ClusterNode, signal: AbortSignal): Promise<void> {
     const questions = new Questions(node.address, proto.Consistency.CONFIRMED);
     const { known } = this.produced;

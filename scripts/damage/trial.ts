@@ -12,7 +12,7 @@ import { type KnownEvent, Questions, WrongAnswer } from './answers.js';
 import type { DamageCase } from './cases.js';
 import type { Outcome } from './table.js';
 
-/** A stopped node's folder, and the events that were acknowledged until then. */
+/** A copy of a stopped node's directory, with the events acknowledged up to that point. */
 export interface Saved {
   readonly path: string;
   readonly known: readonly KnownEvent[];
@@ -22,7 +22,7 @@ export interface TrialOptions {
   readonly one: DamageCase;
   readonly saved: Saved;
   readonly older: Saved;
-  /** The folder for the copy that is damaged. */
+  /** The data directory for the copy to corrupt. */
   readonly dataDir: string;
   readonly port: number;
 }
@@ -40,8 +40,8 @@ const SETTINGS = {
 };
 
 /**
- * One damage on a copy of the only node's folder: the tools look into it, and it is started, in this process, for that
- * is quicker.
+ * Applies one case to a copy of a single node's directory, runs the offline tools on it, and then starts the node. The
+ * node runs in this process, which is faster.
  */
 export class Trial {
   private readonly options: TrialOptions;
@@ -52,7 +52,7 @@ export class Trial {
     const { one, saved, older, dataDir } = options;
     this.options = options;
     this.folder = join(dataDir, 'node-1');
-    // It could not be told from the one that it was.
+    // A single node cannot detect a rollback of its whole directory.
     this.known = one.isWholeFolder ? older.known : saved.known;
   }
 
@@ -93,7 +93,7 @@ export class Trial {
     return (await verifyNode(this.address, () => undefined)).damages;
   }
 
-  /** As far as it goes; an end that is called one is the end. */
+  /** Checks that the dumped events are correct, and that the dump is complete if it reports success. */
   private async requireRightDump(): Promise<string> {
     let next = 0;
     const take = ({ id, namespace, data }: Partial<KnownEvent>): void => {
@@ -168,7 +168,7 @@ export class Trial {
     return await startNode(config, logging, createMetrics());
   }
 
-  /** It must name what is damaged and what can be done. */
+  /** Checks that a startup error names the corrupt path and how to recover, and returns its text. */
   private refusalIn(error: unknown): string {
     const isSaid = error instanceof FlotillaError && (error.code === 'DATA_LOSS' || error.code === 'FOREIGN_NODE');
     if (
@@ -180,7 +180,7 @@ export class Trial {
     return `${error.code}: ${error.message}`;
   }
 
-  /** Resolves with how it refused a range; undefined where everything was served. */
+  /** Runs all read checks. Returns a description of the rejected range, or undefined if all events were served. */
   private async questioned(): Promise<string | undefined> {
     const { known } = this;
     const questions = new Questions(this.host, proto.Consistency.CONFIRMED);

@@ -1,4 +1,7 @@
-/** A member of the group `work` in a process of its own: answers each event with one. Its arguments: all nodes. */
+/**
+ * A consumer process for the consumer group `work`, which responds to each event with one event. Its arguments are the
+ * node addresses.
+ */
 import { FlotillaClient } from '../../src/client/index.js';
 
 const CONCURRENCY = 256;

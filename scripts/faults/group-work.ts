@@ -1,4 +1,4 @@
-/** Members of a group answer events with events while they and the leaders are killed. */
+/** Consumers in a consumer group respond to events while they and the leaders are killed. */
 import assert from 'node:assert/strict';
 import { type ChildProcess, fork } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -12,7 +12,7 @@ const NAMESPACES = 5000;
 const BATCH = 1000;
 const BATCHES_AT_ONCE = 8;
 const MEMBER_LIVES_MS = 20_000;
-/** A leader is killed instead of a member one time in so many. */
+/** Every nth kill targets a leader instead of a consumer. */
 const LEADER_ONE_OF = 5;
 const MEMBER = fileURLToPath(new URL('group-member.ts', import.meta.url));
 
@@ -24,7 +24,7 @@ function join({ nodes }: Cluster): ChildProcess {
   );
 }
 
-/** Each of so many events has one answer at the end. */
+/** Processes `count` events under kills, and checks that each has exactly one response. */
 export async function groupWork(
   cluster: Cluster,
   count: number,
@@ -52,7 +52,7 @@ export async function groupWork(
   }
 
   const filled = fill();
-  // Its failure is reported where it is awaited.
+  // A failure is reported when the promise is awaited below.
   filled.catch(() => undefined);
   let killedMembers = 0;
   let killedLeaders = 0;
@@ -84,7 +84,7 @@ export async function groupWork(
   print({ events: count, answers: count, killedMembers, killedLeaders });
 }
 
-/** One member of two stands still (SIGSTOP) with its events for so many seconds, under full load. */
+/** Pauses one of two consumers with SIGSTOP for `seconds`, under full load. */
 export async function stoppedMember(
   cluster: Cluster,
   seconds: number,

@@ -1,4 +1,4 @@
-/** A cluster grows from one node to seven and shrinks again, while all its streams take events. */
+/** Grows a cluster from one node to seven and shrinks it again, while all its streams accept events. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaError } from '../../src/base/index.js';
@@ -10,14 +10,14 @@ import { until } from '../../test/support/until.js';
 
 const SIZES = [3, 5, 7, 5, 3, 1];
 const REPLICAS = 3;
-/** Of the mean, and of the least that has to move. */
+/** The allowed ratios of a node's leaderships to the mean, and of moved replicas to the necessary minimum. */
 const SHARE_MAX = 1.3;
 const MOVED_MAX = 1.5;
-/** Between two events of one stream. */
+/** The pause between two events of one stream. */
 const PAUSE_MS = 2000;
 export const PATIENCE = { timeoutMs: 300_000, everyMs: 1000 };
 
-/** Prints for each size how even the shares are, and how many replicas were made. */
+/** For each cluster size, prints the distribution of replicas and leaders, and the number of replicas created. */
 export async function growth(streams: number, print: (row: Record<string, unknown>) => void): Promise<void> {
   const cluster = await Cluster.plan({ nodes: Math.max(...SIZES) });
   try {
@@ -44,7 +44,7 @@ export async function growth(streams: number, print: (row: Record<string, unknow
   }
 }
 
-/** Makes a stream, and appends to it at a slow pace. */
+/** Creates a stream and appends to it at a low rate. */
 export async function writeTo(cluster: Cluster, stream: string): Promise<RecordedProducers> {
   const client = cluster.client({ hosts: cluster.node(1).address, stream });
   await client.createStream(stream);
@@ -61,7 +61,7 @@ async function resize(
 ): Promise<Record<string, unknown>> {
   const startMs = performance.now();
   const before = new Map(cluster.running.map((node) => [node, replicasOn(node)]));
-  // Also replicas that were made and have gone again.
+  // Includes replicas that were created and later removed.
   const seen = new Set<string>();
   const look = async (): Promise<void> => {
     for (const { name, actorIds } of await client.streams())
@@ -85,7 +85,7 @@ async function resize(
   };
 }
 
-/** Without the two groups that every node has. */
+/** Counts a node's replicas, excluding the two Raft groups that every node has. */
 function replicasOn(node: ClusterNode): number {
   return node.storedGroups().length - 2;
 }
@@ -97,7 +97,7 @@ async function join(cluster: Cluster, node: ClusterNode): Promise<void> {
 
 async function leave(client: FlotillaClient, node: ClusterNode): Promise<void> {
   await client.removeMember(node.actor).catch((error: unknown) => {
-    // Copying takes longer than a call waits.
+    // Moving the replicas can take longer than the call's timeout.
     if (!(error instanceof FlotillaError && error.code === 'OUTCOME_UNKNOWN')) throw error;
   });
   const hasLeft = async (): Promise<boolean> => (await client.status()).every(({ actorId }) => actorId !== node.actor);

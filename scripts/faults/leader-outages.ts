@@ -1,18 +1,18 @@
-/** How long clients wait for a leader that is gone, by the way in which it went. */
+/** Measures how long clients are blocked by each kind of leader failure. */
 
 import { type Gaps, gapsDuring, LEADER_OUTAGES, type LeaderOutage } from '../../test/support/faults/leader-outages.js';
 import { Cluster } from '../../test/support/processes/cluster.js';
 
 const PAUSES_MS = [2_500, 5_000, 15_000];
 const OTHERS_MS = [5_000];
-/** What a node does that comes back may hold clients up, too. */
+/** Keep measuring for this long after the outage, because a returning node can also stall clients. */
 const AFTERWARDS_MS = 2_000;
 
 interface Case {
   readonly title: string;
   readonly outage: LeaderOutage;
   readonly lastsMs: number;
-  /** A created stream, on three nodes of four; undefined: `default`, on three nodes. */
+  /** The name of a stream to create on three of four nodes. If undefined, uses `default` on three nodes. */
   readonly stream: string | undefined;
 }
 
@@ -25,7 +25,7 @@ const CASES: readonly Case[] = [undefined, 'created'].flatMap((stream) =>
   ),
 );
 
-/** Prints a row for each client of each outage, in milliseconds, and at the end the longest gaps of all rounds. */
+/** Prints each client's gaps in milliseconds for each outage, and finally the longest gaps of all rounds. */
 export async function leaderOutages(
   rounds: number,
   only: RegExp,
@@ -44,7 +44,7 @@ export async function leaderOutages(
   console.table(longest);
 }
 
-/** In a cluster of its own. */
+/** Runs one case in a new cluster. */
 async function gapsIn({ outage, lastsMs, stream }: Case): Promise<Gaps> {
   const cluster = await Cluster.plan({ nodes: stream === undefined ? 3 : 4, proxies: outage.isCut === true });
   try {

@@ -1,4 +1,4 @@
-/** One of five nodes is lost for good while all streams take events, and nobody does anything about it. */
+/** Permanently loses one of five nodes while all streams accept events, without any operator action. */
 import assert from 'node:assert/strict';
 import { proto } from '../../src/wire/index.js';
 import type { RecordedProducers } from '../../test/support/clients/recorded-producers.js';
@@ -10,7 +10,7 @@ import { PATIENCE, writeTo } from './growth.js';
 const REPLACE_AFTER_SECONDS = 10;
 const REPLICAS = 3;
 
-/** Prints how long it took until every stream had three voters again, and holds each replica against the receipts. */
+/** Prints the time until every stream has three voters again, and checks each replica against the receipts. */
 export async function lostNode(streams: number, print: (row: Record<string, unknown>) => void): Promise<void> {
   const cluster = await Cluster.plan({ nodes: 5, args: ['--replace-after', `${REPLACE_AFTER_SECONDS}s`] });
   try {

@@ -62,7 +62,10 @@ async function restart<Result>(nodes: readonly ClusterNode[], meanwhile: () => P
   return result;
 }
 
-/** Corruption can go unnoticed for minutes. Each Raft group is only ever corrupted on one node, to keep a majority. */
+/**
+ * Flips a random bit in a segment. Corruption can go unnoticed for minutes, so each Raft group is only ever corrupted
+ * on one node, which keeps a majority intact.
+ */
 function flipBit({ cluster, random, streams }: Scene, { actor }: ClusterNode): string | undefined {
   const groups = Array.from({ length: 1 + (random() < 0.7 ? BUSY_STREAMS : streams) }, (_, group) => group);
   const group = pick(
@@ -76,7 +79,7 @@ function flipBit({ cluster, random, streams }: Scene, { actor }: ClusterNode): s
       .sort()
       .map((name) => join(folder, name));
     const files = paths.filter((path) => /\.(log|ldb)$/.test(path) && statSync(path).size > 0);
-    // Favours the newest files, so that open segments stay likely as the logs grow.
+    // Favor the newest files, so that open segments are still likely to be hit as the logs grow.
     const path = files.at(-1 - Math.floor(fileDraw ** 3 * files.length));
     if (path === undefined) return undefined;
     const bit = Math.floor(bitDraw * statSync(path).size * 8);

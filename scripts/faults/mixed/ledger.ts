@@ -42,7 +42,10 @@ export class Ledger {
     }
   }
 
-  /** Throws if an event is lost, duplicated or altered, or if a condition, permission or group was not honoured. */
+  /**
+   * Throws if an event is lost, duplicated or altered, or if a condition, a permission or a consumer group guarantee
+   * was violated.
+   */
   verify(events: readonly StoredEvent[]): void {
     const { stream, acknowledged, unknown } = this;
     const ids = new Map<string, string>();

@@ -20,7 +20,7 @@ interface MixedOptions {
 
 type Print = (row: Record<string, unknown>) => void;
 
-/** Runs all features under all faults on three secured nodes. The seed fixes the faults, but not their timing. */
+/** Runs all features under all faults on three secured nodes. The seed determines the faults, but not their timing. */
 export async function mixedRun(args: readonly string[], print: Print): Promise<void> {
   const options = optionsOf(args);
   print({ seed: options.seed, seconds: options.duration / 1000, streams: options.streams });

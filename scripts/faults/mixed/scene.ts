@@ -4,7 +4,7 @@ import type { Cluster } from '../../../test/support/processes/cluster.js';
 import type { ClusterNode } from '../../../test/support/processes/cluster-node.js';
 import type { Workload } from './workload.js';
 
-/** What a fault acts on. */
+/** The context in which a fault is injected. */
 export interface Scene {
   readonly cluster: Cluster;
   readonly workload: Workload;

@@ -53,7 +53,7 @@ export async function restoreStaleFile(scene: Scene): Promise<object> {
   return { actor: victim.actor, stale };
 }
 
-/** Half of the choices are the journal, which holds the newest events of all busy streams. */
+/** Picks the journal half of the time, because it holds the newest events of all busy streams. */
 function choosePaths({ random }: Scene, folder: string): string[] {
   const [journalDraw, markerDraw] = [random(), random()];
   const group = `groups/${Math.floor(random() * (1 + BUSY_STREAMS))}`;

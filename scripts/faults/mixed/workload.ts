@@ -6,7 +6,9 @@ import type { Cluster } from '../../../test/support/processes/cluster.js';
 import { until } from '../../../test/support/until.js';
 import { Ledger, type StoredEvent } from './ledger.js';
 
-/** Enough to keep the journal in use. The other streams take turns, so their databases close and reopen. */
+/**
+ * Enough streams to keep the journal in use. The others are written in rotation, so their databases close and reopen.
+ */
 export const BUSY_STREAMS = 9;
 export const SETTLE_MS = 120_000;
 const GROUP = { glob: '/jobs/*', ackTimeoutMs: 3000, backoffMs: 50, backoffMaxMs: 500, maxDeliveries: 1000 };
@@ -160,7 +162,7 @@ export class Workload {
     this.writers.push(this.repeat(this.writing.signal, pauseMs, step));
   }
 
-  /** An outage may fail a step. Any other error fails the run. */
+  /** Repeats a step until aborted. Errors caused by an outage are ignored, and any other error fails the run. */
   private async repeat(signal: AbortSignal, pauseMs: number, step: (turn: number) => Promise<void>): Promise<void> {
     for (let turn = 0; !signal.aborted && this.failure === undefined; turn++) {
       await step(turn).catch((error: unknown) => {
