@@ -1,4 +1,4 @@
-/** Checkpoints of a state that takes several turns to encode, while records go on taking effect. */
+/** Checkpoints whose encoding spans several event loop iterations, while more records are applied. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { counter, groupId, type LogIndex, logIndex, term } from '../../src/base/index.js';
@@ -10,7 +10,7 @@ import { ManualClock } from '../support/fakes/manual-clock.js';
 
 const STEPS = 3;
 
-/** A state that is its index, and takes {@link STEPS} steps to encode. */
+/** A state machine that stores only its applied index and takes {@link STEPS} steps to encode. */
 class LargeState implements StateMachine {
   appliedIndex: LogIndex;
 
@@ -37,11 +37,11 @@ class LargeState implements StateMachine {
   }
 }
 
-/** A group whose log is in memory, and whose segments begin behind `boundaries`. */
+/** An `AppliedState` on an in-memory log, with a checkpoint due at each index in `boundaries`. */
 class Applying {
   readonly clock = new ManualClock();
   readonly inbox = new Inbox();
-  /** The checkpoints that were handed to the storage: where they stand, and as of where they are. */
+  /** The checkpoints passed to storage, each with its log index and the applied index in its encoded state. */
   readonly stored: { readonly index: LogIndex; readonly state: number | undefined }[] = [];
   readonly state: AppliedState<LargeState>;
 
@@ -67,13 +67,13 @@ class Applying {
     });
   }
 
-  /** Each record is committed in a turn of its own. */
+  /** Commits each record in a separate inbox turn. */
   commit(through: number): void {
     for (let index = this.state.appliedIndex + 1; index <= through; index++)
       this.inbox.post(() => this.state.advance(logIndex(index)));
   }
 
-  /** Everything that was to run soon, to the end. */
+  /** Runs queued callbacks until none are left. */
   settle(): void {
     while (this.clock.runSoon());
   }
@@ -87,7 +87,7 @@ function recordsFrom(from: LogIndex, to: LogIndex): LogRecord[] {
   });
 }
 
-test('a checkpoint is of the place where it was due, though records take effect while it is encoded', () => {
+test('a checkpoint has the state at its index, even if records are applied during encoding', () => {
   const applying = new Applying(2);
   applying.commit(3);
   assert.deepEqual(applying.stored, [], 'there is more to do than one step');
@@ -98,7 +98,7 @@ test('a checkpoint is of the place where it was due, though records take effect 
   assert.deepEqual(applying.stored, [{ index: 2, state: 2 }]);
 });
 
-test('checkpoints are stored in the order of the log, though the next one is due before one is encoded', () => {
+test('checkpoints are stored in log order, even if one becomes due while another is being encoded', () => {
   const applying = new Applying(2, 4);
   applying.commit(6);
   assert.deepEqual(applying.stored, [{ index: 2, state: 2 }]);
@@ -109,7 +109,7 @@ test('checkpoints are stored in the order of the log, though the next one is due
   ]);
 });
 
-test('a checkpoint that is being encoded when a snapshot comes, or the group stops, is not stored', () => {
+test('an unfinished checkpoint is discarded if a snapshot is installed or the Raft group stops', () => {
   const [replaced, stopped] = [new Applying(2), new Applying(2)];
   replaced.commit(3);
   replaced.state.replaceWith(new LargeState(9));

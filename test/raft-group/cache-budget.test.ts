@@ -7,7 +7,7 @@ import { fc } from '../support/fast-check.js';
 
 const WEIGHT = weightOf({ bytes: new Uint8Array(100) });
 
-/** A group's hot tail, and what it was given so far. */
+/** A Raft group's record cache, with helpers to fill and read it. */
 class Group {
   readonly cache: RecordCache;
   private tail: LogTail = EMPTY_LOG_TAIL;
@@ -39,7 +39,7 @@ class Group {
   }
 }
 
-test('groups share one bound, and the one without use for the longest time gives first', () => {
+test('caches share one budget, and the least recently used cache is evicted first', () => {
   const budget = new CacheBudget(10 * WEIGHT);
   const [first, second, third] = [new Group(budget), new Group(budget), new Group(budget)];
   first.append(6);
@@ -51,7 +51,7 @@ test('groups share one bound, and the one without use for the longest time gives
   assert.equal(budget.bytes, 10 * WEIGHT);
 });
 
-test('a group alone gets all of the bound', () => {
+test('a single busy cache can use the whole budget', () => {
   const budget = new CacheBudget(10 * WEIGHT);
   const [first, second] = [new Group(budget), new Group(budget)];
   second.append(3);
@@ -59,7 +59,7 @@ test('a group alone gets all of the bound', () => {
   assert.deepEqual([first.held, second.held], [10, 0]);
 });
 
-test('what is not durable stays in every group, and the others give way to it', () => {
+test('records that are not durable are never evicted, so other caches are evicted instead', () => {
   const budget = new CacheBudget(10 * WEIGHT);
   const [first, second] = [new Group(budget), new Group(budget)];
   first.append(12, false);
@@ -69,7 +69,7 @@ test('what is not durable stays in every group, and the others give way to it', 
   assert.equal(first.held, 10);
 });
 
-test('the budget is always what all caches weigh, and is kept where all is durable', () => {
+test('the budget equals the total size of all caches, and is respected if all records are durable', () => {
   const step = fc.record({ group: fc.nat(3), appended: fc.nat(5) });
   fc.assert(
     fc.property(fc.array(step, { maxLength: 50 }), (steps) => {
@@ -88,7 +88,7 @@ test('the budget is always what all caches weigh, and is kept where all is durab
   );
 });
 
-test('a tail that has given all is not asked again until it is used again', (t) => {
+test('an emptied cache is not asked to evict again until it is used', (t) => {
   const budget = new CacheBudget(2 * WEIGHT);
   const [idle, busy] = [new Group(budget), new Group(budget)];
   idle.append(1);

@@ -5,7 +5,7 @@ import { Campaigns } from '../../src/raft-group/host/campaigns.js';
 
 const ids = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, at) => groupId(from + at));
 
-/** As many groups as may campaign do, and three more wait. */
+/** Fills all campaign slots and queues three more Raft groups. */
 function crowded() {
   const campaigns = new Campaigns();
   const begun: number[] = [];
@@ -18,7 +18,7 @@ function crowded() {
   return { campaigns, begun, begin };
 }
 
-test('only so many groups campaign at a time, and each that ends lets the next one begin', () => {
+test('limits concurrent campaigns, and starts the next one when one ends', () => {
   const { campaigns, begun } = crowded();
   assert.deepEqual(begun, ids(1, LIMITS.campaigns));
   campaigns.end(groupId(2));
@@ -26,7 +26,7 @@ test('only so many groups campaign at a time, and each that ends lets the next o
   assert.deepEqual(begun, ids(1, LIMITS.campaigns + 1));
 });
 
-test('a group whose campaign has failed goes behind those that wait', () => {
+test('a Raft group whose campaign failed goes to the back of the queue', () => {
   const { begun, begin } = crowded();
   for (let failed = 1; failed <= 4; failed++) begin(1);
   const last = LIMITS.campaigns + 3;
@@ -35,7 +35,7 @@ test('a group whose campaign has failed goes behind those that wait', () => {
   assert.deepEqual(begun.slice(LIMITS.campaigns), [last - 2, last - 1, last, 1]);
 });
 
-test('a group that has stopped meanwhile takes no turn', () => {
+test('skips a queued Raft group that has stopped', () => {
   const { campaigns, begun } = crowded();
   campaigns.tick(groupId(100), true, () => false);
   campaigns.tick(groupId(101), true, () => begun.push(101) > 0);
@@ -43,7 +43,7 @@ test('a group that has stopped meanwhile takes no turn', () => {
   assert.deepEqual(begun.slice(-2), [LIMITS.campaigns + 3, 101]);
 });
 
-test('campaigns that end as soon as they begin are no burden, however many wait', () => {
+test('handles a long queue of campaigns that end immediately without overflowing the stack', () => {
   const { campaigns } = crowded();
   let ended = 0;
   for (const group of ids(100, 20_000))

@@ -11,7 +11,7 @@ function passes(clock: ManualClock, ms: number): void {
   clock.runTimers();
 }
 
-test('each deadline is called back when its time has come, and once', () => {
+test('each deadline fires once, when it is due', () => {
   const clock = new ManualClock();
   const deadlines = new Deadlines(clock, LATE_MS);
   const due: string[] = [];
@@ -27,7 +27,7 @@ test('each deadline is called back when its time has come, and once', () => {
   assert.deepEqual(due, ['first', 'second']);
 });
 
-test('however many there are, one timer runs, and none where nothing is due ever', () => {
+test('uses one timer for all deadlines, and none if no deadline is set', () => {
   const clock = new ManualClock();
   const deadlines = new Deadlines(clock, LATE_MS);
   const many = Array.from({ length: 100 }, () => deadlines.add(() => undefined));
@@ -39,7 +39,7 @@ test('however many there are, one timer runs, and none where nothing is due ever
   assert.equal(clock.timers, 0);
 });
 
-test('one that is put off is not called before', () => {
+test('a postponed deadline does not fire at its old time', () => {
   const clock = new ManualClock();
   const deadlines = new Deadlines(clock, LATE_MS);
   let calls = 0;
@@ -52,7 +52,7 @@ test('one that is put off is not called before', () => {
   assert.equal(calls, 1);
 });
 
-test('one that sets itself anew goes on', () => {
+test('a deadline can be set again from its own callback', () => {
   const clock = new ManualClock();
   const deadlines = new Deadlines(clock, LATE_MS);
   let calls = 0;
@@ -65,7 +65,7 @@ test('one that sets itself anew goes on', () => {
   assert.equal(calls, 5);
 });
 
-test('a cancelled one is never called, whatever is set', () => {
+test('a cancelled deadline never fires, even if it is set again', () => {
   const clock = new ManualClock();
   const deadlines = new Deadlines(clock, LATE_MS);
   const deadline = deadlines.add(() => assert.fail('it was cancelled'));
@@ -76,7 +76,7 @@ test('a cancelled one is never called, whatever is set', () => {
   passes(clock, 100);
 });
 
-test('after a stall, what has arrived is taken in before time counts', () => {
+test('after a stall, pending input is processed before overdue deadlines fire', () => {
   const clock = new ManualClock();
   const deadlines = new Deadlines(clock, LATE_MS);
   let calls = 0;
@@ -85,7 +85,7 @@ test('after a stall, what has arrived is taken in before time counts', () => {
   passes(clock, 10 + LATE_MS);
   clock.runSoon();
   assert.equal(calls, 0);
-  // A heartbeat that had been waiting puts it off.
+  // A queued heartbeat postpones the deadline.
   deadline.set(clock.nowMs() + 10);
   clock.runSoon();
   assert.equal(calls, 0);
@@ -93,7 +93,7 @@ test('after a stall, what has arrived is taken in before time counts', () => {
   assert.equal(calls, 1);
 });
 
-test('times are gathered where many groups are awake, and only the deadlines of consensus count as such', () => {
+test('aligns times only while many Raft groups are awake, and does not count other deadlines', () => {
   const deadlines = new Deadlines(new ManualClock(), 50);
   const all = Array.from({ length: LIMITS.awakeGroups + 2 }, () => deadlines.add(() => undefined, { isOfGroup: true }));
   deadlines.add(() => undefined).set(10);

@@ -1,4 +1,4 @@
-/** What time a group says that it is, by the clocks of its voters. */
+/** How a Raft group derives the current time from its voters' clocks. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type ActorId, actorId, LIMITS } from '../../src/base/index.js';
@@ -10,7 +10,7 @@ import { fc } from '../support/fast-check.js';
 const DAY_MS = 24 * 60 * 60 * 1000;
 const SELF = actorId(1);
 
-/** Node 1's view; offsets of the voters from true time by position, undefined where one can't be asked. */
+/** Returns node 1's view, given each voter's offset from the true time, or undefined for an unreachable voter. */
 function timeOf(
   offsetsMs: readonly (number | undefined)[],
   options: { steadyMs?: number; errorMs?: number; configuration?: Configuration } = {},
@@ -31,7 +31,7 @@ function timeOf(
   return { time: new GroupTime({ self: SELF, clock, clocks, core: { configuration } }), nowMs };
 }
 
-test('a leader whose clock is off stamps with the time of the others, ahead and behind, and gives up by it', () => {
+test("a leader with a wrong clock uses the other voters' time for timestamps and expiry", () => {
   for (const offMs of [30 * DAY_MS, -30 * DAY_MS, 11_000]) {
     const { time, nowMs } = timeOf([offMs, 3, -2]);
     const { timestampMs, appendedMs } = time.stamp() ?? assert.fail();
@@ -44,14 +44,14 @@ test('a leader whose clock is off stamps with the time of the others, ahead and 
   }
 });
 
-test('a clock that is right but for a little is what events are stamped with', () => {
+test("event timestamps use the leader's clock if its error is within the tolerance", () => {
   const { time, nowMs } = timeOf([900, 0, 5], { errorMs: 40 });
   assert.equal(time.stamp()?.timestampMs, nowMs + 900);
   assert.equal(time.stamp()?.appendedMs, nowMs + 45, 'log time is no later than a majority of the clocks');
   assert.equal(time.verdict.kind, 'agreed');
 });
 
-test('two that disagree: nothing is younger by the later, nothing older by the earlier', () => {
+test('if two clocks disagree, expiry uses the earlier one and log time uses the later one', () => {
   for (const offsetsMs of [
     [30 * DAY_MS, 0],
     [0, 30 * DAY_MS],
@@ -64,20 +64,20 @@ test('two that disagree: nothing is younger by the later, nothing older by the e
   }
 });
 
-test('while fewer than a majority can be asked, nothing is stamped and nothing given up', () => {
+test('provides no timestamp or expiry time without clock readings from a majority', () => {
   const { time } = timeOf([0, undefined, undefined]);
   assert.equal(time.stamp(), undefined);
   assert.equal(time.reachedMs(1), undefined);
   assert.equal(time.verdict.kind, 'unknown');
 });
 
-test('while members change, both halves have a say', () => {
+test('uses the clocks of both voter sets in a joint configuration', () => {
   const configuration = { voters: [1, 2, 3].map(actorId), outgoing: [1, 4, 5].map(actorId), learners: [] };
   const { time, nowMs } = timeOf([0, 0, 0, 30 * DAY_MS, 30 * DAY_MS], { configuration });
   assert.deepEqual(time.now(), { earliestMs: nowMs, latestMs: nowMs + 30 * DAY_MS });
 });
 
-test('a sole voter gives up by its own clock once that has gone steadily for as long as the age, or an hour', () => {
+test('a sole voter trusts its clock for expiry once it has been steady for maxAgeMs or an hour', () => {
   for (const [maxAgeMs, neededMs] of [
     [5000, 5000],
     [30 * DAY_MS, 3_600_000],
@@ -89,7 +89,7 @@ test('a sole voter gives up by its own clock once that has gone steadily for as 
   }
 });
 
-test('as long as every majority has a right clock in it, the time lies between the two bounds', () => {
+test('the true time lies within the bounds if every majority includes a correct clock', () => {
   const clocks = fc.integer({ min: 1, max: 7 }).chain((voters) =>
     fc.array(fc.record({ offsetMs: fc.integer({ min: -60 * DAY_MS, max: 60 * DAY_MS }), isKnown: fc.boolean() }), {
       minLength: voters,

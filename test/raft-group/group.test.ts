@@ -1,4 +1,4 @@
-/** What runs on a group is none of its business: a machine that only adds numbers up runs on it as a stream does. */
+/** A Raft group is independent of its state machine, so this test runs one that only adds numbers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
@@ -40,7 +40,7 @@ interface Add extends Command {
   readonly amount: number;
 }
 
-/** A sum that must not go beyond a bound. */
+/** A sum that admission keeps at or below 100. */
 class Sum implements StateMachine {
   appliedIndex: LogIndex;
   total: number;
@@ -50,7 +50,7 @@ class Sum implements StateMachine {
     this.total = total;
   }
 
-  /** All that it needs is its state. */
+  /** Applied records can be deleted, because the state is self-contained. */
   get expendableIndex(): LogIndex {
     return this.appliedIndex;
   }
@@ -109,7 +109,7 @@ interface Node {
   readonly clock: ManualClock;
 }
 
-/** Three nodes whose messages arrive at once. */
+/** Three nodes whose messages arrive without delay. */
 class SumCluster {
   readonly nodes = new Map<ActorId, Node>();
   private readonly inFlight: { from: ActorId; to: ActorId; message: Message; records: readonly LogRecord[] }[] = [];
@@ -185,7 +185,7 @@ class SumCluster {
   }
 }
 
-test('a machine that knows nothing of events is replicated, admitted and read like a stream', async () => {
+test('a custom state machine gets replication, admission, forwarding and confirmed reads', async () => {
   const cluster = new SumCluster();
   await cluster.advance(3000);
   const leader = ACTORS.find((actor) => cluster.group(actor).role === 'leader');

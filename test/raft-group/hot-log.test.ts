@@ -19,7 +19,7 @@ function newLog(cacheBytes: number): { storage: MemoryStorage; log: HotLog } {
   return { storage, log: new HotLog(storage.group(GROUP), new CacheBudget(cacheBytes), unobserved) };
 }
 
-/** What runs on the group does not matter here. */
+/** A stub, because the state machine is irrelevant to these tests. */
 const NOTHING_APPLIED: StateMachine = {
   appliedIndex: logIndex(0),
   expendableIndex: logIndex(0),
@@ -28,7 +28,7 @@ const NOTHING_APPLIED: StateMachine = {
 };
 const NOTHING = { initial: () => NOTHING_APPLIED, decode: () => NOTHING_APPLIED };
 
-test('indexOfTime is that of the plain list, whatever is in memory and whatever is stored', async () => {
+test('indexOfTime matches a linear search for any mix of cached and stored records', async () => {
   const write = fc.record({ timestampMs: fc.nat(20), isEvents: fc.boolean() });
   await fc.assert(
     fc.asyncProperty(
@@ -61,12 +61,12 @@ test('indexOfTime is that of the plain list, whatever is in memory and whatever 
   );
 });
 
-test('cached records keep no more memory than they count for, whatever they were made or sent with', () => {
+test('cached records do not retain larger buffers than their accounted size', () => {
   const cacheBytes = 1024 * 1024;
   const [{ log: leader }, { log: follower }] = [newLog(cacheBytes), newLog(cacheBytes)];
   for (let count = 0; count < 1000; count++) {
     const { bytes } = leader.seal({ kind: 'no-op', term: term(0), eventCount: 0, payloadBytes: 48 });
-    // Whatever else a node does takes from Node's pool, too; and a message has more in it than one group's record.
+    // Like a real message, this uses Node's shared buffer pool and contains more than this record.
     const message = Buffer.concat([Buffer.alloc(3000), bytes]);
     follower.replaceFrom([openRecord(message.subarray(3000))]);
   }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Inbox } from '../../src/raft-group/inbox.js';
 
-/** What happened, in order. */
+/** Returns an open inbox that records its turns and failures in order. */
 function opened(): { readonly inbox: Inbox; readonly seen: string[]; readonly failures: unknown[] } {
   const inbox = new Inbox();
   const seen: string[] = [];
@@ -11,7 +11,7 @@ function opened(): { readonly inbox: Inbox; readonly seen: string[]; readonly fa
   return { inbox, seen, failures };
 }
 
-test('each input is followed by a turn, and what is posted amid one comes after it', () => {
+test('each input is followed by a turn, and an input posted during another one is queued', () => {
   const { inbox, seen } = opened();
   inbox.post(() => {
     seen.push('first');
@@ -22,7 +22,7 @@ test('each input is followed by a turn, and what is posted amid one comes after 
   assert.deepEqual(seen, ['first', 'rest of the first', 'turn', 'second', 'turn', 'turn']);
 });
 
-test('the first failure ends it: it is told once, and nothing that waits is taken in', () => {
+test('the first failure is reported once and discards queued inputs', () => {
   const { inbox, seen, failures } = opened();
   const failure = new Error('a broken invariant');
   inbox.post(() => {
@@ -33,7 +33,7 @@ test('the first failure ends it: it is told once, and nothing that waits is take
   assert.deepEqual([seen, failures], [[], [failure]]);
 });
 
-test('what is posted too late is not taken in, and its caller is told so', () => {
+test('closing the inbox discards queued inputs and makes post return false', () => {
   const { inbox, seen } = opened();
   inbox.post(() => {
     inbox.post(() => seen.push('waited'));

@@ -7,7 +7,7 @@ import { ManualClock } from '../support/fakes/manual-clock.js';
 
 const [one, two] = [actorId(1), actorId(2)];
 
-/** What a node that watches others, and is watched by `two`, has said and told until each moment. */
+/** Records the heartbeats that a node sends to `two` and the presence changes that it reports. */
 class Watching {
   readonly said: string[] = [];
   readonly heartbeats: NodeHeartbeats;
@@ -24,7 +24,7 @@ class Watching {
     });
   }
 
-  /** What has come of so much time. */
+  /** Advances time and returns what was recorded since the previous call. */
   after(ms: number): string[] {
     for (let passed = 0; passed < ms; passed += 10) {
       this.clock.stall(10);
@@ -34,7 +34,7 @@ class Watching {
   }
 }
 
-test('a node that is not heard for the time of silence is told of once, until it is heard again', () => {
+test('reports a peer as silent once after the silence timeout, and as present when it returns', () => {
   const watching = new Watching();
   const told = (ms: number): string[] => watching.after(ms).filter((each) => !each.startsWith('heartbeat'));
   watching.heartbeats.heard(one);
@@ -49,7 +49,7 @@ test('a node that is not heard for the time of silence is told of once, until it
   assert.deepEqual(told(10), ['2 present']);
 });
 
-test('a node says three times per time of silence that it is alive, and nothing while it hears no other', () => {
+test('sends three heartbeats per silence timeout, but none before it has heard from a peer', () => {
   const watching = new Watching();
   assert.deepEqual(watching.after(2000), []);
   watching.heartbeats.heard(one);
@@ -57,7 +57,7 @@ test('a node says three times per time of silence that it is alive, and nothing 
   assert.deepEqual(watching.after(600), ['heartbeat to 2', 'heartbeat to 2']);
 });
 
-test('nodes say it at the same times of day, whenever they have begun', () => {
+test('heartbeats are aligned to wall-clock time, regardless of when they started', () => {
   const momentsAfter = (begunMs: number): number[] => {
     const watching = new Watching();
     watching.after(begunMs);

@@ -29,7 +29,7 @@ class Measured {
     }
   }
 
-  /** The latest question is answered by a clock that is so far ahead, `roundTripMs` after it was asked. */
+  /** Responds to the latest request after `roundTripMs`, from a clock that is `aheadMs` ahead. */
   answer(aheadMs: number, roundTripMs = 0): void {
     const asked = present(this.questions.at(-1), 'something was asked');
     const utcMs = this.clock.utcMs() + roundTripMs / 2 + aheadMs;
@@ -42,7 +42,7 @@ class Measured {
   }
 }
 
-test('a peer is asked when its link opens, then every other second, and more often until it has answered', () => {
+test("checks a peer's clock on connect, then every 2 s, and more often until the first response", () => {
   const measured = new Measured();
   measured.clocks.start();
   measured.clocks.onLink(PEER, 'open');
@@ -54,7 +54,7 @@ test('a peer is asked when its link opens, then every other second, and more oft
   assert.ok(measured.questions.length <= 9, `${measured.questions.length}`);
 });
 
-test('an answer is right by half the round trip, and gets less certain with time until it is forgotten', () => {
+test('a reading is accurate to half the round trip, and its uncertainty grows until it expires', () => {
   const measured = new Measured();
   measured.clocks.onLink(PEER, 'open');
   measured.answer(5000, 300);
@@ -70,7 +70,7 @@ test('an answer is right by half the round trip, and gets less certain with time
   assert.equal(measured.clocks.readingOf(PEER), undefined);
 });
 
-test('an answer that was under way while this process or the peer stood still counts for nothing', () => {
+test('discards a response whose round trip took too long, and sends a new request', () => {
   const measured = new Measured();
   measured.clocks.onLink(PEER, 'open');
   measured.answer(0, 2 * CLOCK_CHECKS.toleranceMs + 10);
@@ -80,7 +80,7 @@ test('an answer that was under way while this process or the peer stood still co
   assert.ok(measured.clocks.readingOf(PEER) !== undefined, 'it is asked again');
 });
 
-test("setting this node's own clock changes what it is off, and nothing of what is known of a peer's", () => {
+test("changing the local clock changes the measured skew but not the peer's reading", () => {
   const measured = new Measured();
   measured.clocks.onLink(PEER, 'open');
   measured.answer(0);
@@ -90,7 +90,7 @@ test("setting this node's own clock changes what it is off, and nothing of what 
   assert.equal(measured.aheadMs(), -3_600_000);
 });
 
-test('what nobody asked, or was answered before, and what was said over a link that is lost counts for nothing', () => {
+test('ignores unsolicited and duplicate responses, and drops a reading when its link closes', () => {
   const measured = new Measured();
   measured.clocks.answered(PEER, 1, 5);
   measured.clocks.onLink(PEER, 'open');
@@ -104,7 +104,7 @@ test('what nobody asked, or was answered before, and what was said over a link t
   assert.equal(measured.aheadMs(), undefined);
 });
 
-test('a question that nobody answers is forgotten behind so many others', () => {
+test('forgets the oldest unanswered request once too many are pending', () => {
   const measured = new Measured();
   measured.clocks.start();
   measured.clocks.onLink(PEER, 'open');
@@ -115,14 +115,14 @@ test('a question that nobody answers is forgotten behind so many others', () => 
   assert.equal(measured.aheadMs(), undefined);
 });
 
-test('who waits for a first answer hears of it', () => {
+test("notifies listeners of a peer's first response", () => {
   const measured = new Measured();
   measured.clocks.onLink(PEER, 'open');
   measured.answer(0);
   assert.equal(measured.news, 1);
 });
 
-test('the own clock is steady from when it was set last; little by little is no step', () => {
+test('steadyMs measures the time since the last clock step and ignores gradual corrections', () => {
   const measured = new Measured();
   measured.clocks.start();
   measured.advance(60_000);

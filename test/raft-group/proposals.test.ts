@@ -40,7 +40,7 @@ const termsOf =
 
 const ignore = (): void => undefined;
 
-/** Lets the promises' handlers run. */
+/** Lets pending promise handlers run. */
 const handled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 test('settle gives each batch of an entry its first counter', async () => {
@@ -58,7 +58,7 @@ test('settle gives each batch of an entry its first counter', async () => {
   assert.equal(settled, 2);
 });
 
-test('settle refuses an entry where that of another leader took its place', async () => {
+test("settle rejects an entry that was replaced by another leader's", async () => {
   const pending = new PendingProposals<Command>();
   const lost = proposal(1);
   pending.add(entry(7, 2, 11, lost.proposal));
@@ -67,14 +67,14 @@ test('settle refuses an entry where that of another leader took its place', asyn
   assert.equal(lost.fate.code, 'NOT_LEADER');
 });
 
-test('settle finds the new entries behind older ones of a lost leadership that reach further', async () => {
+test('settle resolves a new entry even if higher entries of an earlier term are still pending', async () => {
   const pending = new PendingProposals<Command>();
   const old = [7, 8, 9].map((index) => {
     const made = proposal(1);
     pending.add(entry(index, 2, index, made.proposal));
     return made.fate;
   });
-  // Leader again in term 4, with a log that ends at 7.
+  // The node is leader again in term 4, with a log that ends at index 7.
   const renewed = proposal(1);
   pending.add(entry(8, 4, 8, renewed.proposal));
   pending.settle(logIndex(8), termsOf({ 7: 2, 8: 4 }), ignore);
@@ -86,7 +86,7 @@ test('settle finds the new entries behind older ones of a lost leadership that r
   );
 });
 
-test('giveUpBefore calls the outcome of older proposals unknown, never failed', async () => {
+test('expired proposals fail with OUTCOME_UNKNOWN, and newer ones stay pending', async () => {
   const pending = new PendingProposals<Command>();
   const [old, young] = [proposal(1), proposal(1)];
   pending.add(entry(7, 2, 11, old.proposal));

@@ -5,7 +5,7 @@ import { CacheBudget, RecordCache, weightOf } from '../../src/raft-group/log/rec
 import { EMPTY_LOG_TAIL, type LogRecord, RECORD_HEADER_BYTES, sealRecord, tailAfter } from '../../src/wire/index.js';
 import { fc } from '../support/fast-check.js';
 
-/** Records 1, 2, … with so many events each, of 100 bytes. */
+/** Returns consecutive 100-byte records from index 1, with the given event counts. */
 function recordsOf(eventCounts: readonly number[]): LogRecord[] {
   const records: LogRecord[] = [];
   for (const eventCount of eventCounts) {
@@ -23,7 +23,7 @@ function recordsOf(eventCounts: readonly number[]): LogRecord[] {
   return records;
 }
 
-/** What each of them weighs. */
+/** The accounted size of each record. */
 const WEIGHT = weightOf({ bytes: new Uint8Array(100) });
 
 function cacheOf(
@@ -36,7 +36,7 @@ function cacheOf(
   return cache;
 }
 
-test('slice gives what fits, at least one record, and nothing where the first is not here', () => {
+test('slice returns what fits but at least one record, or undefined if the first is not cached', () => {
   const records = recordsOf([1, 1, 1, 1]);
   const cache = cacheOf(records);
   assert.deepEqual(cache.slice(logIndex(2), logIndex(3), 10_000), records.slice(1, 3));
@@ -46,7 +46,7 @@ test('slice gives what fits, at least one record, and nothing where the first is
   assert.equal(new RecordCache(new CacheBudget(100), logIndex(8)).slice(logIndex(7), logIndex(9), 100), undefined);
 });
 
-test('evict keeps the bound, and never lets go of what is not durable', () => {
+test('evict enforces the limit but never drops a record that is not durable', () => {
   const cache = cacheOf(recordsOf(new Array(10).fill(1)), 3 * WEIGHT);
   cache.evict(logIndex(4));
   assert.equal(cache.bytes, 6 * WEIGHT);
@@ -58,7 +58,7 @@ test('evict keeps the bound, and never lets go of what is not durable', () => {
   assert.equal(cache.slice(logIndex(8), logIndex(10), 10_000)?.length, 3);
 });
 
-test('tails that wait for their writes are asked to give once, and again when those are durable', (context) => {
+test('caches with pending writes are tried for eviction once, and again when those are durable', (context) => {
   const budget = new CacheBudget(WEIGHT);
   const caches = Array.from({ length: 100 }, () => cacheOf(recordsOf([1]), WEIGHT, budget));
   const asked = context.mock.method(RecordCache.prototype, 'evictOldest');
@@ -68,7 +68,7 @@ test('tails that wait for their writes are asked to give once, and again when th
   assert.equal(budget.bytes, WEIGHT);
 });
 
-test('truncateAfter removes the end, also below what is cached', () => {
+test('truncateAfter removes the log suffix, even if it starts before the cached records', () => {
   const records = recordsOf(new Array(6).fill(1));
   const cache = cacheOf(records, 3 * WEIGHT);
   cache.evict(logIndex(6));
@@ -84,7 +84,7 @@ test('truncateAfter removes the end, also below what is cached', () => {
   assert.equal(cache.get(logIndex(3)), third);
 });
 
-test('append refuses gaps', () => {
+test('append rejects gaps', () => {
   const [first, , third] = recordsOf([1, 1, 1]);
   assert.ok(first !== undefined && third !== undefined);
   const cache = cacheOf([first]);
@@ -109,7 +109,7 @@ test('indexOfCounter finds the record of every event', () => {
   );
 });
 
-test('the cache is the tail of the plain list, whatever is done to it', () => {
+test('the cache always holds a suffix of the log under random appends, truncations and evictions', () => {
   const step = fc.oneof(
     { weight: 5, arbitrary: fc.constant({ name: 'append' as const, share: 0 }) },
     {

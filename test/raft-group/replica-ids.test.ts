@@ -7,7 +7,7 @@ import { ReplicaIds } from '../../src/raft-group/replica-ids.js';
 const PEER = { actor: actorId(2), instance: 'peer' };
 const [AT, IN] = [logIndex(5), term(3)];
 
-/** A leader with the id `own`, whose configuration at index 5 lists the peer's replica `listed`. */
+/** Returns a leader with replica id `own`, whose configuration at index 5 has replica id `listed` for the peer. */
 function leader(own: number | undefined, listed: number | undefined) {
   const members = [replicaSeat({ actor: actorId(1), instance: 'self' }, own), replicaSeat(PEER, listed)];
   const configuration = { voters: members.map(({ actor }) => actor), outgoing: [], learners: [], members };

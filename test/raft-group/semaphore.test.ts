@@ -4,7 +4,7 @@ import { Semaphore } from '../../src/raft-group/semaphore.js';
 
 const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-test('so many actions run at once, the others in their order, also behind one that fails', async () => {
+test('limits concurrency and starts waiting actions in order, even after one fails', async () => {
   const semaphore = new Semaphore(2);
   const begun: number[] = [];
   const ends: ((error?: Error) => void)[] = [];

@@ -4,20 +4,20 @@ import { term } from '../../src/base/index.js';
 import { Cluster, SETTINGS } from './cluster.js';
 import type { Write } from './core-node.js';
 
-/** Whether a campaign of node 1 is due, once its time has come, and whether one is under way. */
+/** Returns whether node 1 would campaign at its next deadline, and whether it is campaigning now. */
 function campaignOf(cluster: Cluster): { isDue: boolean; isUnderWay: boolean } {
   const { core } = cluster.node(1);
   const dueMs = Math.max(cluster.nowMs, core.nextDeadlineMs);
   return { isDue: core.isCampaignDue(dueMs), isUnderWay: core.isCampaigning };
 }
 
-test('a campaign is due when a server has missed its leader for long enough, and no sooner', () => {
+test('a campaign is due at the election timeout and not before', () => {
   const cluster = new Cluster([1, 2, 3]);
   assert.ok(!cluster.node(1).core.isCampaignDue(cluster.node(1).core.nextDeadlineMs - 1));
   assert.deepEqual(campaignOf(cluster), { isDue: true, isUnderWay: false });
 });
 
-test('a campaign is under way until the first commit of the term, or until another server leads', () => {
+test('a campaign lasts until the first commit of the term, or until another server becomes leader', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.campaign(1);
   assert.ok(campaignOf(cluster).isUnderWay);
@@ -33,7 +33,7 @@ test('a campaign is under way until the first commit of the term, or until anoth
   assert.ok(!campaignOf(beaten).isUnderWay);
 });
 
-test('a server that no quorum can hear does not count as campaigning, however often it tries', () => {
+test('a server that cannot reach a quorum does not count as campaigning', () => {
   const lost = { isDue: false, isUnderWay: false };
   const cluster = new Cluster([1, 2, 3]);
   cluster.campaign(1);
@@ -47,7 +47,7 @@ test('a server that no quorum can hear does not count as campaigning, however of
   assert.deepEqual(campaignOf(cluster), { isDue: true, isUnderWay: true });
 });
 
-/** Runs the cluster for so long, on disks that take `writeMs` of their actor for each write. */
+/** Runs the cluster for `forMs`. Each write takes `writeMs(actor)` to complete. */
 function runOnSlowDisks(cluster: Cluster, forMs: number, writeMs: (actor: number) => number): void {
   const begunMs = new Map<Write, number>();
   for (const endMs = cluster.nowMs + forMs; cluster.nowMs < endMs; ) {
@@ -70,7 +70,7 @@ for (const writeMs of [300, 600, 1200, 5000])
     ['each disk takes', writeMs],
     ["the voters' disks take", 0],
   ] as const)
-    test(`the first election succeeds where ${which} ${writeMs} ms for a write`, () => {
+    test(`the first election succeeds if ${which} ${writeMs} ms per write`, () => {
       const cluster = new Cluster([1, 2, 3]);
       const writeMsOf = (actor: number): number => (actor === 1 ? ofFirstMs : writeMs);
       runOnSlowDisks(cluster, ofFirstMs + writeMs + 500, writeMsOf);
@@ -81,7 +81,7 @@ for (const writeMs of [300, 600, 1200, 5000])
         assert.ok(core.nextDeadlineMs <= cluster.nowMs + 1.25 * SETTINGS.electionTimeoutMs, 'it is missed as soon');
     });
 
-test('a server that has led a term does not lead it again by copies of its votes', () => {
+test('duplicate votes do not re-elect a former leader in the same term', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   cluster.cut(1);

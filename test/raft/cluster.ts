@@ -8,35 +8,34 @@ export const SETTINGS: Settings = {
   replicationWindow: { bytes: 10_000, messages: 16 },
 };
 
-/** What a node believes that has not been told anything yet. */
+/** The configuration of a node that has not joined yet. */
 export const NO_MEMBERS: Configuration = { voters: [], outgoing: [], learners: [] };
 
 export interface ClusterOptions {
   readonly outgoing?: readonly number[];
   readonly learners?: readonly number[];
-  /** Nodes that are no members yet, and know of none. */
+  /** Nodes that are not members yet and start with an empty configuration. */
   readonly spares?: readonly number[];
   readonly entriesPerAppend?: number;
   readonly settings?: Settings;
-  /** What each actor starts from: a log as the terms of its entries, a term, a vote and a commit index. */
+  /** Each actor's initial state: the terms of its log entries, its term, its vote and its commit index. */
   readonly disks?: Readonly<
     Record<number, { terms?: readonly number[]; term?: number; vote?: number; commitIndex?: number }>
   >;
 }
 
 /**
- * Cores joined by hand-driven links and disks: nothing moves, no write ends and
- * no time passes until the test says so. Every node's draw of the random
- * election time is fixed by its actor id, so the lower one is always earlier.
+ * Raft cores connected by manually driven links and disks. Messages, writes and time advance only when the test
+ * advances them. Election jitter is derived from the actor id, so the lower id always times out first.
  */
 export class Cluster {
   nowMs = 0;
   readonly nodes = new Map<ActorId, CoreNode>();
-  /** Messages on their way, oldest first. */
+  /** Undelivered messages, oldest first. */
   inFlight: Packet[] = [];
-  /** Told of every message as it is sent. */
+  /** Called for every message when it is sent. */
   onSent: (packet: Packet) => void = () => undefined;
-  /** Told of every write as it begins. */
+  /** Called for every write when it starts. */
   onWrite: (node: CoreNode) => void = () => undefined;
   private readonly configuration: Configuration;
   private readonly options: ClusterOptions;
@@ -71,7 +70,7 @@ export class Cluster {
       .join(' ');
   }
 
-  /** What `node` has sent and the network still holds, to whomever. */
+  /** Returns the undelivered messages of one type that `actor` has sent. */
   sentBy<Type extends Message['type']>(actor: number, type: Type): Extract<Message, { type: Type }>[] {
     const isOfType = (message: Message): message is Extract<Message, { type: Type }> => message.type === type;
     return this.inFlight
@@ -82,14 +81,14 @@ export class Cluster {
 
   // Inputs
 
-  /** Lets time pass for all nodes, and ticks `actors` (all without). */
+  /** Advances the time and ticks `actors`, or all nodes if none are given. */
   tick(passedMs: number, ...actors: number[]): void {
     this.nowMs += passedMs;
     for (const actor of actors.length > 0 ? actors : this.nodes.keys())
       this.input(actor, (node) => node.tick(this.nowMs));
   }
 
-  /** Goes on to the moment at which the node's election is due, and ticks it alone. */
+  /** Advances the time to the node's election timeout and ticks only that node. */
   campaign(actor: number): void {
     const due = this.node(actor).core.nextDeadlineMs;
     this.tick(Math.max(0, due - this.nowMs), actor);
@@ -99,7 +98,7 @@ export class Cluster {
     return this.input(actor, (node) => node.propose(data, this.nowMs));
   }
 
-  /** Undefined where it was refused. */
+  /** Proposes a membership change. Returns its index, or undefined if it was rejected. */
   change(
     actor: number,
     ...changes: readonly (readonly [to: MemberChange['to'], actor: number])[]
@@ -116,7 +115,7 @@ export class Cluster {
     return this.input(actor, (node) => node.transferLeadership(to === undefined ? undefined : actorId(to), this.nowMs));
   }
 
-  /** The node's log begins after `index` from now on. */
+  /** Compacts the node's log through `index`. */
   cutLog(actor: number, index: number): void {
     this.input(actor, (node) => node.cutThrough(logIndex(index), this.nowMs));
   }
@@ -129,13 +128,13 @@ export class Cluster {
     this.input(actor, (node) => node.peerPresence(actorId(peer), state, this.nowMs));
   }
 
-  /** How much the node's disk takes from now on, also when it is started again. */
+  /** Sets the node's disk pressure, which persists across restarts. */
   diskPressure(actor: number, level: DiskPressure): void {
     this.pressures.set(actorId(actor), level);
     this.input(actor, (node) => node.diskPressureChanged(level, this.nowMs));
   }
 
-  /** A message from nowhere, such as an old one or a copy. */
+  /** Delivers an arbitrary message, such as a stale or duplicate one. */
   inject(from: number, to: number, message: Message, entries: readonly LogEntry[] = []): void {
     this.input(to, (node) => node.receive({ from: actorId(from), to: actorId(to), message, entries }, this.nowMs));
   }
@@ -144,7 +143,7 @@ export class Cluster {
     this.input(actor, (node) => node.completeWrite(this.nowMs));
   }
 
-  /** Delivers the messages that are on their way now, on the links between the given nodes (all without). */
+  /** Delivers the messages currently in flight, optionally filtered by sender and receiver. */
   deliver(from?: number, to?: number): void {
     const due = this.inFlight.filter(
       (packet) => (from ?? packet.from) === packet.from && (to ?? packet.to) === packet.to,
@@ -155,7 +154,7 @@ export class Cluster {
     }
   }
 
-  /** Delivers and persists until nothing moves. */
+  /** Delivers messages and completes writes until the cluster is idle. */
   settle(): void {
     for (let turn = 0; turn < 1000; turn++) {
       const writing = [...this.nodes.values()].filter(({ writeUnderWay }) => writeUnderWay !== undefined);
@@ -166,7 +165,7 @@ export class Cluster {
     throw new Error('a thousand turns, and messages are still sent');
   }
 
-  /** Makes `actor` the leader of a settled cluster. */
+  /** Elects `actor` and settles the cluster. */
   elect(actor: number): void {
     this.campaign(actor);
     this.settle();
@@ -175,7 +174,7 @@ export class Cluster {
     this.settle();
   }
 
-  /** Makes `actor` the leader, and stops there: not even its no-op has left its disk. */
+  /** Runs an election only until `actor` becomes leader, so its no-op is not yet persisted. */
   win(actor: number): void {
     this.campaign(actor);
     for (let turn = 0; turn < 20; turn++) {
@@ -190,7 +189,7 @@ export class Cluster {
 
   // Faults
 
-  /** Drops what is on its way on these links, and what will be sent. Without `to`: all links of the node, both ways. */
+  /** Drops in-flight and future messages from `actor` to `to`. Without `to`, isolates the node in both directions. */
   cut(actor: number, to?: number): void {
     for (const peer of this.nodes.keys()) {
       if (to === undefined || to === peer) this.cuts.add(`${actor} ${peer}`);
@@ -209,7 +208,7 @@ export class Cluster {
     );
   }
 
-  /** Kills a node; of its write under way so many parts reached the disk. Messages to it are lost. */
+  /** Kills a node after `operations` steps of its in-flight write have reached the disk. Messages to it are lost. */
   crash(actor: number, operations = 0): Disk {
     const node = this.node(actor);
     node.crash(operations);
@@ -218,7 +217,7 @@ export class Cluster {
     return node.disk;
   }
 
-  /** As {@link crash}, to be started again from the same disk. */
+  /** Like {@link crash}, but keeps the disk for {@link restart}. */
   crashed(actor: number, operations = 0): void {
     this.down.set(actorId(actor), this.crash(actor, operations));
   }
@@ -279,7 +278,7 @@ function diskOf(given: { terms?: readonly number[]; term?: number; vote?: number
   };
 }
 
-/** A log by the terms of its entries. Each body names term and index, as log matching demands. */
+/** Builds a log from the terms of its entries. An entry's data depends only on its index, so log matching holds. */
 export function entriesOfTerms(terms: readonly number[]): LogEntry[] {
   return terms.map(
     (entryTerm, position): LogEntry => ({

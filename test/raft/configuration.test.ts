@@ -7,7 +7,7 @@ function configuration(voters: number[], outgoing: number[] = [], learners: numb
   return { voters: voters.map(actorId), outgoing: outgoing.map(actorId), learners: learners.map(actorId) };
 }
 
-test('a member of either half votes, and is no learner even where it is named as one', () => {
+test('a member of either voter set is a voter, even if it is also listed as a learner', () => {
   const joint = configuration([1, 2], [2, 3], [3, 4]);
   assert.deepEqual(
     [1, 2, 3, 4, 5].map(actorId).map((actor) => isVoter(joint, actor)),
@@ -19,11 +19,11 @@ test('a member of either half votes, and is no learner even where it is named as
   );
 });
 
-test('membersOf names every member once', () => {
+test('membersOf lists every member once', () => {
   assert.deepEqual(membersOf(configuration([1, 2], [2, 3], [3, 4])), [1, 2, 3, 4]);
 });
 
-test('a truncated configuration gives way to the one before it', () => {
+test('truncating a configuration restores the previous one', () => {
   const history = new IndexedHistory([{ index: logIndex(0), configuration: configuration([1]) }]);
   history.append({ index: logIndex(4), configuration: configuration([1, 2], [1]) });
   history.append({ index: logIndex(6), configuration: configuration([1, 2]) });
@@ -41,7 +41,7 @@ test('the first configuration is never truncated', () => {
   assert.equal(history.latest.index, 3);
 });
 
-test('configurations are appended in order, and there is always one', () => {
+test('the configuration history requires index order and an initial entry', () => {
   const history = new IndexedHistory([{ index: logIndex(3), configuration: configuration([1]) }]);
   assert.throws(() => history.append({ index: logIndex(3), configuration: configuration([1]) }), /index order/);
   assert.throws(() => new IndexedHistory([]), /initial entry/);

@@ -27,7 +27,7 @@ import {
 import { ServerState } from '../../src/raft/server-state.js';
 import { SnapshotReceiver, SnapshotSender } from '../../src/raft-group/log/snapshots.js';
 
-/** A log entry with a body that a person can read. */
+/** A log entry with human-readable data. */
 export interface LogEntry {
   readonly index: LogIndex;
   readonly term: Term;
@@ -35,7 +35,7 @@ export interface LogEntry {
   readonly configuration?: Configuration;
 }
 
-/** A message on its way, with the entries of an append. */
+/** A message in flight, with its entries if it is an append. */
 export interface Packet {
   readonly from: ActorId;
   readonly to: ActorId;
@@ -44,8 +44,8 @@ export interface Packet {
 }
 
 /**
- * What survives a crash. The state that a snapshot stands for is the history
- * itself: `entries` begins with the first entry that ever was, the log after `begin`.
+ * The state that survives a crash. A snapshot is modelled as the history itself, so `entries` always starts at index 1,
+ * while the Raft log starts after `begin`.
  */
 export interface Disk {
   hardState: HardState;
@@ -68,7 +68,7 @@ export interface CoreNodeOptions {
   readonly diskPressure: DiskPressure;
   readonly random: Random;
   readonly nowMs: number;
-  /** How many entries one append carries at most. */
+  /** The maximum number of entries in one append. */
   readonly entriesPerAppend: number;
 }
 
@@ -78,7 +78,7 @@ function replaceLog(disk: Disk, snapshot: readonly LogEntry[]): void {
   disk.entries = [...snapshot];
 }
 
-/** Small, so that a snapshot takes several. */
+/** Small, so that a snapshot needs several chunks. */
 const SNAPSHOT_CHUNK_BYTES = 100;
 
 export function emptyDisk(): Disk {
@@ -91,21 +91,20 @@ export function emptyDisk(): Disk {
 }
 
 /**
- * One server as a driver sees it: the core under test, the log's bodies, and a
- * disk whose writes end when the test says so. It does what `src/raft-group` does,
- * in the same order, without time, files or network.
+ * Drives one Raft core, with its log entries and a disk whose writes the test completes. It follows the same steps as
+ * `src/raft-group`, in the same order, but without timers, files or a network.
  */
 export class CoreNode {
   readonly self: ActorId;
   readonly core: RaftCore;
   readonly disk: Disk;
-  /** The log as the core sees it; the entry of index i stands at i - 1. */
+  /** The in-memory log. The entry with index i is at position i - 1. */
   readonly entries: LogEntry[];
-  /** What was sent and reads that were settled, until the test takes them. */
+  /** Sent messages and settled reads that the test has not collected yet. */
   outbox: Packet[] = [];
   reads: ReadResult[] = [];
   writeUnderWay: Write | undefined;
-  /** Lowest index that was written over or removed since a test last set this; Infinity: none. */
+  /** The lowest index written or removed since the test last reset this field, or Infinity if there is none. */
   changedFrom = Number.POSITIVE_INFINITY;
   campaigns = 0;
   snapshots = 0;
@@ -150,7 +149,7 @@ export class CoreNode {
     });
   }
 
-  /** The state behind the core, for white-box checks. */
+  /** The core's internal state, for white-box checks. */
   get server(): ServerState {
     const server: unknown = Reflect.get(this.core, 'server');
     assert(server instanceof ServerState, 'the core keeps its state in `server`');
@@ -167,7 +166,7 @@ export class CoreNode {
     this.drive(nowMs, packet.entries);
   }
 
-  /** Undefined where it was refused. */
+  /** Returns the entry's index, or undefined if the proposal was rejected. */
   propose(data: string, nowMs: number): LogIndex | undefined {
     const index = this.core.propose(nowMs);
     if (index !== undefined) this.put({ index, term: this.core.term, data });
@@ -175,14 +174,14 @@ export class CoreNode {
     return index;
   }
 
-  /** Undefined where it was refused; throws where it makes no sense. */
+  /** Returns the entry's index, or undefined if the change was rejected. Throws if the change is invalid. */
   changeMembers(changes: readonly MemberChange[], nowMs: number): LogIndex | undefined {
     const index = this.core.changeMembers(changes, nowMs);
     this.drive(nowMs);
     return typeof index === 'string' ? undefined : index;
   }
 
-  /** The entries up to `index`, which is settled, are given up. */
+  /** Compacts the log through `index`, which must be committed and durable. */
   cutThrough(index: LogIndex, nowMs: number): void {
     this.core.cutThrough(index);
     this.disk.begin = { index, term: present(this.entries[index - 1], 'a settled entry is in the log').term };
@@ -216,7 +215,7 @@ export class CoreNode {
     return asked;
   }
 
-  /** The write under way reaches the disk. */
+  /** Completes the in-flight write. */
   completeWrite(nowMs: number): void {
     const write = present(this.writeUnderWay, `node ${this.self} writes nothing`);
     this.writeUnderWay = undefined;
@@ -227,8 +226,8 @@ export class CoreNode {
   }
 
   /**
-   * The node dies. So many `operations` of the write under way are on disk, in the order in which a storage carries
-   * them out: the hard state, the truncation, then entry by entry. True where something was lost.
+   * Crashes the node after `operations` steps of its in-flight write have reached the disk. The steps follow the order
+   * of real storage: hard state, truncation, then one entry at a time. Returns whether any entries were lost.
    */
   crash(operations: number): boolean {
     const write = this.writeUnderWay;
@@ -336,7 +335,7 @@ export function termStartsOf(entries: readonly LogEntry[]): TermStart[] {
     .map(({ index, term: entryTerm }) => ({ index, term: entryTerm }));
 }
 
-/** `1,2 from 1,3 learning 4`: as transcripts show it. */
+/** Formats a configuration for transcripts, such as `1,2 from 1,3 learning 4`. */
 export function describeConfiguration({ voters, outgoing, learners }: Configuration): string {
   const parts = [
     `${voters}`,

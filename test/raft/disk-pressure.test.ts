@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cluster, SETTINGS } from './cluster.js';
 
-/** Node 1 leads three. */
+/** Returns a three-node cluster led by node 1. */
 function led(quiescence = false): Cluster {
   const cluster = new Cluster([1, 2, 3], { settings: { ...SETTINGS, quiescence } });
   cluster.elect(1);
@@ -11,7 +11,7 @@ function led(quiescence = false): Cluster {
 
 const refusal = (cluster: Cluster, actor: number) => cluster.node(actor).core.refusalOfEvents();
 
-/** Heartbeats, and what follows from them. */
+/** Runs heartbeat rounds and settles the cluster after each. */
 function beat(cluster: Cluster, rounds = 2): void {
   for (let round = 0; round < rounds; round++) {
     cluster.tick(100);
@@ -19,7 +19,7 @@ function beat(cluster: Cluster, rounds = 2): void {
   }
 }
 
-test('a full follower accepts no events, and the others go on without it', () => {
+test('a follower with a full disk accepts no events, and the others commit without it', () => {
   const cluster = led();
   cluster.diskPressure(3, 'full');
   cluster.propose(1, 'a');
@@ -31,7 +31,7 @@ test('a full follower accepts no events, and the others go on without it', () =>
   assert.equal(refusal(cluster, 1), undefined);
 });
 
-test('a full follower is sent nothing until its disk is ok, and then all of it', () => {
+test('a follower with a full disk gets no appends until it recovers, and then catches up', () => {
   const cluster = led();
   cluster.diskPressure(3, 'full');
   cluster.propose(1, 'a');
@@ -50,7 +50,7 @@ test('a full follower is sent nothing until its disk is ok, and then all of it',
   assert.equal(cluster.logOf(3), cluster.logOf(1));
 });
 
-test('a full follower accepts what holds no events', () => {
+test('a follower with a full disk still accepts entries without events', () => {
   const cluster = led();
   cluster.diskPressure(2, 'full');
   cluster.diskPressure(3, 'full');
@@ -62,7 +62,7 @@ test('a full follower accepts what holds no events', () => {
   assert.deepEqual(cluster.node(1).core.configuration.voters, [1, 2]);
 });
 
-test('while a majority is full the leader refuses events, until one disk recovers', () => {
+test('the leader rejects events while a majority of disks is full, until one recovers', () => {
   const cluster = led();
   cluster.diskPressure(2, 'full');
   cluster.diskPressure(3, 'full');
@@ -73,7 +73,7 @@ test('while a majority is full the leader refuses events, until one disk recover
   assert.equal(refusal(cluster, 1), undefined, 'a follower that is only low still takes what was proposed');
 });
 
-test('a leader that is low hands over to the server with a disk that is ok', () => {
+test('a leader that is low on space transfers leadership to a server with enough space', () => {
   const cluster = led();
   cluster.diskPressure(1, 'low');
   cluster.diskPressure(2, 'low');
@@ -82,7 +82,7 @@ test('a leader that is low hands over to the server with a disk that is ok', () 
   assert.equal(refusal(cluster, 3), undefined);
 });
 
-test('while all are low the leader stays, refuses events, and confirms reads', () => {
+test('if all disks are low, the leader stays, rejects events and still confirms reads', () => {
   const cluster = led();
   cluster.diskPressure(2, 'full');
   cluster.diskPressure(3, 'low');
@@ -96,7 +96,7 @@ test('while all are low the leader stays, refuses events, and confirms reads', (
   assert.deepEqual(cluster.node(1).reads.at(-1), { requestId: 7, index: 1 });
 });
 
-test('while all are full a new leader is elected, and commits its no-op', () => {
+test('a new leader is elected and commits its no-op even if all disks are full', () => {
   const cluster = led();
   cluster.propose(1, 'a');
   cluster.settle();
@@ -109,7 +109,7 @@ test('while all are full a new leader is elected, and commits its no-op', () => 
   assert.equal(cluster.logOf(3), '1:no-op 1:a 2:no-op');
 });
 
-test('without a leader a server that is low lets the others stand first', () => {
+test('a server that is low on space campaigns later than the others', () => {
   const cluster = new Cluster([1, 2]);
   cluster.diskPressure(1, 'low');
   cluster.crashed(1);
@@ -117,7 +117,7 @@ test('without a leader a server that is low lets the others stand first', () => 
   assert.ok(cluster.node(1).core.nextDeadlineMs > cluster.node(2).core.nextDeadlineMs + SETTINGS.electionTimeoutMs / 2);
 });
 
-test('a leader that has quiesced wakes when its disk runs low, and hands over', () => {
+test('a quiesced leader wakes and transfers leadership when its disk runs low', () => {
   const cluster = led(true);
   beat(cluster, 5);
   assert.ok(cluster.node(1).core.isQuiesced);
@@ -127,14 +127,14 @@ test('a leader that has quiesced wakes when its disk runs low, and hands over', 
   assert.equal(cluster.leaders.includes(1), false);
 });
 
-test('a leader that has quiesced, and is asked for more as soon as it is low, yields at once', () => {
+test('a quiesced leader that runs low on space yields leadership without waiting for a heartbeat', () => {
   const cluster = led(true);
   beat(cluster, 5);
   cluster.diskPressure(1, 'low');
   assert.equal(refusal(cluster, 1), 'yielding', 'the others have reported their disks, and hold everything');
 });
 
-test('a follower that has quiesced, and is full, refuses the events that wake it', () => {
+test('a quiesced follower with a full disk rejects the append that wakes it', () => {
   const cluster = led(true);
   beat(cluster, 5);
   cluster.diskPressure(3, 'full');

@@ -13,7 +13,7 @@ function message(label: number): Outbound {
   return { to: actorId(2), message: { type: 'timeout-now', term: term(label) } };
 }
 
-test('takeStep names what is not yet on its way, once only', () => {
+test('takeStep returns each unwritten entry once, one write at a time', () => {
   const durability = new Durability(logIndex(5));
   assert.equal(durability.takeStep(logIndex(5), HARD_STATE), undefined);
   const step = take(durability, 8);
@@ -31,7 +31,7 @@ test('takeStep names what is not yet on its way, once only', () => {
   assert.deepEqual(take(durability, 9).fromIndex, 9);
 });
 
-test('takeStep writes the hard state only where it changed', () => {
+test('takeStep includes the hard state only if it changed', () => {
   const durability = new Durability(logIndex(0));
   durability.hardStateChanged();
   const step = take(durability, 0);
@@ -47,7 +47,7 @@ test('takeStep writes the hard state only where it changed', () => {
   assert.equal(durability.takeStep(logIndex(0), HARD_STATE), undefined);
 });
 
-test('a truncation during a write takes back what that write makes durable', () => {
+test('entries truncated during a write do not become durable when it completes', () => {
   const durability = new Durability(logIndex(5));
   const step = take(durability, 10);
   durability.truncatedAfter(logIndex(7));
@@ -62,7 +62,7 @@ test('a truncation during a write takes back what that write makes durable', () 
   });
 });
 
-test('a truncation below what is durable counts at once', () => {
+test('truncating durable entries lowers the durable index immediately', () => {
   const durability = new Durability(logIndex(10));
   durability.truncatedAfter(logIndex(4));
   assert.equal(durability.durableIndex, 4);
@@ -76,7 +76,7 @@ test('a truncation below what is durable counts at once', () => {
   });
 });
 
-test('two truncations before a write become the lower one', () => {
+test('several truncations before a write are merged into the lowest one', () => {
   const durability = new Durability(logIndex(10));
   durability.truncatedAfter(logIndex(8));
   durability.truncatedAfter(logIndex(3));
@@ -84,13 +84,13 @@ test('two truncations before a write become the lower one', () => {
   assert.equal(take(durability, 7).truncateAfter, 3);
 });
 
-test('a truncation of what was never handed out needs no write', () => {
+test('truncating entries that were never passed to storage needs no write', () => {
   const durability = new Durability(logIndex(5));
   durability.truncatedAfter(logIndex(5));
   assert.equal(durability.takeStep(logIndex(5), HARD_STATE), undefined);
 });
 
-test('hold keeps a message until the hard state that it speaks of is durable', () => {
+test('hold delays a message until the hard state that it depends on is durable', () => {
   const durability = new Durability(logIndex(0));
   assert.deepEqual(durability.hold(message(0)), message(0));
   durability.hardStateChanged();
@@ -107,7 +107,7 @@ test('hold keeps a message until the hard state that it speaks of is durable', (
   assert.deepEqual(durability.release(), []);
 });
 
-test('writes complete in the order in which they were handed out', () => {
+test('only the write that is in flight can be completed', () => {
   const durability = new Durability(logIndex(0));
   const step = take(durability, 3);
   assert.throws(() => durability.stepCompleted({ ...step }), /order/);

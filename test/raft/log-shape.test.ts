@@ -6,7 +6,7 @@ import { fc } from '../support/fast-check.js';
 
 const EMPTY = { index: logIndex(0), term: term(0) };
 
-/** The plain thing: a term per entry; position 0 is the entry that the log begins after. */
+/** The reference model: one term per entry. Position 0 is the entry just before the start of the log. */
 class PlainLog {
   readonly terms: number[];
   readonly begin: number;
@@ -47,7 +47,7 @@ function shapeOf(plain: PlainLog): LogShape {
   return new LogShape({ index: logIndex(plain.begin), term: term(plain.terms[0] ?? 0) }, starts, logIndex(plain.last));
 }
 
-test('the log shape answers like a plain array of terms', () => {
+test('the term index returns the same results as a plain array of terms', () => {
   const begins = fc.constantFrom({ begin: 0, term: 0 }, { begin: 17, term: 3 });
   fc.assert(
     fc.property(begins, fc.array(change, { maxLength: 30 }), ({ begin, term: beginTerm }, changes) => {
@@ -102,7 +102,7 @@ test('isUpToDate compares the last term first, then the length', () => {
   assert.equal(shape.isUpToDate(logIndex(99), term(3)), false);
 });
 
-test('a log that was dropped in the middle of a term knows that term at its begin', () => {
+test('a log compacted in the middle of a term keeps the term of its last compacted entry', () => {
   const shape = new LogShape(
     { index: logIndex(10), term: term(2) },
     [
@@ -117,7 +117,7 @@ test('a log that was dropped in the middle of a term knows that term at its begi
   assert.equal(shape.lastIndexAtMost(logIndex(20), term(1)), 10);
 });
 
-test('append refuses gaps, and terms that go back', () => {
+test('append rejects gaps and decreasing terms', () => {
   const shape = new LogShape(EMPTY, [{ index: logIndex(1), term: term(3) }], logIndex(2));
   const broken = (index: LogIndex, entryTerm: number) => (): void => shape.append(index, term(entryTerm));
   assert.throws(broken(logIndex(4), 3), /does not follow/);
@@ -126,7 +126,7 @@ test('append refuses gaps, and terms that go back', () => {
   assert.throws(() => shape.truncateAfter(logIndex(3)), /can't truncate/);
 });
 
-test('the constructor refuses starts that do not ascend', () => {
+test('the constructor rejects term starts that are out of order or beyond the log', () => {
   const starts = [
     { index: logIndex(5), term: term(2) },
     { index: logIndex(4), term: term(3) },

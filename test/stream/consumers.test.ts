@@ -101,7 +101,7 @@ test('enforces the in-flight limits per consumer group and per consumer', async 
   assert.equal(one.deliveries.length + other.deliveries.length, 6, 'another one has its place');
 });
 
-test('limits the memory of many consumer groups with unresponsive consumers, and frees it when they leave', async () => {
+test('limits the memory held for unresponsive consumers, and frees it when they leave', async () => {
   const cluster = await withGroup();
   const large = packBody([{ namespace: '/a', data: new Uint8Array(MiB) }]);
   for (let sent = 0; sent < 20; sent++) void cluster.stream(1).submit(large);

@@ -22,7 +22,7 @@ const FAULTS: [string, (path: string) => void][] = [
   ['.events', (path) => rmSync(path)],
 ];
 
-test('the scrub rebuilds a corrupt index that no query reads, and offline verification reports one', async (context) => {
+test('the scrub rebuilds an unused corrupt index, and offline verification reports one', async (context) => {
   const dataDir = await scratchDirectory(context);
   const flags = { 'data-dir': dataDir, port: '0', 'http-port': '0', 'watchdog-timeout': '0', log: 'silent' };
   const resolved = await resolveConfig({
