@@ -30,10 +30,10 @@ const GAP_MS_MAX = 3000;
 const REST_MS = 60_000;
 const LOOK_MS = 250;
 const TOLD_EVERY_MS = 10_000;
-/** Each sends one event in this time: fifty a second together. */
+/** Each worker sends one event per period, for a total of 50 per second. */
 const WORKERS = 10;
 const PERIOD_MS = 200;
-/** The log has so much before the attacks begin: readers have something to read, and the nodes' caches are full. */
+/** The log size before the attacks start, so that readers have data and the nodes' caches are full. */
 const LOG_BYTES = 100 * MB;
 
 /** Uses jemalloc if installed, and otherwise tunes glibc; see docs/operations/deployment.md#memory. */
@@ -54,7 +54,7 @@ const { values } = parseArgs({
 const minutes = Number(values.minutes);
 const beganMs = performance.now();
 
-/** What was seen of the nodes and of the producer; throws where a node has ended, or no receipt comes any more. */
+/** Monitors the nodes and the producer. Throws if a node exits or receipts stop arriving. */
 class Watch {
   readonly peaks: number[] = [];
   longestGapMs = 0;
@@ -104,7 +104,7 @@ async function fillLog(client: FlotillaClient): Promise<void> {
   for (let bytes = 0; bytes < LOG_BYTES; bytes += MB) await client.append(events);
 }
 
-/** Starts the attacks, and counts them in `made`. */
+/** Starts the attacker process, and counts its attacks in `made`. */
 function attack(cluster: Cluster, made: Map<string, number>, underWay: Map<number, string>): ChildProcess {
   const attacker = fork(
     fileURLToPath(new URL('hostile/attacker.ts', import.meta.url)),

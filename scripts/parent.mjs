@@ -3,9 +3,8 @@ import { readFileSync } from 'node:fs';
 const POLL_MS = 500;
 
 /**
- * Calls back once when whoever started this process is gone. Under npm there
- * is a shell in between, which does not hand signals on and outlives a killed
- * npm: so the parent's parent is watched too, where the system tells (Linux).
+ * Calls `callback` once when the parent process exits. npm runs scripts through a shell that does not forward signals
+ * and outlives a killed npm, so the grandparent is watched too if /proc is available (Linux).
  */
 export function onParentGone(callback) {
   const underNpm = process.env.npm_lifecycle_event !== undefined;
@@ -22,7 +21,7 @@ export function onParentGone(callback) {
 function parentOf(pid) {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-    // Field 4; the name in field 2 may hold spaces.
+    // Read field 4. The command name in field 2 may contain spaces.
     return stat.slice(stat.lastIndexOf(')') + 2).split(' ')[1];
   } catch {
     return '';

@@ -1,6 +1,6 @@
 /**
  * npm runs this to build the package when it is installed from git. It also runs after `npm install` and `npm ci` in a
- * checkout, so an existing build is left alone: `npm ci --omit=dev` must not bring the compiler back. Setup installs
+ * checkout, so an existing build is kept. Otherwise `npm ci --omit=dev` would reinstall the compiler. Setup installs
  * packages with `--ignore-scripts`, so the two do not call each other.
  */
 import { existsSync } from 'node:fs';

@@ -1,4 +1,7 @@
-/** docs/protocol.html is written from the files in proto/ with their comments: `--write` writes it, a test compares. */
+/**
+ * Generates docs/protocol.html from the files in proto/ and their comments. `--write` updates the file, and a test
+ * checks that it is current.
+ */
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -17,7 +20,7 @@ import {
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 export const PROTOCOL_DOCS = join(ROOT, 'docs/protocol.html');
 
-/** Numbers of the fields of FileDescriptorProto, and of what is in it: of these the places of comments are made. */
+/** Field numbers in FileDescriptorProto and its nested messages, which form the source paths of comments. */
 const [MESSAGE, ENUM, SERVICE, PART, NESTED, NESTED_ENUM] = [4, 5, 6, 2, 3, 4];
 
 const BEGIN = `<!doctype html>
@@ -50,7 +53,7 @@ function fileToHtml(file: FileDescriptorProto): string {
   );
   const about = (...path: number[]): string => {
     const text = comments.get(path.join())?.replace(/^ /gm, '').trim() ?? '';
-    // A line that goes on is one with the next.
+    // Join the wrapped lines of a paragraph.
     const lines = escaped(text.replace(/([^\n])\n(?=[^\n])/g, '$1 '));
     return text === '' ? '' : `<p>${lines.replace(/`([^`]+)`/g, '<code>$1</code>')}</p>`;
   };
@@ -93,7 +96,7 @@ function section(name: string, about: string, rows: readonly (readonly [string, 
   return `<h3 id="${name}">${name}</h3>\n${about}\n<table>\n${cells.join('')}</table>\n`;
 }
 
-/** Names of our own messages are marked by {@link shortName}. */
+/** Turns the names of Flotilla's messages, which {@link shortName} marks with `@`, into links. */
 function linked(text: string): string {
   return escaped(text).replace(/@([\w.]+)/g, '<a href="#$1">$1</a>');
 }

@@ -19,7 +19,7 @@ const LOOKS = [
   ['dark', DESKTOP],
   ['phone', PHONE],
 ] as const;
-/** The time for which the charts collect data. */
+/** How long the charts collect data before the screenshots are taken. */
 const HISTORY_MS = all ? 12_000 : 60_000;
 
 async function capture(tab: Tab, name: string, path?: string): Promise<void> {

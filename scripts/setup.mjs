@@ -13,7 +13,7 @@ import { withLock } from './setup/lock.mjs';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 
-/** Resolves when the checkout is ready; throws with words for the user where it can't be made so. */
+/** Resolves when the checkout is ready. Otherwise throws an error with a message for the user. */
 export async function setup(root = ROOT, { packagesOnly = false } = {}) {
   checkNodeVersion();
   const needsBuild = () => (packagesOnly ? undefined : buildState(root));
@@ -22,7 +22,7 @@ export async function setup(root = ROOT, { packagesOnly = false } = {}) {
     return;
   }
   await withLock(join(root, '.setup'), say, async (children) => {
-    // Whoever held the lock before may have done the work.
+    // The previous lock holder may already have done the work.
     const missing = installState(root);
     if (missing !== undefined) {
       say(`installing packages (${missing}) …`);
@@ -48,7 +48,7 @@ function say(message) {
   process.stderr.write(`setup: ${message}\n`);
 }
 
-/** Runs when this file is started, not when it is imported. */
+/** Runs only if this file is executed directly, not if it is imported. */
 if (process.argv[1] !== undefined && realpathSync(process.argv[1]) === realpathSync(fileURLToPath(import.meta.url))) {
   try {
     await setup(ROOT, { packagesOnly: process.argv.includes('--packages') });

@@ -14,7 +14,7 @@ import { parseArgs } from 'node:util';
 import { setup } from './setup.mjs';
 
 const COMMAND = fileURLToPath(new URL('../cli/flotilla.cjs', import.meta.url));
-/** Seeds that one process runs. After some fifty of them its code is optimised, and runs twice as fast. */
+/** The number of seeds per process. After about fifty seeds, the code is optimized and runs twice as fast. */
 const SHARE = 500;
 const TOLD_EVERY_MS = 60_000;
 

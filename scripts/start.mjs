@@ -5,7 +5,7 @@ import { setup } from './setup.mjs';
 
 const pathOf = (relative) => fileURLToPath(new URL(relative, import.meta.url));
 
-// The command watches npm too, but would miss an exit during the build.
+// The CLI also watches npm, but would miss an exit during the build.
 if (process.env.npm_lifecycle_event !== undefined) onParentGone(() => process.kill(process.pid, 'SIGHUP'));
 
 try {

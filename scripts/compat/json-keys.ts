@@ -168,7 +168,8 @@ export class JsonKeys {
         cwd,
         env: { XDG_CONFIG_HOME: cwd },
       }).result();
-      // The receiver rejects the test request, a recovery is only previewed, and a busy machine can fail a health check.
+      // These commands may fail: the receiver rejects the test request, a recovery is only previewed, and a busy
+      // machine can fail a health check.
       assert.ok(
         code === 0 || (/^(webhook test|cluster recover|doctor)/.test(line) && stdout !== ''),
         `${line}: ${stderr}`,

@@ -1,4 +1,4 @@
-/** Processes that stand still and go on, as on a machine that was suspended: they keep what they were connected to. */
+/** Pauses and resumes nodes, as on a suspended machine. Their connections stay open. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { RecordedProducers } from '../../test/support/clients/recorded-producers.js';
 import type { Cluster } from '../../test/support/processes/cluster.js';
@@ -7,12 +7,14 @@ import { until } from '../../test/support/until.js';
 
 const PAUSE_MS_LEAST = 2_000;
 const PAUSE_MS_MOST = 300_000;
-/** So soon after it has woken a node takes an event in, and is ready. */
+/** The time within which a resumed node must be ready and accept an event. */
 const SERVES_WITHIN_MS = 10_000;
 const WORKERS = 4;
 const WRITE_PERIOD_MS = 100;
 
-/** Stops the leader and a follower in turn, each time for another while. Returns the producers that went on. */
+/**
+ * Pauses the leader and a follower alternately, for varying durations. Returns the producers, which are still running.
+ */
 export async function pauses(
   cluster: Cluster,
   rounds: number,
@@ -50,7 +52,10 @@ export async function pauses(
   return producers;
 }
 
-/** As many short ones as long ones, however few rounds there are: steps of the golden section spread evenly. */
+/**
+ * Maps a fraction to a pause on a log scale. Golden ratio steps give an even mix of short and long pauses, even with
+ * few rounds.
+ */
 function pauseOf(share: number): number {
   return Math.round(PAUSE_MS_LEAST * (PAUSE_MS_MOST / PAUSE_MS_LEAST) ** (share % 1));
 }
@@ -61,7 +66,7 @@ async function serves(node: ClusterNode): Promise<boolean> {
   try {
     return (await append(connection, [newEvent({ namespace: '/woken' })])).count === 1;
   } catch {
-    // It may still look for the leader.
+    // The node may not have found the leader yet.
     return false;
   } finally {
     connection.close();

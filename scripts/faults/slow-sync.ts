@@ -1,6 +1,6 @@
 /**
- * Disks whose syncs take long now and then: Debian's strace delays the sync calls of nodes that run. What is committed
- * by the others' disks is then known to a node long before it is on its own.
+ * Simulates occasionally slow disks by delaying the fsync calls of running nodes with Debian's strace. A node then
+ * learns that records are committed long before they reach its own disk.
  */
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
@@ -13,35 +13,35 @@ import type { Cluster } from '../../test/support/processes/cluster.js';
 import { type ClusterNode, type DumpedEvent, readThrough } from '../../test/support/processes/cluster-node.js';
 import { until } from '../../test/support/until.js';
 
-/** In turn, one a round. */
+/** Each round uses the next value. */
 const DELAYS_MS = [50, 100, 200, 400, 1000];
 const SLOW_NODES = [1, 2, 3];
 const ROUND_MS = 30_000;
-/** Records are synced by the first, and what a new segment needs by the second. */
+/** Records are synced with `fdatasync`, and the files of a new segment with `fsync`. */
 const CALLS = 'fdatasync,fsync';
-/** One of so many calls of a thread. */
+/** Every nth sync call of a thread is delayed. */
 const EVERY = 7;
 const TAILED = 'b';
 const GLOB = `/w/plain/${TAILED}*`;
 const NAMES = ['a', TAILED];
 const WORKERS = 4;
 /**
- * Segments of 1 MiB are then full about once a second, or more often: what goes wrong does so while one is
- * sealed and the next begun.
+ * Fills a 1 MiB segment at least once per second, because bugs are most likely while one is sealed and the next
+ * started.
  */
 const FILLER = { namespace: '/w/filler', data: 'x'.repeat(60_000) };
-/** Longer than any disk here takes for what one event needs, and shorter than any client's patience. */
+/** The response timeout: longer than the slowest disk here needs for one event, and shorter than any client timeout. */
 const ANSWER_MS = 20_000;
-/** Producers pause so that a run of any length stays below this on each node. */
+/** Producers are throttled so that each node's log stays below this size, however long the run is. */
 const LOG_BYTES = 3e9;
-/** For a log of that size. */
+/** The timeout for reading a whole log of that size. */
 const WHOLE_READ_MS = 600_000;
 const RECEIPTS = 12;
 const HELD_MS = 700;
 
 type Print = (row: Record<string, unknown>) => void;
 
-/** Runs `action` while every `every`-th sync of each thread of these nodes returns so much later. */
+/** Runs `action` while every nth sync call (n = `every`) of each thread of these nodes is delayed by `delayMs`. */
 async function whileSlow<Result>(
   nodes: readonly ClusterNode[],
   delayMs: number,
@@ -86,7 +86,7 @@ function slowDown(node: ClusterNode, delayMs: number, every: number): Tracer {
   return { process: tracer, attached, ended: once(tracer, 'close') };
 }
 
-/** Everything that matches, as one node gives it out while it comes. */
+/** Tails one node and collects the ids of the events that match the glob. */
 class GlobTail {
   readonly ids: string[] = [];
   private readonly client: FlotillaClient;
@@ -95,7 +95,7 @@ class GlobTail {
   constructor(cluster: Cluster, node: ClusterNode) {
     this.client = cluster.client({ hosts: [node.address] });
     this.ended = this.follow();
-    // Its failure is reported where it is awaited.
+    // A failure is reported when the promise is awaited.
     this.ended.catch(() => undefined);
   }
 
@@ -108,7 +108,7 @@ class GlobTail {
 }
 
 /**
- * Rounds of load on nodes with slow syncs, each with a consumer that tails by a glob; then what each consumer got, held
+ * Runs rounds of load on nodes with slow syncs, with a filtered tail on each node. Then checks each tail's events
  * against the stream.
  */
 export async function slowSync(cluster: Cluster, rounds: number, print: Print): Promise<void> {
@@ -124,7 +124,8 @@ export async function slowSync(cluster: Cluster, rounds: number, print: Print): 
   const tails = cluster.nodes.map((node) => new GlobTail(cluster, node));
   for (let round = 1; round <= rounds; round++) {
     const delayMs = DELAYS_MS[(round - 1) % DELAYS_MS.length] ?? 0;
-    // The fewer are slow, the further the others' commits run ahead of them; where all are, the leader is one of them.
+    // The fewer nodes are slow, the further the commit index runs ahead of them. If all are slow, that includes the
+    // leader.
     const nodes = cluster.nodes.slice(0, SLOW_NODES[(round - 1) % SLOW_NODES.length]);
     const slowest = await whileSlow(nodes, delayMs, EVERY, () => watch(cluster, producers, tails));
     const acknowledged = producers.reduce((sum, each) => sum + each.acknowledged.size, 0);
@@ -140,7 +141,8 @@ export async function slowSync(cluster: Cluster, rounds: number, print: Print): 
 }
 
 /**
- * Every node answers, and every tail and the producers get on, all the time. Returns the longest that an answer took.
+ * Checks throughout a round that every node responds, and that all tails and producers make progress. Returns the
+ * longest response time.
  */
 async function watch(
   cluster: Cluster,
@@ -168,7 +170,7 @@ async function watch(
   return slowest;
 }
 
-/** All that a node gives out, but for what only fills the segments. */
+/** Reads all events from a node, except for the fillers. */
 async function withoutFillers(node: ClusterNode): Promise<DumpedEvent[]> {
   const client = node.connect();
   try {
@@ -188,8 +190,8 @@ async function requireComplete(tails: readonly GlobTail[], dump: readonly Dumped
 }
 
 /**
- * A receipt says that a majority has synced: it waits for the second disk of three, whichever two are slow, and for no
- * third.
+ * Checks that a receipt waits for exactly a majority: for the second of three disks, whichever are slow, but not for
+ * the third.
  */
 async function receiptsAwaitTheSecondSync(cluster: Cluster, print: Print): Promise<void> {
   const leader = await cluster.leader();

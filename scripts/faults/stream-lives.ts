@@ -1,4 +1,4 @@
-/** Streams are made, written, read and deleted while random nodes are killed. */
+/** Creates, writes, reads and deletes streams while random nodes are killed. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ERRORS, FlotillaError } from '../../src/base/index.js';
@@ -9,18 +9,18 @@ import { readThrough } from '../../test/support/processes/cluster-node.js';
 import { until } from '../../test/support/until.js';
 
 const CLIENTS = 8;
-/** At least so many are made, and more as long as nodes are killed. */
+/** The minimum number of streams to create. More are created until the kills are done. */
 const STREAMS = 200;
-/** One of so many is left, up to a number of them. */
+/** Every nth stream is kept instead of deleted, up to `LEFT_MAX`. */
 const LEFT_ONE_OF = 5;
 const LEFT_MAX = 40;
 const EVENTS = 20;
-/** Between two kills, at most. */
+/** The maximum time between two kills. */
 const LULL_MS = 1000;
 
 /**
- * At the end the streams that are left are the same at every node, with all that was acknowledged in them, and nobody
- * has a folder of another one.
+ * Runs the workload. At the end, every node must list the same streams with all their acknowledged events, and have no
+ * directory of a deleted one.
  */
 export async function streamLives(
   cluster: Cluster,
@@ -47,7 +47,7 @@ export async function streamLives(
       }
       await producers.stop();
       const texts: string[] = [];
-      // By default a node without a leader gives what it knows to be committed, which may be less.
+      // By default, a node without a leader returns only the events that it knows to be committed, which may be fewer.
       for await (const event of there.read({ consistency: 'confirmed' })) texts.push(event.text());
       for (const text of producers.acknowledged.keys()) assert.ok(texts.includes(text), `${name} has lost ${text}`);
       await there.close();
@@ -72,7 +72,10 @@ export async function streamLives(
   print({ kills, made, left: left.size, lost: 0 });
 }
 
-/** Until it is done, perhaps by an attempt that was told otherwise: then the next one says `isDone`. */
+/**
+ * Retries until the operation succeeds. A failed attempt may have taken effect, in which case a retry fails with
+ * `isDone`.
+ */
 async function insist(attempt: () => Promise<unknown>, isDone: 'ALREADY_EXISTS' | 'NOT_FOUND'): Promise<void> {
   for (let attempts = 1; ; attempts++) {
     try {
@@ -96,7 +99,7 @@ async function agree(
   for (const node of cluster.nodes) {
     const streams = await cluster.client({ hosts: node.address }).streams();
     assert.deepEqual(streams.map(({ name }) => name).sort(), names, `node ${node.actor} lists the wrong streams`);
-    // The group of the cluster itself, and one for each stream.
+    // Group 0, plus one Raft group for each stream.
     await until(
       `node ${node.actor} has exactly the Raft groups of the existing streams`,
       () => node.storedGroups().length === names.length + 1,

@@ -1,7 +1,7 @@
 /**
- * The attacking process. Its arguments: a seed, a pattern of the attacks that it may make, and the ports of all nodes,
- * their HTTP ports 1,000 above. Each lane makes one attack after the other; which ones, on which nodes and with what
- * depends on the seed alone. Tells its parent of each that begins, and ends with it.
+ * The attacker process. Its arguments are a seed, a pattern that selects attacks, and the ports of all nodes (their
+ * HTTP ports are 1,000 higher). Each lane runs attacks sequentially, and the seed alone determines their kind, target
+ * and content. The process reports the start of each attack to its parent, and exits when the parent does.
  */
 import { setMaxListeners } from 'node:events';
 import { seededRandom } from '../../src/base/index.js';
@@ -46,7 +46,7 @@ const ATTACK_MS = 15_000;
 const PAUSE_MS = 100;
 const FORGED_MESSAGES = 200;
 
-/** Messages between nodes from somebody who is none, with what every node tells every caller. */
+/** Sends peer messages from a non-member, using only the information that nodes give to any caller. */
 async function forgedMessages({ outsider, place, random, signal }: Attack): Promise<void> {
   for (let sent = 0; sent < FORGED_MESSAGES && !signal.aborted; sent++) await outsider.attack(place, random);
 }
@@ -62,14 +62,14 @@ async function attackInTurn(lane: number): Promise<never> {
     const place = Math.floor(random() * ports.length);
     const port = Number(ports[place]);
     const over = new AbortController();
-    // Each connection listens.
+    // Every connection adds a listener.
     setMaxListeners(0, over.signal);
     const timer = setTimeout(() => over.abort(), ATTACK_MS);
     const own = seededRandom(random() * 2 ** 32);
     const attack = { port, httpPort: port + 1000, place, outsider, random: own, signal: over.signal };
     process.send?.({ lane, name, place });
     await ATTACKS[name]?.(attack);
-    // An attack that is refused at once is not made without a pause.
+    // Pause, so that attacks that are rejected immediately do not run in a tight loop.
     await hold(attack, PAUSE_MS);
     clearTimeout(timer);
     over.abort();

@@ -1,4 +1,4 @@
-/** Calls of gRPC with any bytes, over a connection that behaves. */
+/** Sends gRPC calls with arbitrary payloads over a well-behaved HTTP/2 connection. */
 import { type ClientHttp2Session, type ClientHttp2Stream, connect } from 'node:http2';
 import { gzipSync } from 'node:zlib';
 import { between } from '../../src/sim/draws.js';
@@ -41,7 +41,10 @@ export function prefixed(message: Uint8Array, compressed = false): Buffer {
 
 const GZIP = { 'grpc-encoding': 'gzip' };
 
-/** Valid and broken messages on every method, some compressed, some with a wrong length, some given up at once. */
+/**
+ * Sends valid and malformed messages to every method. Some are compressed, have a wrong length or are cancelled
+ * immediately.
+ */
 export async function anyCalls(attack: Attack): Promise<void> {
   const { random } = attack;
   const session = openSession(attack);
@@ -64,7 +67,7 @@ export async function anyCalls(attack: Attack): Promise<void> {
     await Promise.all(Array.from({ length: CALLS_AT_ONCE }, call));
 }
 
-/** Some KB each, and 19 MiB when they are inflated: events, or nothing but zeros. */
+/** Sends messages of a few KB that inflate to 19 MiB of events or zeros. */
 export async function gzipBombs(attack: Attack): Promise<void> {
   const event = Uint8Array.from(attack.random() < 0.5 ? [0x12, 0x00] : [0]);
   const bomb = prefixed(gzipSync(Buffer.alloc(19 * MIB, event)), true);
@@ -76,7 +79,7 @@ export async function gzipBombs(attack: Attack): Promise<void> {
   await hold(attack, 5000);
 }
 
-/** Requests that are large, and never whole. */
+/** Sends large requests that never complete. */
 export async function unfinishedRequests(attack: Attack): Promise<void> {
   const piece = prefixed(Buffer.alloc(19 * MIB)).subarray(0, between(attack.random, 1, 18) * MIB);
   for (let connections = 0; connections < 4; connections++) {

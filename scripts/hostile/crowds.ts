@@ -1,4 +1,4 @@
-/** Many of something that is harmless by itself: readers, tails, connections. */
+/** Opens large numbers of readers, tails and connections that are harmless individually. */
 import { randomBytes } from 'node:crypto';
 import { gzipSync } from 'node:zlib';
 import { LIMITS } from '../../src/base/index.js';
@@ -11,7 +11,7 @@ import { callHeaders, END_HEADERS, FRAME, frame, RawConnection, readCall, reset 
 const STALLED_READERS = 200;
 const TAILS = 2000;
 const RESET_TAILS = 20_000;
-/** So many are open before the first is given up. */
+/** The number of tails that are open before the first is cancelled. */
 const OPEN_TAILS = 100;
 const GROUPS = 100;
 const IDLE_CALLS = 4096;
@@ -20,7 +20,7 @@ const SLOW_REQUESTS = 300;
 const DRIP_MS = 500;
 const HOLD_MS = 8000;
 
-/** Reads of the whole log whose answers pile up: their connection lets everything come and takes nothing. */
+/** Starts reads of the whole log on connections that never read, so that the responses pile up. */
 export async function stalledReaders(attack: Attack): Promise<void> {
   const connections = pick(attack.random, [1, 4, 20]);
   for (let opened = 0; opened < connections; opened++) {
@@ -32,7 +32,7 @@ export async function stalledReaders(attack: Attack): Promise<void> {
   await hold(attack, HOLD_MS);
 }
 
-/** The same over HTTP. */
+/** Like `stalledReaders`, but with server-sent events. */
 export async function stalledEventStreams(attack: Attack): Promise<void> {
   const head = 'GET /v1/streams/default/events HTTP/1.1\r\nHost: 127.0.0.1\r\nAccept: text/event-stream\r\n\r\n';
   for (let opened = 0; opened < STALLED_READERS; opened++)
@@ -40,7 +40,7 @@ export async function stalledEventStreams(attack: Attack): Promise<void> {
   await hold(attack, HOLD_MS);
 }
 
-/** Two thousand tails on one connection that stay, or ten times as many that are given up one after the other. */
+/** Opens 2,000 tails on one connection and keeps them, or opens 20,000 and cancels them one by one. */
 export async function tails(attack: Attack): Promise<void> {
   const connection = new RawConnection(attack);
   await connection.greet();
@@ -57,7 +57,7 @@ export async function tails(attack: Attack): Promise<void> {
   if (stay) await hold(attack, HOLD_MS);
 }
 
-/** Members of many groups, each of which has the whole log to get: they ask for events, and answer for none. */
+/** Joins many consumer groups that start at the beginning of the log, requests events and never acknowledges them. */
 export async function silentMembers(attack: Attack): Promise<void> {
   const session = openSession(attack);
   for (let member = 0; member < GROUPS && !attack.signal.aborted; member++) {
@@ -72,7 +72,7 @@ export async function silentMembers(attack: Attack): Promise<void> {
     created?.end(prefixed(creation.finish()));
     await new Promise((resolve) => (created === undefined ? resolve(undefined) : created.once('close', resolve)));
     const consuming = startCall(session, '/flotilla.v1.GroupService/Consume');
-    // Half of them do not even read.
+    // Half of the consumers do not even read their responses.
     if (member % 2 === 0) consuming?.resume();
     const joining = proto.ConsumeRequest.encode({
       request: {
@@ -86,7 +86,7 @@ export async function silentMembers(attack: Attack): Promise<void> {
   await hold(attack, HOLD_MS);
 }
 
-/** Producers that send nothing: as many as one connection may have. */
+/** Opens as many producer calls as one connection allows, and sends nothing on them. */
 export async function idleProducers(attack: Attack): Promise<void> {
   const connection = new RawConnection(attack);
   await connection.greet();
@@ -96,7 +96,7 @@ export async function idleProducers(attack: Attack): Promise<void> {
   await hold(attack, HOLD_MS);
 }
 
-/** Connections that say nothing, or no more than a greeting. */
+/** Opens connections that send nothing, or only the HTTP/2 preface. */
 export async function idleSockets(attack: Attack): Promise<void> {
   for (let opened = 0; opened < SOCKETS && !attack.signal.aborted; opened++) {
     const connection = new RawConnection(attack);
@@ -105,7 +105,7 @@ export async function idleSockets(attack: Attack): Promise<void> {
   await hold(attack, HOLD_MS);
 }
 
-/** The HTTP port: heads that come byte by byte, that are too large, or that are none. */
+/** Sends HTTP request headers that arrive byte by byte, are too large, are garbage or are pipelined. */
 export async function slowRequests(attack: Attack): Promise<void> {
   const { random, httpPort } = attack;
   const head = Buffer.from(`GET ${pick(random, ['/metrics', '/readyz', '/x'])} HTTP/1.1\r\nHost: x\r\nX-Slow: `);
@@ -123,7 +123,7 @@ export async function slowRequests(attack: Attack): Promise<void> {
   }
 }
 
-/** Bodies for the HTTP port that never end: byte by byte, of events as fast as they are taken, or inflating hugely. */
+/** Sends HTTP bodies that never end: byte by byte, as events at the rate the node accepts them, or as gzip bombs. */
 export async function unfinishedBodies(attack: Attack): Promise<void> {
   const lines = Buffer.from('{"namespace":"/hostile/body"}\n'.repeat(400));
   const [encoding, piece] = pick(attack.random, [

@@ -1,4 +1,4 @@
-/** Frames that cost their sender less than the node: floods, and what is begun and never ended. */
+/** Sends HTTP/2 frames that cost the node more than the sender: floods, and requests that never complete. */
 import { randomBytes } from 'node:crypto';
 import { between, pick } from '../../src/sim/draws.js';
 import { type Attack, hold } from './attack.js';
@@ -26,7 +26,7 @@ async function flood(connection: RawConnection, next: (stream: number) => Buffer
   }
 }
 
-/** Calls that are given up as soon as they are begun: of headers alone, or whole ones. */
+/** Starts calls and resets them immediately, either after the headers or after the whole request. */
 export async function rapidReset(attack: Attack): Promise<void> {
   const connection = new RawConnection(attack);
   await connection.greet();
@@ -42,7 +42,7 @@ export async function rapidReset(attack: Attack): Promise<void> {
   );
 }
 
-/** One kind of frame again and again; the answers are read, or not. */
+/** Floods the node with one kind of frame, with or without reading the responses. */
 export async function frameFlood(attack: Attack): Promise<void> {
   const { random } = attack;
   const kinds = [
@@ -62,7 +62,7 @@ export async function frameFlood(attack: Attack): Promise<void> {
   await flood(connection, () => flooding);
 }
 
-/** Headers that never end: of one stream with piece after piece, or on many connections that fall silent. */
+/** Sends headers that never end, either as endless CONTINUATION frames or on many connections that then go silent. */
 export async function halfHeaders(attack: Attack): Promise<void> {
   const headers = callHeaders(anyRequest(attack.random).path);
   const begin = frame(FRAME.headers, 0, 1, headers.subarray(0, between(attack.random, 0, headers.byteLength)));
@@ -81,7 +81,7 @@ export async function halfHeaders(attack: Attack): Promise<void> {
   }
 }
 
-/** What is no HTTP/2, or stops being it. */
+/** Sends random bytes, either from the start or after a valid HTTP/2 preface. */
 export async function noise(attack: Attack): Promise<void> {
   for (let connections = 0; connections < HALF_OPEN && !attack.signal.aborted; connections++) {
     const connection = new RawConnection(attack);

@@ -1,4 +1,4 @@
-/** HTTP/2 by the frame: what no library lets a client do. RFC 9113, section 6. */
+/** Builds raw HTTP/2 frames, to send input that client libraries do not allow. See RFC 9113, section 6. */
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { proto } from '../../src/wire/index.js';
@@ -41,7 +41,7 @@ export function number32(value: number): Buffer {
   return bytes;
 }
 
-/** Headers without any compression: RFC 7541, section 6.2.2. */
+/** Encodes headers without compression. See RFC 7541, section 6.2.2. */
 export function headerBlock(headers: Readonly<Record<string, string>>): Buffer {
   const text = (value: string): Buffer => Buffer.concat([Buffer.from([value.length]), Buffer.from(value)]);
   return Buffer.concat(Object.entries(headers).flatMap(([name, value]) => [Buffer.from([0]), text(name), text(value)]));
@@ -58,7 +58,7 @@ export function callHeaders(path: string): Buffer {
   });
 }
 
-/** The frames of one whole call that reads. */
+/** Returns the frames of one complete `Read` call. */
 export function readCall(stream: number, request: Partial<proto.ReadRequest>): Buffer {
   const message = Buffer.from(proto.ReadRequest.encode(readRequest(request)).finish());
   return Buffer.concat([
@@ -69,19 +69,22 @@ export function readCall(stream: number, request: Partial<proto.ReadRequest>): B
 
 export const reset = (stream: number): Buffer => frame(FRAME.reset, 0, stream, number32(CANCEL));
 
-/** A connection to a node's port. It is gone when the attack is over. */
+/** A TCP connection to a node, which closes when the attack ends. */
 export class RawConnection {
   readonly socket: Socket;
   private readonly closed: Promise<unknown>;
 
   constructor(attack: Pick<Attack, 'port' | 'signal'>, port = attack.port) {
     this.socket = connect({ host: '127.0.0.1', port, signal: attack.signal });
-    // The node may end it, and so may the end of the attack.
+    // Errors are expected, because the node or the end of the attack may close the socket.
     this.socket.on('error', () => undefined);
     this.closed = new Promise((resolve) => this.socket.once('close', resolve));
   }
 
-  /** What the node sends is read and dropped, unless it `stalls`: then it may send all it has, and nothing is read. */
+  /**
+   * Sends the HTTP/2 preface, and discards all responses. With `stalls`, it instead grants the maximum window and never
+   * reads.
+   */
   async greet(stalls = false): Promise<void> {
     const settings = Buffer.concat([Buffer.from([0, INITIAL_WINDOW_SIZE]), number32(WINDOW_MAX)]);
     const window = frame(FRAME.windowUpdate, 0, 0, number32(WINDOW_MAX - WINDOW_DEFAULT));
@@ -90,7 +93,7 @@ export class RawConnection {
     await this.send(PREFACE, frame(FRAME.settings, 0, 0, stalls ? settings : undefined), ...(stalls ? [window] : []));
   }
 
-  /** Waits until the node takes more. False once the connection is gone. */
+  /** Writes frames and waits for the socket to drain. Returns false once the connection is closed. */
   async send(...frames: readonly Buffer[]): Promise<boolean> {
     if (this.socket.destroyed) return false;
     if (!this.socket.write(Buffer.concat(frames)))

@@ -1,4 +1,4 @@
-/** Protobuf of every method: what a client may send, and what no client would. */
+/** Generates valid and malformed protobuf requests for every method. */
 import { readFileSync } from 'node:fs';
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
 import type { Random } from '../../src/base/index.js';
@@ -8,10 +8,10 @@ import { type FieldSchema, type MessageSchema, requestSchemas } from '../../src/
 const DESCRIPTOR_SET = new URL('../../proto/flotilla.binpb', import.meta.url);
 const SCHEMAS = requestSchemas(readFileSync(DESCRIPTOR_SET));
 
-/** Every method of every service, for clients and for nodes. */
+/** The paths of all client and peer methods. */
 const PATHS = [...SCHEMAS.keys()];
 
-/** Any caller may remove events or members by these: only what is no message is sent to them. */
+/** Any caller can remove events or members through these methods, so they get only unparsable messages. */
 const OPERATORS = new Set(['/flotilla.v1.StreamService/SetStream', '/flotilla.v1.ClusterService/RemoveMember']);
 
 const DEPTH_MAX = 4;
@@ -19,7 +19,7 @@ const NUMBERS = [0, 1, 2, 3, 100, 65_535, 65_536, 2 ** 31, 2 ** 32 - 1, 2 ** 32,
 const NAMESPACES = ['/hostile/a', '/hostile/b/c', 'x', '/', `/${'a'.repeat(1000)}`, '/$status/x', ''];
 const GLOBS = ['', '/**', '/hostile/*', `/*${'a'.repeat(500)}b`, `**/${'*a*/**/'.repeat(100)}b`, '[', '/***'];
 const IDS = ['', '1.1', '2.3', '999999.2', '0'.repeat(25), '1'.repeat(25), 'x'];
-/** Likely texts, by the name of their field. */
+/** Plausible string values, by field name. */
 const TEXTS: Readonly<Record<string, readonly string[]>> = {
   stream: ['', '', '', 'default', 'nosuch', '__proto__'],
   namespace: NAMESPACES,
@@ -67,7 +67,7 @@ function write(writer: BinaryWriter, number: number, field: FieldSchema, random:
   else if (depth < DEPTH_MAX) writer.tag(number, wireType).bytes(wellFormed(random, message, depth + 1));
 }
 
-/** A field follows that says it is longer than what is left. */
+/** Appends a field whose declared length exceeds the remaining bytes. */
 const unfinished = (message: Buffer): Buffer => Buffer.concat([message, Buffer.from([0x0a, 0x7f])]);
 
 const DAMAGES: readonly ((message: Buffer, random: Random) => Buffer)[] = [
@@ -82,9 +82,9 @@ const DAMAGES: readonly ((message: Buffer, random: Random) => Buffer)[] = [
     return damaged;
   },
   (_, random) => Buffer.from(Array.from({ length: between(random, 0, 400) }, () => between(random, 0, 255))),
-  // The end of a group that never began, and a length of 2^32 + 1.
+  // An end-group tag without a start, and a length of 2^32 + 1.
   (message) => Buffer.concat([message, Buffer.from([0x0c])]),
   (message) => Buffer.concat([message, Buffer.from([0x0a, 0x81, 0x80, 0x80, 0x80, 0x10, 0x61])]),
-  // Groups within groups.
+  // Deeply nested protobuf groups.
   (_, random) => Buffer.alloc(between(random, 1, 100_000), 0x0b),
 ];

@@ -1,4 +1,4 @@
-/** Websockets by the frame: RFC 6455, section 5.2. */
+/** Builds raw WebSocket frames. See RFC 6455, section 5.2. */
 import { randomBytes } from 'node:crypto';
 import { between, pick } from '../../src/sim/draws.js';
 import { type Attack, hold } from './attack.js';
@@ -27,7 +27,7 @@ const UPGRADE = Buffer.from(
   ].join('\r\n'),
 );
 
-/** With a mask of zeros, which leaves the payload as it is. `length`: what the frame says of itself. */
+/** Builds a frame with a zero mask, which leaves the payload unchanged. `length` is the declared payload length. */
 function socketFrame(opcode: number, payload: Buffer, length = payload.byteLength): Buffer {
   const head = Buffer.alloc(14);
   head.writeUInt8(FINAL | opcode, 0);
@@ -45,7 +45,7 @@ function socketFrame(opcode: number, payload: Buffer, length = payload.byteLengt
   return Buffer.concat([head, payload]);
 }
 
-/** Requests that are sent before an earlier one has its answer. */
+/** Pipelined HTTP requests. */
 const AHEAD = Buffer.from('GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n'.repeat(50));
 
 const says = (message: unknown): Buffer => socketFrame(TEXT, Buffer.from(JSON.stringify(message)));
@@ -63,7 +63,7 @@ const MESSAGES = [
   [[[]]],
 ];
 
-/** What a websocket may send, and what it may not. */
+/** Returns a random valid or invalid WebSocket frame. */
 function anyFrame({ random }: Attack): Buffer {
   const kind = pick(random, ['message', 'message', 'noise', 'ping', 'endless', 'text', 'close'] as const);
   if (kind === 'message') return says(pick(random, MESSAGES));
@@ -74,7 +74,10 @@ function anyFrame({ random }: Attack): Buffer {
   return socketFrame(CLOSE, Buffer.alloc(2));
 }
 
-/** Sockets with any frames; those that read nothing of a subscription to everything; floods of what is answered. */
+/**
+ * Opens WebSockets that send random frames, stall a subscription to all events, or flood the node with frames that need
+ * a response.
+ */
 export async function websockets(attack: Attack): Promise<void> {
   const { random, httpPort } = attack;
   const kind = pick(random, ['frames', 'frames', 'stalled', 'flood', 'reset', 'ahead'] as const);

@@ -27,9 +27,8 @@ const SETTINGS = [
 ];
 
 /**
- * Undefined where dist was built from the sources as they are, else why it was
- * not. Contents are compared, not times: git sets those at will, and a removed
- * file has none.
+ * Returns the reason for a rebuild, or undefined if dist is up to date. Compares contents instead of timestamps,
+ * because git changes timestamps freely and a deleted file has none.
  */
 export function buildState(root) {
   const stamp = join(root, 'dist', '.built-from');
@@ -38,14 +37,14 @@ export function buildState(root) {
 }
 
 /**
- * Compiles beside dist and then swaps, so that dist is never half of two
- * versions, and holds nothing whose source is gone.
+ * Builds into a temporary directory and then swaps it in, so that dist never mixes two versions or keeps the output of
+ * deleted sources.
  */
 export async function build(root, children) {
   const made = join(root, '.setup', 'dist');
   rmSync(made, { recursive: true, force: true });
   mkdirSync(made, { recursive: true });
-  // Taken before the compiler reads: a file changed meanwhile is built again next time.
+  // Take the fingerprint before compiling, so that a file changed during the build triggers another one.
   const builtFrom = fingerprint(root);
   const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
   const code = await run(
@@ -70,14 +69,13 @@ export async function build(root, children) {
 }
 
 /**
- * The command as one file for what every use of it needs, and one for each
- * thing that it can do: Node takes a millisecond for each module that it loads,
- * which is a fifth of a second of a node's start.
+ * Bundles the CLI into one file of shared code and one per command. Node.js needs about a millisecond to load each
+ * module, which would add 200 ms to a node's startup.
  */
 async function bundleCommand(root, made) {
   const { build: bundle } = await import(packageFile(root, 'esbuild/lib/main.js'));
   await bundle({
-    // A thread is a program of its own, found beside the file that starts it.
+    // Each worker thread is a separate entry point, located next to the file that starts it.
     entryPoints: [
       'cli/main.js',
       'src/node/watchdog-thread.js',
@@ -97,7 +95,7 @@ async function bundleCommand(root, made) {
   });
 }
 
-/** The packages that the console bundles. Their licenses ship beside it. */
+/** The packages that the console bundles. Their licenses ship with it. */
 const CONSOLE_PACKAGES = [
   '@fontsource-variable/geist',
   '@fontsource-variable/geist-mono',
@@ -107,7 +105,7 @@ const CONSOLE_PACKAGES = [
   'uplot',
 ];
 
-/** The web console. src/http/console serves these files by name, and `npm run check` checks the types. */
+/** Bundles the web console. src/http/console serves these files by name, and `npm run check` checks the types. */
 async function bundleConsole(root, made) {
   const { build: bundle } = await import(packageFile(root, 'esbuild/lib/main.js'));
   await bundle({
@@ -130,7 +128,7 @@ async function bundleConsole(root, made) {
   });
 }
 
-/** What the client's types need of Node's or the DOM's, for a program that has neither. */
+/** The Node.js or DOM types that the client's declarations need, for programs that have neither. */
 const GLOBAL_TYPES = `/// <reference lib="esnext.disposable" />
 declare global {
   interface AbortSignal {}
@@ -138,8 +136,8 @@ declare global {
 `;
 
 /**
- * The client as one CommonJS module with one file of types: what `import`, `require`, Jest, bundlers and every mode of
- * TypeScript take. All of them get the same one, and so the same FlotillaError.
+ * Bundles the client as one CommonJS module with one declaration file, which works with `import`, `require`, Jest,
+ * bundlers and every TypeScript module mode. They all load the same module, and so share one FlotillaError class.
  */
 async function bundleClient(root, made) {
   const [{ build: bundle }, { generateDtsBundle }] = await Promise.all([
@@ -151,7 +149,7 @@ async function bundleClient(root, made) {
     [{ filePath: join(made, 'src/client/index.d.ts'), output: { noBanner: true, exportReferencedTypes: false } }],
     { preferredConfigPath: join(root, 'tsconfig.build.json') },
   );
-  // It renames what is named like something global, and editors would show that name.
+  // The generator renames types that collide with globals, and editors would show the new name.
   writeFileSync(join(made, 'client.d.cts'), `${GLOBAL_TYPES}${types.replaceAll('Event$1', 'Event')}`);
   await bundle({
     entryPoints: ['src/client/index.ts'],
@@ -159,13 +157,13 @@ async function bundleClient(root, made) {
     absWorkingDir: root,
     bundle: true,
     packages: 'external',
-    // The same without native code.
+    // The same library without native code.
     alias: { msgpackr: 'msgpackr/index-no-eval' },
     format: 'cjs',
     platform: 'node',
     target: 'node20.19',
     logLevel: 'warning',
-    // Of the server's modules, which are looked at and left out.
+    // This warning comes from server modules, which are parsed but not included.
     logOverride: { 'empty-import-meta': 'silent' },
   });
 }
@@ -178,7 +176,10 @@ function shareClient(made) {
   }
 }
 
-/** The node and the test kit as one CommonJS module without `import()`, because Jest loads nothing else by default. */
+/**
+ * Bundles the node and the test kit as one CommonJS module without `import()`, because Jest loads nothing else by
+ * default.
+ */
 async function bundleNode(root, made) {
   const { build: bundle } = await import(packageFile(root, 'esbuild/lib/main.js'));
   const types = readFileSync(join(made, 'src/testing/index.d.ts'), 'utf8');
@@ -208,7 +209,7 @@ async function bundleNode(root, made) {
 
 /**
  * dts-bundle-generator searches its graph of types once for each pair of a declaration and an export, which would
- * double the build time. This replacement gives the same answers with one search per declaration.
+ * double the build time. This replacement returns the same results with one search per declaration.
  */
 async function cacheTypeUsage(root) {
   const { TypesUsageEvaluator } = await import(packageFile(root, 'dts-bundle-generator/dist/types-usage-evaluator.js'));
@@ -224,9 +225,9 @@ async function cacheTypeUsage(root) {
 }
 
 /**
- * Makes `npx flotilla` find the file that package.json names. npx keeps a link
- * to it in the user's cache and never looks whether the file moved since; the
- * shell then goes on to the checkout's own node_modules/.bin.
+ * Links the CLI into node_modules/.bin, so that `npx flotilla` finds the file named in package.json. npx caches a link
+ * to that file and never checks whether it has moved. If it has, the shell falls back to the checkout's
+ * node_modules/.bin.
  */
 export function linkCommand(root) {
   const { bin } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
@@ -238,7 +239,7 @@ export function linkCommand(root) {
   const link = join(folder, 'flotilla');
   if (process.platform === 'win32' || linkTarget(link) === target) return;
   mkdirSync(folder, { recursive: true });
-  // Renamed into place: another setup may be doing the same.
+  // Rename the link into place, because another setup may be running concurrently.
   const made = `${link}.${process.pid}`;
   rmSync(made, { force: true });
   symlinkSync(target, made);

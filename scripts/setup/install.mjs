@@ -4,9 +4,8 @@ import { basename, dirname, join } from 'node:path';
 import { run } from './run.mjs';
 
 /**
- * Undefined where node_modules is what the lockfile says, else why it is not.
- * npm writes node_modules/.package-lock.json as the last step of an
- * installation, so one that was interrupted shows as none at all.
+ * Returns the reason for an install, or undefined if node_modules matches the lockfile. npm writes
+ * node_modules/.package-lock.json last, so an interrupted install looks like no install at all.
  */
 export function installState(root) {
   const wanted = readJson(join(root, 'package-lock.json'));
@@ -18,7 +17,8 @@ export function installState(root) {
     if (path === '') continue;
     const present = installed.packages[path];
     if (present === undefined) {
-      // What npm left out on purpose (another platform's binary) stays out: the stamp says that it was asked.
+      // Ignore optional packages that npm skipped on purpose, such as another platform's binary. The stamp shows that
+      // npm has already processed this lockfile.
       if (entry.optional === true && (settled || !fitsPlatform(entry))) continue;
       return `${nameOf(path)} is missing`;
     }
@@ -31,8 +31,8 @@ export function installState(root) {
 }
 
 /**
- * `--include=dev` because NODE_ENV=production would leave the compiler out;
- * `--ignore-scripts` because no dependency needs its install script.
+ * Runs `npm ci`. It passes `--include=dev` because NODE_ENV=production would omit the compiler, and `--ignore-scripts`
+ * because no dependency needs its install script.
  */
 export async function install(root, children) {
   const [command, ...first] = npmCommand();
@@ -50,7 +50,7 @@ export async function install(root, children) {
 }
 
 function fitsPlatform(entry) {
-  // Whether a libc fits is npm's to find out; the stamp holds its answer.
+  // Only npm can determine whether the libc matches, so rely on the stamp in that case.
   if (entry.libc !== undefined) return false;
   return allows(entry.os, process.platform) && allows(entry.cpu, process.arch);
 }
@@ -88,7 +88,9 @@ function readJson(path) {
   }
 }
 
-/** The npm that started us, else the one beside this Node, else the one in PATH. */
+/**
+ * Returns the npm that started this process, or else the one installed with this Node.js, or else the one on the PATH.
+ */
 function npmCommand() {
   const starter = process.env.npm_execpath;
   if (starter !== undefined && /^np[mx]-cli\.js$/.test(basename(starter))) {

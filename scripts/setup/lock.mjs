@@ -4,15 +4,14 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 const POLL_MS = 200;
-/** Recovering takes milliseconds; a recovery this old has died in the middle. */
+/** Recovering a stale lock takes milliseconds, so a recovery this old has crashed. */
 const RECOVERY_MS = 10_000;
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'];
 
 /**
- * Runs `work` while no other process on this machine runs its own for the same
- * folder. The lock names its owner and the owner's children; when all of them
- * are gone it is taken over, so a killed setup never bars the next one.
- * A signal ends the children, gives the lock back and then takes its course.
+ * Runs `work` under a lock on the directory. The lock file lists its owner and the owner's child processes. It is taken
+ * over once they have all exited, so a killed setup never blocks the next one. A signal is forwarded to the children,
+ * and raised again after the lock is released.
  */
 export async function withLock(folder, say, work) {
   mkdirSync(folder, { recursive: true });
@@ -34,7 +33,7 @@ export async function withLock(folder, say, work) {
   }
 }
 
-/** The programs that work under the lock, noted in it while they run. */
+/** The child processes that run under the lock. They are listed in the lock file while they run. */
 class OwnedChildren {
   #lock;
   #running = new Set();
@@ -66,7 +65,7 @@ class OwnedChildren {
 }
 
 async function acquire(lock, say) {
-  // Linked into place, so that a lock is never seen without its owner.
+  // Create the lock with a hard link, so that it never exists without its owner's details.
   const mine = `${lock}.${process.pid}`;
   let told = false;
   for (;;) {
@@ -94,7 +93,10 @@ async function acquire(lock, say) {
   }
 }
 
-/** One process at a time looks again and removes: else two could each remove, the second a fresh lock. */
+/**
+ * Rechecks and removes a stale lock, one process at a time. Otherwise a second process could remove a freshly acquired
+ * lock.
+ */
 function removeDead(lock) {
   const recovery = `${lock}.recovery`;
   try {
@@ -118,7 +120,7 @@ function describe(pids) {
   return JSON.stringify({ host: hostname(), processes: pids.map((pid) => ({ pid, started: startOf(pid) })) });
 }
 
-/** The lock's owner; undefined where there is none. One that can't be read counts as gone. */
+/** Returns the lock's owner, or undefined if there is no lock. An unreadable lock counts as stale. */
 function read(lock) {
   try {
     return JSON.parse(readFileSync(lock, 'utf8'));
@@ -128,7 +130,7 @@ function read(lock) {
 }
 
 function isGone(owner) {
-  // Another machine's processes can't be seen from here (a folder shared over the network).
+  // The directory may be shared over the network, and another machine's processes are not visible here.
   if (owner.host !== hostname()) return false;
   return !owner.processes.some(({ pid, started }) => isRunning(pid) && startOf(pid) === started);
 }
@@ -142,11 +144,11 @@ function isRunning(pid) {
   }
 }
 
-/** Tells a process from a later one of the same number; empty where the system has no /proc. */
+/** Returns a process's start time, which distinguishes it from a later one with the same pid. Empty without /proc. */
 function startOf(pid) {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-    // Field 22; the name in field 2 may hold spaces.
+    // Read field 22. The command name in field 2 may contain spaces.
     return stat.slice(stat.lastIndexOf(')') + 2).split(' ')[19] ?? '';
   } catch {
     return '';

@@ -1,9 +1,8 @@
 import { spawn } from 'node:child_process';
 
 /**
- * Runs a program to its end and resolves to its exit code. Its output goes to
- * our stderr. `children` lists it while it runs, for the lock: an installation
- * that outlives its starter still owns the folder.
+ * Runs a program, sends its output to stderr and resolves with its exit code. `children` lists it in the lock file
+ * while it runs, so that an install that outlives its parent still holds the lock.
  */
 export async function run(command, args, { cwd, children }) {
   const child = spawn(command, args, { cwd, stdio: ['ignore', process.stderr, process.stderr] });
