@@ -18,7 +18,7 @@ const voter = (actor: number): MemberChange => ({ actor: actorId(actor), to: 'vo
 const learner = (actor: number): MemberChange => ({ actor: actorId(actor), to: 'learner' });
 const removed = (actor: number): MemberChange => ({ actor: actorId(actor), to: 'removed' });
 
-test('changes lead to the configuration of the table', () => {
+test('computes the next configuration for additions, promotions, demotions and removals', () => {
   const table: [current: Configuration, changes: MemberChange[], next: Configuration][] = [
     [configuration([1]), [voter(2)], configuration([1, 2], [1])],
     [configuration([1]), [learner(2)], configuration([1], [], [2])],
@@ -35,7 +35,7 @@ test('changes lead to the configuration of the table', () => {
   for (const [current, changes, next] of table) assert.deepEqual(changeConfiguration(current, changes), next);
 });
 
-test('changes that make no sense are refused', () => {
+test('rejects invalid membership changes with INVALID_ARGUMENT', () => {
   const table: [current: Configuration, changes: MemberChange[], words: RegExp][] = [
     [configuration([1, 2], [1]), [voter(3)], /another membership change is in progress/],
     [configuration([1]), [], /the membership would not change/],
@@ -63,7 +63,7 @@ const changesOf = fc.uniqueArray(
   { selector: ({ actor }) => actor, minLength: 1, maxLength: 5 },
 );
 
-test('a change keeps the old half, and leaving it gives exactly what was asked for', () => {
+test('a joint configuration keeps the old voters, and leaving it yields the requested members', () => {
   fc.assert(
     fc.property(fc.uniqueArray(fc.constantFrom(...ACTORS), { minLength: 1 }), changesOf, (voters, changes) => {
       const current = { voters: [...voters].sort((a, b) => a - b), outgoing: [], learners: [] };

@@ -1,10 +1,10 @@
-/** Leadership transfer and reads. Sections are those of Ongaro, "Consensus: Bridging Theory and Practice" (2014). */
+/** Leadership transfer and reads. Section numbers refer to Ongaro, "Consensus: Bridging Theory and Practice" (2014). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, LIMITS, term } from '../../src/base/index.js';
 import { Cluster } from './cluster.js';
 
-test('§3.10 leadership goes to a follower that is up to date, within one election', () => {
+test('§3.10 transfers leadership to an up-to-date follower in one election', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   assert.equal(cluster.transfer(1, 3), true);
@@ -14,7 +14,7 @@ test('§3.10 leadership goes to a follower that is up to date, within one electi
   assert.equal(cluster.node(3).core.term, 2);
 });
 
-test('§3.10 a follower that lags is brought up to date first, and proposals are refused meanwhile', () => {
+test('§3.10 catches up a lagging transfer target first, and rejects proposals meanwhile', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   cluster.cut(3);
@@ -30,7 +30,7 @@ test('§3.10 a follower that lags is brought up to date first, and proposals are
   assert.equal(cluster.logOf(3), '1:no-op 1:a 2:no-op');
 });
 
-test('§3.10 a transfer that does not come about in an election time-out is given up', () => {
+test('§3.10 aborts a transfer that does not complete within an election timeout', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   cluster.cut(3);
@@ -43,7 +43,7 @@ test('§3.10 a transfer that does not come about in an election time-out is give
   assert.notEqual(cluster.propose(1, 'again'), undefined);
 });
 
-test('§3.10 without a name, leadership goes to the reachable voter that holds most', () => {
+test('§3.10 a transfer without a target picks the most up-to-date reachable voter', () => {
   const cluster = new Cluster([1, 2, 3], { learners: [4] });
   cluster.elect(1);
   cluster.cut(2);
@@ -54,7 +54,7 @@ test('§3.10 without a name, leadership goes to the reachable voter that holds m
   assert.deepEqual(cluster.leaders, [3]);
 });
 
-test('§3.10 there is no transfer to a learner, a stranger, oneself, or from a follower', () => {
+test('§3.10 rejects a transfer to a learner, a non-member or the leader itself, or from a follower', () => {
   const cluster = new Cluster([1, 2, 3], { learners: [4] });
   cluster.cut(4);
   cluster.elect(1);
@@ -64,7 +64,7 @@ test('§3.10 there is no transfer to a learner, a stranger, oneself, or from a f
   assert.equal(new Cluster([1]).transfer(1), false);
 });
 
-test('§3.10 the election of a transfer is not held up by the recent-leader rule', () => {
+test('§3.10 a transfer election bypasses the recent-leader check', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   cluster.inject(1, 2, { type: 'timeout-now', term: term(1) });
@@ -72,7 +72,7 @@ test('§3.10 the election of a transfer is not held up by the recent-leader rule
   assert.deepEqual(cluster.leaders, [2]);
 });
 
-test('§3.10 a request to campaign of an older term is ignored', () => {
+test('§3.10 ignores a timeout-now message from an older term', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   cluster.transfer(1, 2);
@@ -83,7 +83,7 @@ test('§3.10 a request to campaign of an older term is ignored', () => {
   assert.equal(cluster.node(2).core.term, 2);
 });
 
-test('§6.4 read index: no answer before the no-op is committed, then at its index', () => {
+test('§6.4 a new leader confirms a read only after its no-op is committed, at that index', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   cluster.propose(1, 'a');
@@ -94,7 +94,7 @@ test('§6.4 read index: no answer before the no-op is committed, then at its ind
     for (const node of cluster.nodes.values()) if (node.writeUnderWay !== undefined) cluster.persist(node.self);
   }
   cluster.readIndex(2, 7);
-  // Heartbeats are answered, but the no-op is nowhere durable.
+  // Followers respond to heartbeats, but no node has persisted the no-op.
   for (let turn = 0; turn < 5; turn++) cluster.deliver();
   assert.deepEqual(cluster.node(2).reads, []);
   assert.ok(cluster.node(2).core.commitIndex < (cluster.node(2).core.noopIndex ?? 0));
@@ -102,12 +102,12 @@ test('§6.4 read index: no answer before the no-op is committed, then at its ind
   assert.deepEqual(cluster.node(2).reads, [{ requestId: 7, index: 3 }]);
 });
 
-test('§6.4 read index: an answer needs a heartbeat round that began after the read, and a majority in it', () => {
+test('§6.4 a read needs a majority in a heartbeat round that started after it arrived', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   cluster.tick(100, 1);
   cluster.readIndex(1, 1);
-  // The round of the tick was under way when the read came: its answers prove nothing about it.
+  // The tick's round started before the read arrived, so its responses cannot confirm the read.
   const early = cluster.inFlight.splice(0);
   for (const packet of early)
     if (packet.message.type === 'heartbeat') cluster.inject(packet.from, packet.to, packet.message);
@@ -117,7 +117,7 @@ test('§6.4 read index: an answer needs a heartbeat round that began after the r
   assert.deepEqual(cluster.node(1).reads, [{ requestId: 1, index: 1 }]);
 });
 
-test('§6.4 read index: none by a deposed leader', () => {
+test('§6.4 a deposed leader confirms no read', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   cluster.cut(1);
@@ -135,7 +135,7 @@ test('§6.4 read index: none by a deposed leader', () => {
   assert.deepEqual(cluster.node(1).reads, [{ requestId: 5, index: 0 }], 'told as not confirmed');
 });
 
-test('§6.4 a follower reads by way of the leader', () => {
+test('§6.4 a follower gets its read index from the leader', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   cluster.propose(1, 'a');
@@ -145,7 +145,7 @@ test('§6.4 a follower reads by way of the leader', () => {
   assert.deepEqual(cluster.node(3).reads, [{ requestId: 4, index: 2 }]);
 });
 
-test('§6.4 reads that come while a round is under way share the next one', () => {
+test('§6.4 reads that arrive during a heartbeat round share the next one', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   let rounds = 0;
@@ -158,18 +158,18 @@ test('§6.4 reads that come while a round is under way share the next one', () =
   assert.equal(rounds, 2);
 });
 
-test('§6.4 a single server confirms its reads by itself', () => {
+test('§6.4 a single server confirms reads immediately', () => {
   const cluster = new Cluster([1]);
   cluster.elect(1);
   cluster.readIndex(1, 3);
   assert.deepEqual(cluster.node(1).reads, [{ requestId: 3, index: 1 }]);
 });
 
-test('§6.4 without a leader there is nobody to ask', () => {
+test('§6.4 a read index request is rejected if no leader is known', () => {
   assert.equal(new Cluster([1, 2, 3]).readIndex(1, 1), false);
 });
 
-test('reads that cannot be confirmed pile up to a bound only', () => {
+test('limits the number of unconfirmed reads on an isolated leader', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   cluster.cut(1);

@@ -1,4 +1,4 @@
-/** Leader election and its safety. Sections are those of Ongaro, "Consensus: Bridging Theory and Practice" (2014). */
+/** Election and its safety. Section numbers refer to Ongaro, "Consensus: Bridging Theory and Practice" (2014). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type ActorId, actorId, logIndex, term } from '../../src/base/index.js';
@@ -16,14 +16,14 @@ function voteRequest(request: Partial<VoteRequest> & { term: VoteRequest['term']
   };
 }
 
-/** Answers to real votes that `voter` has sent, by candidate. */
+/** Returns the in-flight vote responses from `voter`, excluding pre-votes. */
 function votesOf(cluster: Cluster, voter: number): [to: ActorId, granted: boolean][] {
   return cluster.inFlight.flatMap(({ from, to, message }): [ActorId, boolean][] =>
     from === voter && message.type === 'vote-response' && !message.preVote ? [[to, message.granted]] : [],
   );
 }
 
-test('§3.4 a follower that hears of no leader starts an election, and a majority makes it leader', () => {
+test('§3.4 a follower without a leader starts an election and wins with a majority', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.campaign(1);
   cluster.settle();
@@ -33,7 +33,7 @@ test('§3.4 a follower that hears of no leader starts an election, and a majorit
   assert.equal(cluster.node(3).core.leader, 1);
 });
 
-test('§3.4 heartbeats keep followers from campaigning', () => {
+test('§3.4 heartbeats prevent followers from campaigning', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   for (let beat = 0; beat < 50; beat++) {
@@ -44,7 +44,7 @@ test('§3.4 heartbeats keep followers from campaigning', () => {
   assert.equal(cluster.node(1).core.term, 1);
 });
 
-test('§3.4 a server grants one vote per term, and the same candidate gets it again', () => {
+test('§3.4 a server votes for one candidate per term, and repeats that vote if asked again', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.inject(2, 1, voteRequest({ term: term(5) }));
   cluster.persist(1);
@@ -57,7 +57,7 @@ test('§3.4 a server grants one vote per term, and the same candidate gets it ag
   assert.deepEqual(votesOf(cluster, 1), [[2, true]]);
 });
 
-test('§3.4 a candidate that learns of the leader of its term follows it', () => {
+test('§3.4 a candidate becomes a follower when it discovers the leader of its term', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.cut(2);
   cluster.campaign(1);
@@ -70,11 +70,11 @@ test('§3.4 a candidate that learns of the leader of its term follows it', () =>
   assert.equal(cluster.node(1).core.leader, 3);
 });
 
-test('§3.4 a split vote is tried again, at another time, in a later term', () => {
+test('§3.4 a split vote is retried in a later term', () => {
   const cluster = new Cluster([1, 2, 3, 4]);
   cluster.campaign(1);
   cluster.campaign(2);
-  // Both pass their pre-votes, and don't hear each other; then each half of the voters hears another candidate first.
+  // Both win their pre-votes without seeing each other. Then each of the other voters gets a different request first.
   cluster.drop(1, 2);
   cluster.drop(2, 1);
   cluster.deliver();
@@ -91,7 +91,7 @@ test('§3.4 a split vote is tried again, at another time, in a later term', () =
   assert.equal(cluster.node(1).core.term, 2);
 });
 
-test('§3.4 two that miss the leader at the same moment do not split the votes: one of them goes on', () => {
+test('§3.4 two followers that time out simultaneously do not split the vote', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(3);
   cluster.crash(3);
@@ -101,7 +101,7 @@ test('§3.4 two that miss the leader at the same moment do not split the votes: 
   assert.equal(cluster.node(2).core.term, 2);
 });
 
-test('§3.3 a server of an older term is told so, and a leader of an older term steps down', () => {
+test('§3.3 a stale leader learns the newer term from a response and steps down', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   cluster.cut(1);
@@ -115,7 +115,7 @@ test('§3.3 a server of an older term is told so, and a leader of an older term 
   assert.equal(cluster.node(1).core.term, 2);
 });
 
-test('§3.6.1 election restriction: no vote for a log that ends in an earlier term, or sooner in the same one', () => {
+test('§3.6.1 election restriction: a candidate with a less up-to-date log gets no vote', () => {
   const table: [lastTerm: number, lastIndex: number, granted: boolean][] = [
     [1, 9, false],
     [2, 2, false],
@@ -138,7 +138,7 @@ test('§3.6.1 election restriction: no vote for a log that ends in an earlier te
   }
 });
 
-test('§3.8 a vote leaves only after it is durable', () => {
+test('§3.8 a vote is sent only after it is durable', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.inject(2, 1, voteRequest({ term: term(1) }));
   assert.deepEqual(votesOf(cluster, 1), []);
@@ -147,7 +147,7 @@ test('§3.8 a vote leaves only after it is durable', () => {
   assert.deepEqual(cluster.node(1).disk.hardState, { term: 1, vote: 2 });
 });
 
-test('§3.8 a vote that was lost in a crash was never sent, and one that was sent is remembered', () => {
+test('§3.8 a vote lost in a crash was never sent, and a sent vote survives a crash', () => {
   for (const persisted of [false, true]) {
     const cluster = new Cluster([1, 2, 3]);
     cluster.inject(2, 1, voteRequest({ term: term(1) }));
@@ -161,7 +161,7 @@ test('§3.8 a vote that was lost in a crash was never sent, and one that was sen
   }
 });
 
-test("§3.8 a candidate's own vote counts, and asks others, only when it is durable", () => {
+test('§3.8 a candidate requests votes only after its own vote is durable', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.campaign(1);
   cluster.deliver();
@@ -172,7 +172,7 @@ test("§3.8 a candidate's own vote counts, and asks others, only when it is dura
   assert.equal(cluster.sentBy(1, 'vote-request').length, 2);
 });
 
-test('§3.8 a single server leads when its own vote is durable', () => {
+test('§3.8 a single server becomes leader once its own vote is durable', () => {
   const cluster = new Cluster([1]);
   cluster.campaign(1);
   assert.equal(cluster.node(1).core.role, 'candidate');
@@ -183,7 +183,7 @@ test('§3.8 a single server leads when its own vote is durable', () => {
   assert.equal(cluster.node(1).core.commitIndex, 1);
 });
 
-test('§4.2.3 a vote request is ignored where a leader was heard within the election time-out', () => {
+test('§4.2.3 a vote request is ignored within an election timeout of contact with a leader', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   const request = voteRequest({ term: term(9), lastIndex: logIndex(9), lastTerm: term(8) });
@@ -198,7 +198,7 @@ test('§4.2.3 a vote request is ignored where a leader was heard within the elec
   assert.equal(cluster.node(2).core.term, 9);
 });
 
-test('§9.6 pre-vote: a server that was cut off does not raise its term, and does not disturb on its return', () => {
+test('§9.6 pre-vote: an isolated server neither increases its term nor disrupts the leader on return', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   cluster.cut(3);
@@ -219,7 +219,7 @@ test('§9.6 pre-vote: a server that was cut off does not raise its term, and doe
   assert.equal(cluster.node(3).core.leader, 1);
 });
 
-test('§9.6 a pre-vote changes nothing at the voter: no term, no vote, nothing to write', () => {
+test("§9.6 a pre-vote does not change the voter's term or vote and needs no write", () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.inject(2, 1, voteRequest({ term: term(1), preVote: true }));
   assert.deepEqual(cluster.sentBy(1, 'vote-response'), [
@@ -234,7 +234,7 @@ test('§9.6 a pre-vote changes nothing at the voter: no term, no vote, nothing t
   );
 });
 
-test('§9.6 pre-votes of another round do not make a candidate', () => {
+test('§9.6 a pre-vote for a different term is not counted', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.campaign(1);
   cluster.inject(2, 1, { type: 'vote-response', term: term(9), granted: true, preVote: true });
@@ -242,7 +242,7 @@ test('§9.6 pre-votes of another round do not make a candidate', () => {
   assert.equal(cluster.node(1).core.term, 0);
 });
 
-test('§9.6 a pre-candidate of an older term learns the newer one from a refusal', () => {
+test('§9.6 a pre-candidate learns a newer term from a rejection', () => {
   const cluster = new Cluster([1, 2, 3], { disks: { 2: { term: 7 }, 3: { term: 7 } } });
   cluster.campaign(1);
   cluster.settle();
@@ -279,7 +279,7 @@ test('§4.3 joint: an election needs a majority of both configurations', () => {
   }
 });
 
-test('§4.3 joint: a voter that becomes a learner is still asked by the half that it is leaving', () => {
+test('§4.3 joint: a voter being demoted to learner still votes in the outgoing configuration', () => {
   const cluster = new Cluster([1], { outgoing: [1, 2, 3], learners: [2] });
   cluster.cut(3);
   cluster.campaign(1);
@@ -287,7 +287,7 @@ test('§4.3 joint: a voter that becomes a learner is still asked by the half tha
   assert.deepEqual(cluster.leaders, [1]);
 });
 
-test('§6.2 check quorum: a leader that a majority has not answered for an election time-out steps down', () => {
+test('§6.2 check quorum: a leader steps down after an election timeout without a majority', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   cluster.cut(2);
@@ -305,7 +305,7 @@ test('§6.2 check quorum: a leader that a majority has not answered for an elect
   assert.equal(cluster.propose(1, 'late'), undefined);
 });
 
-test('§6.2 check quorum: a leader that only learners answer steps down', () => {
+test('§6.2 check quorum: a leader steps down if only learners respond', () => {
   const cluster = new Cluster([1, 2, 3], { learners: [4, 5] });
   cluster.win(1);
   cluster.cut(2);
@@ -317,7 +317,7 @@ test('§6.2 check quorum: a leader that only learners answer steps down', () => 
   assert.equal(cluster.node(1).core.role, 'follower');
 });
 
-test('a link that is refused makes the follower of a dead leader campaign at once', () => {
+test('a refused connection to the leader triggers an early election', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   cluster.crash(1);
@@ -329,7 +329,7 @@ test('a link that is refused makes the follower of a dead leader campaign at onc
   assert.deepEqual(cluster.leaders, [2]);
 });
 
-test('a link that is merely closed changes nothing: the leader may only be paused', () => {
+test('a closed link to the leader triggers no early election, because it may only be paused', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   const due = cluster.node(2).core.nextDeadlineMs;

@@ -8,7 +8,7 @@ const beat = (cluster: Cluster, ...actors: number[]): void => {
   cluster.settle();
 };
 
-test('§4.2.1 a new member learns first, and votes once it has caught up', () => {
+test('§4.2.1 a new member starts as a learner and is promoted once it has caught up', () => {
   const cluster = new Cluster([1, 2, 3], { spares: [4] });
   cluster.elect(1);
   for (const data of ['a', 'b', 'c', 'd']) cluster.propose(1, data);
@@ -19,11 +19,11 @@ test('§4.2.1 a new member learns first, and votes once it has caught up', () =>
   for (const actor of [1, 2, 3, 4]) assert.deepEqual(cluster.node(actor).core.configuration.voters, [1, 2, 3, 4]);
 });
 
-test('§4.2.1 one that replicates too slowly stays a learner, until a round of its is short', () => {
+test('§4.2.1 a learner is not promoted until a catch-up round takes less than an election timeout', () => {
   const cluster = new Cluster([1, 2, 3], { spares: [4] });
   cluster.elect(1);
   cluster.change(1, ['learner', 4]);
-  // It answers, and its disk takes longer than an election time-out.
+  // The learner responds, but its write takes longer than an election timeout.
   for (let turn = 0; turn < 12; turn++) {
     cluster.tick(100, 1);
     cluster.deliver();
@@ -42,7 +42,7 @@ test('§4.2.1 one that replicates too slowly stays a learner, until a round of i
   assert.deepEqual(cluster.node(1).core.configuration, { voters: [1, 2, 3, 4], outgoing: [], learners: [] });
 });
 
-test('a learner that is not there is not made a voter', () => {
+test('an unreachable learner is not promoted', () => {
   const cluster = new Cluster([1, 2, 3], { spares: [4] });
   cluster.cut(4);
   cluster.elect(1);
@@ -51,7 +51,7 @@ test('a learner that is not there is not made a voter', () => {
   assert.deepEqual(cluster.node(1).core.configuration, { voters: [1, 2, 3], outgoing: [], learners: [4] });
 });
 
-test('§4.1 there is one change at a time, and none before the leader has committed in its own term', () => {
+test('§4.1 allows one change at a time, and none before the leader has committed in its term', () => {
   const cluster = new Cluster([1, 2, 3], { spares: [4, 5] });
   cluster.win(1);
   const change = (): unknown => cluster.node(1).core.changeMembers([{ actor: actorId(4), to: 'voter' }], cluster.nowMs);
@@ -75,7 +75,7 @@ test('§4.1 there is one change at a time, and none before the leader has commit
   );
 });
 
-test('§4.1 the new configuration is in force as soon as it is in the log', () => {
+test('§4.1 a new configuration takes effect as soon as it is appended', () => {
   const cluster = new Cluster([1, 2, 3], { spares: [4, 5] });
   cluster.elect(1);
   for (const actor of [2, 3]) cluster.cut(actor);
@@ -85,7 +85,7 @@ test('§4.1 the new configuration is in force as soon as it is in the log', () =
   assert.equal(cluster.node(4).core.configuration.outgoing.length, 3);
 });
 
-test('§4.3 any change of voters is made in one go: all of them may be others', () => {
+test('§4.3 a single change can replace all voters', () => {
   const cluster = new Cluster([1, 2, 3], { spares: [4, 5, 6] });
   cluster.elect(1);
   cluster.change(1, ['removed', 1], ['removed', 2], ['removed', 3], ['voter', 4], ['voter', 5], ['voter', 6]);
@@ -101,7 +101,7 @@ test('§4.3 any change of voters is made in one go: all of them may be others', 
   assert.match(cluster.logOf(5), /4,5,6 from 1,2,3 1:4,5,6 2:no-op 2:a$/);
 });
 
-test('§4.2.2 a leader that is removed leads until that is committed, and not longer', () => {
+test('§4.2.2 a removed leader steps down once its removal is committed', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   cluster.change(1, ['removed', 1]);
@@ -114,7 +114,7 @@ test('§4.2.2 a leader that is removed leads until that is committed, and not lo
   assert.equal(cluster.node(2).core.term, term, 'the removed one campaigns no more');
 });
 
-test('§4.2.3 a removed server that does not know it deposes nobody', () => {
+test('§4.2.3 a server that is unaware of its removal does not disrupt the leader', () => {
   const cluster = new Cluster([1, 2, 3, 4]);
   cluster.elect(1);
   cluster.cut(4);
@@ -127,11 +127,11 @@ test('§4.2.3 a removed server that does not know it deposes nobody', () => {
   assert.equal(cluster.node(1).core.term, 1);
 });
 
-test('§4.3 a leader that falls in the middle of a change: the next one goes on with it', () => {
+test('§4.3 a new leader completes a membership change that a crash interrupted', () => {
   const cluster = new Cluster([1, 2, 3], { spares: [4, 5] });
   cluster.elect(1);
   cluster.change(1, ['removed', 3], ['voter', 4], ['voter', 5]);
-  // The joint configuration reaches a majority of both, and no server hears that it is committed.
+  // The joint configuration reaches a majority of both voter sets, but no server learns that it is committed.
   cluster.persist(1);
   cluster.deliver(1);
   for (const actor of [2, 3, 4, 5]) if (cluster.node(actor).writeUnderWay !== undefined) cluster.persist(actor);
@@ -143,7 +143,7 @@ test('§4.3 a leader that falls in the middle of a change: the next one goes on 
   assert.deepEqual(cluster.node(2).core.configuration, { voters: [1, 2, 4, 5], outgoing: [], learners: [] });
 });
 
-test('a change that is not committed is taken back with its entry', () => {
+test('an uncommitted membership change is reverted when its entry is truncated', () => {
   const cluster = new Cluster([1, 2, 3], { spares: [4] });
   cluster.elect(1);
   cluster.cut(1);
@@ -158,11 +158,11 @@ test('a change that is not committed is taken back with its entry', () => {
   assert.deepEqual(cluster.node(1).core.configuration, { voters: [1, 2, 3], outgoing: [], learners: [] });
 });
 
-test('§4.2.2 one that is left out still campaigns until that is committed, where nobody else can win', () => {
+test('§4.2.2 a server whose removal is uncommitted still campaigns if no other can win', () => {
   const cluster = new Cluster([1, 2]);
   cluster.elect(1);
   cluster.change(1, ['removed', 1]);
-  // Server 2 acknowledges the joint configuration, and gets nothing of what follows from that.
+  // Server 2 acknowledges the joint configuration but does not receive the final one.
   cluster.persist(1);
   cluster.deliver(1);
   cluster.persist(2);
@@ -183,7 +183,7 @@ test('§4.2.2 one that is left out still campaigns until that is committed, wher
   assert.equal(cluster.node(2).core.configuration.voters.length, 1);
 });
 
-test('a learner campaigns where the only candidate counts it as a voter, and has an older log', () => {
+test('a learner campaigns if the only candidate counts it as a voter and has an older log', () => {
   const cluster = new Cluster([1, 2, 3], { learners: [4] });
   cluster.cut(4);
   cluster.elect(2);
@@ -191,7 +191,7 @@ test('a learner campaigns where the only candidate counts it as a voter, and has
   cluster.cut(2);
   cluster.change(2, ['voter', 4]);
   cluster.persist(2);
-  // The next leader reaches only the learner, and is lost for good.
+  // The next leader reaches only the learner and then fails permanently.
   cluster.win(1);
   cluster.cut(1, 3);
   cluster.settle();
@@ -208,7 +208,7 @@ test('a learner campaigns where the only candidate counts it as a voter, and has
   assert.deepEqual(cluster.node(leader).core.configuration.voters, [1, 2, 3, 4]);
 });
 
-test('a server that came and went behind its commit index campaigns where the others need its vote', () => {
+test('a server added and removed after its commit index campaigns if the others need its vote', () => {
   const cluster = new Cluster([1, 2, 3], { spares: [4] });
   cluster.elect(1);
   cluster.change(1, ['learner', 4]);
@@ -219,7 +219,7 @@ test('a server that came and went behind its commit index campaigns where the ot
     for (const actor of [1, 2, 3, 4]) if (cluster.node(actor).writeUnderWay) cluster.persist(actor);
     for (const actor of [2, 3, 4]) cluster.deliver(actor);
   }
-  // The end of the joint configuration reaches only the server that it removes, and the leader is lost for good.
+  // The final configuration reaches only the server that it removes, and the leader fails permanently.
   cluster.cut(1, 2);
   cluster.cut(1, 3);
   cluster.settle();

@@ -1,14 +1,11 @@
-/** Replication and commitment. Sections are those of Ongaro, "Consensus: Bridging Theory and Practice" (2014). */
+/** Log replication. Section numbers refer to Ongaro, "Consensus: Bridging Theory and Practice" (2014). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, logIndex, term } from '../../src/base/index.js';
 import { type Append, RaftCore } from '../../src/raft/index.js';
 import { Cluster, entriesOfTerms, SETTINGS } from './cluster.js';
 
-/**
- * An append of the leader of `appendTerm`, whose log has these terms, that carries the entries from `from` through
- * `to`.
- */
+/** Builds an append with entries `from` through `to`, sent in `appendTerm` by a leader whose log has these terms. */
 function append(
   appendTerm: number,
   terms: number[],
@@ -32,7 +29,7 @@ function termsOf(cluster: Cluster, actor: number): number[] {
   return cluster.node(actor).entries.map((entry) => entry.term);
 }
 
-test('§3.5 an entry is committed when a majority holds it, and followers learn of it', () => {
+test('§3.5 an entry commits once a majority stores it, and followers learn of the commit', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   cluster.propose(1, 'a');
@@ -54,7 +51,7 @@ test('§3.5 a minority of slow or dead followers does not delay a commit', () =>
   assert.equal(cluster.node(2).core.commitIndex, 2);
 });
 
-test('§3.5 log matching: an append that would leave a gap, or whose predecessor differs, is refused', () => {
+test('§3.5 log matching: rejects an append whose previous entry is missing or has another term', () => {
   const leaderLog = [1, 1, 4, 4, 5];
   const table: [follower: number[], from: number, accepted: boolean][] = [
     [[], 1, true],
@@ -75,7 +72,7 @@ test('§3.5 log matching: an append that would leave a gap, or whose predecessor
   }
 });
 
-test('§3.5 conflicting entries are replaced, and only those', () => {
+test('§3.5 replaces only conflicting entries', () => {
   const cluster = new Cluster([1, 2, 3], { disks: { 1: { terms: [1, 1, 2, 2, 2] } } });
   cluster.inject(2, 1, ...append(3, [1, 1, 2, 3], 3, 4));
   cluster.persist(1);
@@ -86,7 +83,7 @@ test('§3.5 conflicting entries are replaced, and only those', () => {
   );
 });
 
-test('§3.5 a duplicated, older append does not cut off what came after it', () => {
+test('§3.5 a duplicate of an older append does not truncate later entries', () => {
   const log = [1, 1, 1, 1, 1];
   const cluster = new Cluster([1, 2, 3], { disks: { 1: { terms: log } } });
   for (const [from, to] of [
@@ -100,14 +97,14 @@ test('§3.5 a duplicated, older append does not cut off what came after it', () 
   assert.equal(cluster.node(1).changedFrom, Number.POSITIVE_INFINITY);
 });
 
-test("§3.5 an append commits no more than what it shows to match the leader's log", () => {
-  // The follower's entries 3 to 5 may be of another history.
+test("§3.5 a follower commits only up to the last entry known to match the leader's log", () => {
+  // The follower's entries 3 to 5 may conflict with the leader's.
   const cluster = new Cluster([1, 2, 3], { disks: { 1: { terms: [1, 1, 1, 1, 1], term: 2 } } });
   cluster.inject(2, 1, ...append(2, [1, 1, 2, 2, 2], 2, 2, 5));
   assert.equal(cluster.node(1).core.commitIndex, 2);
 });
 
-test("§3.5 a follower acknowledges what is durable and matches the leader's log, not the end of its own log", () => {
+test('§3.5 a follower acknowledges its durable matching prefix, not the end of its log', () => {
   const cluster = new Cluster([1, 2, 3], { disks: { 1: { terms: [1, 1, 1, 1, 1] } } });
   cluster.inject(2, 1, ...append(1, [1, 1, 1, 1, 1], 2, 3));
   assert.deepEqual(
@@ -116,7 +113,7 @@ test("§3.5 a follower acknowledges what is durable and matches the leader's log
   );
 });
 
-test('§3.5 one refusal skips a whole term', () => {
+test('§3.5 each rejected append skips a whole conflicting term', () => {
   const follower = [1, 1, 1, 2, 2, 2, 2, 2, 2, 2, 2, 3, 3, 3];
   const leader = [1, 1, 1, 4, 4, 4, 5, 5, 6, 6, 6];
   const cluster = new Cluster([1, 2, 3], {
@@ -138,7 +135,7 @@ test('§3.5 one refusal skips a whole term', () => {
   assert.ok(refusals <= 4, `${refusals} refusals for four terms`);
 });
 
-test('§3.5 figure 3.6: followers whose logs lack entries, have foreign ones, or both, are brought into line', () => {
+test('§3.5 figure 3.6: repairs follower logs with missing entries, extra entries or both', () => {
   const leader = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6];
   const followers = [
     [1, 1, 1, 4, 4, 5, 5, 6, 6],
@@ -156,8 +153,8 @@ test('§3.5 figure 3.6: followers whose logs lack entries, have foreign ones, or
   for (const actor of [2, 3, 4, 5, 6, 7]) assert.deepEqual(cluster.node(actor).entries, cluster.node(1).entries);
 });
 
-test('§3.6.2 figure 3.7: an entry of an old term is committed by one of the own term above it, not by counting', () => {
-  // (c) of the figure: server 1 leads again in term 4 and has replicated entry 2 of term 2 to a majority.
+test("§3.6.2 figure 3.7: an earlier term's entry commits only with an entry of the current term", () => {
+  // Figure 3.7 (c): server 1 is leader again in term 4 and has replicated entry 2 of term 2 to a majority.
   const disks = {
     1: { terms: [1, 2], term: 3 },
     2: { terms: [1, 2], term: 3 },
@@ -183,7 +180,7 @@ test('§3.6.2 figure 3.7: an entry of an old term is committed by one of the own
   assert.equal(leader.core.commitIndex, 3, 'with the no-op of term 4, everything before it is committed');
 });
 
-test('§3.6.2 figure 3.7 (d): until then another leader may overwrite it on all', () => {
+test('§3.6.2 figure 3.7 (d): a new leader can overwrite an uncommitted entry stored on a majority', () => {
   const disks = {
     1: { terms: [1, 2], term: 4 },
     2: { terms: [1, 2], term: 4 },
@@ -213,7 +210,7 @@ test('§3.8 a follower acknowledges entries only after they are durable', () => 
   );
 });
 
-test("§3.8, §10.2.1 the leader's own copy counts only when it is durable; others may commit without it", () => {
+test("§3.8, §10.2.1 the leader's copy counts only once durable, and followers can commit without it", () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   cluster.propose(1, 'a');
@@ -228,7 +225,7 @@ test("§3.8, §10.2.1 the leader's own copy counts only when it is durable; othe
   assert.equal(cluster.node(1).core.durableIndex, 1);
 });
 
-test('§3.8 what was acknowledged is found again after a crash, what was not may be gone', () => {
+test('§3.8 acknowledged entries survive a crash, and unacknowledged ones may be lost', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   cluster.propose(1, 'kept');
@@ -245,7 +242,7 @@ test('§3.8 what was acknowledged is found again after a crash, what was not may
   }
 });
 
-test('§3.8 an acknowledgement that waits for its term to be durable dies with an entry that is cut off', () => {
+test('§3.8 a held acknowledgement is discarded if its entries are truncated before it is sent', () => {
   const cluster = new Cluster([1, 2, 3], { disks: { 1: { terms: [1, 1, 1] } } });
   cluster.inject(2, 1, ...append(2, [1, 1, 1], 4, 3));
   cluster.inject(3, 1, ...append(3, [1, 3], 2, 2));
@@ -259,7 +256,7 @@ test('§3.8 an acknowledgement that waits for its term to be durable dies with a
   );
 });
 
-test('§3.5 entries are pipelined: more follow before the first are acknowledged, within the window', () => {
+test('§3.5 appends are pipelined up to the replication window', () => {
   const cluster = new Cluster([1, 2, 3], {
     entriesPerAppend: 1,
     settings: { ...SETTINGS, replicationWindow: { bytes: 300, messages: 16 } },
@@ -271,7 +268,7 @@ test('§3.5 entries are pipelined: more follow before the first are acknowledged
   assert.equal(cluster.node(2).core.commitIndex, 6);
 });
 
-test('§3.5 lost appends are sent again, whichever of them is lost', () => {
+test('§3.5 a lost append is resent, whatever its position in the pipeline', () => {
   for (const lost of [0, 1, 2]) {
     const cluster = new Cluster([1, 2, 3], { entriesPerAppend: 1 });
     cluster.elect(1);
@@ -302,7 +299,7 @@ test('§4.3 joint: a commit needs a majority of both configurations', () => {
   assert.equal(cluster.logOf(1), '1:no-op 1:1,2,3', 'and then the leader leaves the joint configuration');
 });
 
-test('§4.2.1 a learner gets the log and its copy counts for nothing', () => {
+test('§4.2.1 a learner receives the log but does not count toward commits', () => {
   const cluster = new Cluster([1, 2], { learners: [3] });
   cluster.win(1);
   cluster.cut(2);
@@ -312,7 +309,7 @@ test('§4.2.1 a learner gets the log and its copy counts for nothing', () => {
   assert.equal(cluster.node(1).core.commitIndex, 0);
 });
 
-test('§4.1 a server uses the latest configuration in its log, and the one before when that is truncated', () => {
+test('§4.1 a server uses the latest configuration in its log, and reverts it on truncation', () => {
   const first = { voters: [1, 2, 3].map(actorId), outgoing: [], learners: [] };
   const second = { voters: [1, 2, 3, 4].map(actorId), outgoing: first.voters, learners: [] };
   const core = new RaftCore({
@@ -335,7 +332,7 @@ test('§4.1 a server uses the latest configuration in its log, and the one befor
   assert.deepEqual(core.configuration, first);
 });
 
-test('an answer to a stale append is no refusal in the present term', () => {
+test('a response to an append from an old term is not treated as a rejection in the current term', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   for (const data of ['a', 'b']) cluster.propose(1, data);
@@ -356,7 +353,8 @@ test('an answer to a stale append is no refusal in the present term', () => {
   cluster.onSent = ({ message }) => {
     if (message.type === 'append') begins.push(message.previousIndex);
   };
-  // Node 2 learns of term 2, then gets the append of term 1, whose predecessor is that of the probe which is under way.
+  // Node 2 learns of term 2 and then receives the term 1 append, which has the same previous index as the probe in
+  // flight.
   cluster.deliver(1, 2);
   cluster.inject(1, 2, stale.message, stale.entries);
   cluster.deliver(2, 1);
@@ -368,7 +366,7 @@ test('an answer to a stale append is no refusal in the present term', () => {
   );
 });
 
-test('two leaders of one term, or a leader that contradicts what is committed, end the process', () => {
+test('throws on a second leader in one term, or on a leader that contradicts the committed log', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   assert.throws(

@@ -11,7 +11,7 @@ function replicating(matchIndex: number): Progress {
   return progress;
 }
 
-test('probe sends one message and waits for its answer', () => {
+test('the probe state sends one append and waits for its response', () => {
   const progress = new Progress(logIndex(5), 0, true);
   assert.equal(progress.mayAppend(WINDOW), true);
   progress.sent(logIndex(9), 100, 0);
@@ -23,7 +23,7 @@ test('probe sends one message and waits for its answer', () => {
   assert.equal(progress.nextIndex, 10);
 });
 
-test('replicate streams ahead as far as the window allows', () => {
+test('the replicate state pipelines appends up to the window', () => {
   const byMessages = replicating(0);
   for (const index of [1, 2, 3]) {
     assert.equal(byMessages.mayAppend(WINDOW), true);
@@ -41,13 +41,13 @@ test('replicate streams ahead as far as the window allows', () => {
   assert.equal(byBytes.mayAppend(WINDOW), true);
 });
 
-test('a closed link is sent nothing', () => {
+test('no append is sent over a closed link', () => {
   const progress = replicating(4);
   progress.linkOpen = false;
   assert.equal(progress.mayAppend(WINDOW), false);
 });
 
-test('matchIndex never goes back', () => {
+test('matchIndex never decreases', () => {
   const progress = replicating(8);
   progress.acknowledged(logIndex(5), 1);
   assert.equal(progress.matchIndex, 8);
@@ -58,13 +58,13 @@ test('matchIndex never goes back', () => {
   assert.equal(progress.nextIndex, 9, 'what the follower holds is not sent again');
 });
 
-test('an acknowledgement of more than was sent moves nextIndex along', () => {
+test('an acknowledgement beyond the last sent entry advances nextIndex', () => {
   const progress = replicating(3);
   progress.acknowledged(logIndex(7), 1);
   assert.equal(progress.nextIndex, 8);
 });
 
-test('isCurrentRefusal ignores answers to what was sent before', () => {
+test('rejections of outdated appends are ignored', () => {
   const probing = new Progress(logIndex(6), 0, true);
   assert.equal(probing.isCurrentRefusal(logIndex(5)), true);
   assert.equal(probing.isCurrentRefusal(logIndex(8)), false);
@@ -75,7 +75,7 @@ test('isCurrentRefusal ignores answers to what was sent before', () => {
 
 const TIMING = { heartbeatIntervalMs: 100, electionTimeoutMs: 1000 };
 
-test('the answer to a probe is overdue after a heartbeat interval, and from then on', () => {
+test("a probe's response stays overdue after one heartbeat interval", () => {
   const probing = new Progress(logIndex(6), 0, true);
   assert.equal(probing.takeOverdue(201, TIMING), false);
   probing.sent(logIndex(6), 10, 100);
@@ -85,7 +85,7 @@ test('the answer to a probe is overdue after a heartbeat interval, and from then
   );
 });
 
-test('the answer to a pipeline is overdue as soon, but only once in half of an election time-out', () => {
+test('a pipeline is overdue after a heartbeat interval, at most once per half election timeout', () => {
   const streaming = replicating(5);
   const overdue = (...timesMs: number[]): number[] => timesMs.filter((ms) => streaming.takeOverdue(ms, TIMING));
   streaming.sent(logIndex(6), 10, 100);
@@ -99,7 +99,7 @@ test('the answer to a pipeline is overdue as soon, but only once in half of an e
   assert.deepEqual(overdue(9100), [], 'the time in which nothing was under way does not count');
 });
 
-test('a snapshot of which nothing is heard is begun anew', () => {
+test('a snapshot transfer is abandoned if the follower stops responding', () => {
   const progress = replicating(5);
   progress.snapshotBegun(logIndex(9), 100);
   progress.giveUpSnapshot(100);

@@ -5,7 +5,7 @@ export function clusterOf(voters: readonly number[], options: ClusterOptions = {
   return new Cluster(voters, { ...options, settings: { ...SETTINGS, quiescence: true } });
 }
 
-/** Node 1 leads, and no follower has been asked to quiesce. */
+/** Returns a cluster led by node 1 that has not started to quiesce. */
 export function led(voters: readonly number[] = [1, 2, 3], options: ClusterOptions = {}): Cluster {
   const cluster = clusterOf(voters, options);
   cluster.campaign(1);
@@ -14,7 +14,7 @@ export function led(voters: readonly number[] = [1, 2, 3], options: ClusterOptio
   return cluster;
 }
 
-/** Node 1 leads, and all have quiesced. */
+/** Returns a cluster led by node 1 in which all nodes have quiesced. */
 export function quiescedCluster(voters: readonly number[] = [1, 2, 3], options: ClusterOptions = {}): Cluster {
   const cluster = led(voters, options);
   cluster.tick(100, 1);

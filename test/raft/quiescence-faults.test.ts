@@ -5,9 +5,9 @@ import type { VoteRequest } from '../../src/raft/index.js';
 import { type Cluster, SETTINGS } from './cluster.js';
 import { quiescedCluster, quiescedNodes, terms } from './quiesced-cluster.js';
 
-// Lost nodes
+// Node failures
 
-test('the leader falls silent: its followers campaign at random times within an election time-out, and elect', () => {
+test("followers elect a new leader within an election timeout once the leader's node is silent", () => {
   const cluster = quiescedCluster();
   cluster.tick(60_000);
   cluster.crash(1);
@@ -21,7 +21,7 @@ test('the leader falls silent: its followers campaign at random times within an 
   assert.deepEqual(cluster.leaders, [2]);
 });
 
-test('the link to the leader is refused: a quick election, as for a group that is awake', () => {
+test('a refused connection to the leader triggers an early election in a quiesced Raft group', () => {
   const cluster = quiescedCluster();
   cluster.crash(1);
   for (const survivor of [2, 3]) cluster.link(survivor, 1, 'refused');
@@ -31,7 +31,7 @@ test('the link to the leader is refused: a quick election, as for a group that i
   assert.deepEqual(cluster.leaders, [2]);
 });
 
-test('a leader that hears no majority of the nodes steps down soon after, and takes no write as a leader', () => {
+test('a quiesced leader steps down and rejects proposals once a majority of nodes is silent', () => {
   const cluster = quiescedCluster();
   cluster.tick(60_000);
   cluster.cut(1);
@@ -42,7 +42,7 @@ test('a leader that hears no majority of the nodes steps down soon after, and ta
   assert.equal(cluster.propose(1, 'late'), undefined);
 });
 
-/** Node 3 is gone, as `lose` tells node 1, which goes on with node 2 alone. */
+/** Returns a quiesced cluster without node 3. `lose` reports the failure to the leader, node 1. */
 function quiescedWithoutOne(lose: (cluster: Cluster) => void): Cluster {
   const cluster = quiescedCluster();
   cluster.cut(3);
@@ -65,7 +65,7 @@ function restBesides3(cluster: Cluster): void {
 const silent = (cluster: Cluster): void => cluster.presence(1, 3, 'silent');
 const closed = (cluster: Cluster): void => cluster.link(1, 3, 'closed');
 
-test('the loss of one of two followers does not wake the leader, which quiesces again after each write', () => {
+test('losing one of two followers does not wake the leader, which quiesces again after a write', () => {
   for (const lose of [silent, closed]) {
     const cluster = quiescedWithoutOne(lose);
     cluster.tick(60_000);
@@ -77,7 +77,7 @@ test('the loss of one of two followers does not wake the leader, which quiesces 
   }
 });
 
-test('a lost follower that is there again wakes the leader, and gets what it lacks', () => {
+test('a returning follower wakes the leader and catches up', () => {
   for (const [lose, back] of [
     [silent, (cluster: Cluster) => cluster.presence(1, 3, 'present')],
     [closed, (cluster: Cluster) => cluster.link(1, 3, 'open')],
@@ -98,7 +98,7 @@ test('a lost follower that is there again wakes the leader, and gets what it lac
   }
 });
 
-test('a leader that loses its last follower after the other one steps down, as one that loses both at once', () => {
+test('a quiesced leader steps down if it loses its followers one after the other', () => {
   for (const lose of [silent, closed]) {
     const cluster = quiescedWithoutOne(lose);
     cluster.tick(60_000);
@@ -118,7 +118,7 @@ test('a leader that loses its last follower after the other one steps down, as o
   }
 });
 
-test('a follower that comes back while the group is quiesced wakes it, deposes no leader and quiesces with it', () => {
+test('a restarted follower wakes the Raft group and quiesces again without a leader change', () => {
   const cluster = quiescedCluster();
   cluster.crashed(2);
   cluster.link(1, 2, 'closed');
@@ -133,9 +133,9 @@ test('a follower that comes back while the group is quiesced wakes it, deposes n
   assert.deepEqual(terms(cluster), [1, 1, 1]);
 });
 
-// Campaigns in a group that has quiesced
+// Campaigns in a quiesced Raft group
 
-/** The pre-vote of a server that was started again, and has heard of no other. */
+/** The pre-vote request of a restarted server that knows no leader. */
 const preVote: VoteRequest = {
   type: 'vote-request',
   term: term(2),
@@ -145,7 +145,7 @@ const preVote: VoteRequest = {
   leadershipTransfer: false,
 };
 
-test('a server that campaigns wakes the leader, which speaks up at once', () => {
+test('a pre-vote request wakes the leader, which sends heartbeats immediately', () => {
   const cluster = quiescedCluster();
   cluster.inject(3, 1, preVote);
   assert.equal(cluster.sentBy(1, 'heartbeat').length, 2);
@@ -155,7 +155,7 @@ test('a server that campaigns wakes the leader, which speaks up at once', () => 
   );
 });
 
-test('one that campaigns and reaches only a follower is refused, and the follower has the leader speak up', () => {
+test('a quiesced follower rejects a pre-vote and prompts the leader for a heartbeat', () => {
   const cluster = quiescedCluster();
   cluster.cut(3, 1);
   cluster.inject(3, 2, preVote);
@@ -169,7 +169,7 @@ test('one that campaigns and reaches only a follower is refused, and the followe
   assert.ok(cluster.node(2).core.nextDeadlineMs < Number.POSITIVE_INFINITY);
 });
 
-test('a leader that leads no more and stays mute is counted on for one election time-out', () => {
+test('a woken follower grants pre-votes after an election timeout without a heartbeat', () => {
   const cluster = quiescedCluster();
   cluster.cut(1);
   const ask = (): void => cluster.inject(3, 2, preVote);
@@ -183,7 +183,7 @@ test('a leader that leads no more and stays mute is counted on for one election 
   );
 });
 
-test('one whose own leader asks for a vote follows it no more', () => {
+test('a follower drops its leader if that leader requests a pre-vote', () => {
   const cluster = quiescedCluster();
   cluster.inject(1, 2, preVote);
   assert.equal(cluster.node(2).core.leader, undefined);
@@ -193,7 +193,7 @@ test('one whose own leader asks for a vote follows it no more', () => {
   );
 });
 
-test('a server that was removed and has not heard of it wakes no other, and gets no vote', () => {
+test('a server that is unaware of its removal wakes no member and gets no vote', () => {
   const cluster = quiescedCluster([1, 2], { spares: [4] });
   cluster.tick(60_000);
   for (const to of [1, 2]) cluster.inject(4, to, preVote);
@@ -203,7 +203,7 @@ test('a server that was removed and has not heard of it wakes no other, and gets
   assert.equal(cluster.node(2).core.term, 1);
 });
 
-test('a late heartbeat of the leader wakes a follower, which tells the leader', () => {
+test('a delayed heartbeat wakes a follower, which then wakes the leader', () => {
   for (const round of [0, 1]) {
     const cluster = quiescedCluster();
     cluster.inject(1, 2, { type: 'heartbeat', term: term(1), commitIndex: logIndex(0), round, quiesce: false });
@@ -216,7 +216,7 @@ test('a late heartbeat of the leader wakes a follower, which tells the leader', 
   }
 });
 
-test('a server of a later term wakes all', () => {
+test('a message with a higher term wakes a quiesced leader and makes it step down', () => {
   const cluster = quiescedCluster();
   cluster.inject(3, 1, { type: 'heartbeat-result', term: term(5), round: 0, quiesced: false });
   assert.equal(cluster.node(1).core.role, 'follower');
@@ -225,7 +225,7 @@ test('a server of a later term wakes all', () => {
   assert.ok(cluster.node(1).core.nextDeadlineMs < Number.POSITIVE_INFINITY);
 });
 
-test('whom it leans on, and who leans on it, is what the driver has to watch', () => {
+test("a quiesced leader watches its followers' nodes and each follower watches the leader's", () => {
   const cluster = quiescedCluster();
   assert.deepEqual(cluster.node(1).core.watchedPeers, [2, 3].map(actorId));
   assert.deepEqual(cluster.node(2).core.watchedPeers, [actorId(1)]);

@@ -6,7 +6,7 @@ import { clusterOf, led, quiescedCluster, quiescedNodes, terms } from './quiesce
 
 // Quiescing
 
-test('a leader whose followers hold and know everything asks them to quiesce, and does so when all have', () => {
+test('an idle leader asks its followers to quiesce, and quiesces once all have agreed', () => {
   const cluster = led();
   cluster.tick(100, 1);
   assert.ok(cluster.sentBy(1, 'heartbeat').every(({ quiesce }) => quiesce));
@@ -18,7 +18,7 @@ test('a leader whose followers hold and know everything asks them to quiesce, an
   assert.deepEqual(quiescedNodes(cluster), [1, 2, 3]);
 });
 
-test('a server that has quiesced has no deadline, and sends nothing however much time passes', () => {
+test('a quiesced server has no deadline and sends no messages', () => {
   const cluster = quiescedCluster();
   for (const { core } of cluster.nodes.values()) assert.equal(core.nextDeadlineMs, Number.POSITIVE_INFINITY);
   cluster.tick(1_000_000);
@@ -26,7 +26,7 @@ test('a server that has quiesced has no deadline, and sends nothing however much
   assert.deepEqual(terms(cluster), [1, 1, 1]);
 });
 
-test('a server alone quiesces', () => {
+test('a single server quiesces', () => {
   const cluster = clusterOf([1]);
   cluster.elect(1);
   cluster.tick(100, 1);
@@ -36,7 +36,7 @@ test('a server alone quiesces', () => {
   assert.equal(cluster.node(1).core.commitIndex, 2);
 });
 
-test('without the setting no server quiesces', () => {
+test('no server quiesces if quiescence is disabled', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   cluster.tick(100, 1);
@@ -44,7 +44,7 @@ test('without the setting no server quiesces', () => {
   assert.deepEqual(quiescedNodes(cluster), []);
 });
 
-test('followers are asked to quiesce only once entries are everywhere, a majority is there, and all may vote', () => {
+test('does not quiesce with unreplicated entries, an unreachable majority or a membership change', () => {
   const busy: readonly [string, (cluster: Cluster) => void][] = [
     ['an entry is on its way', (cluster) => void cluster.propose(1, 'a')],
     [
@@ -78,7 +78,7 @@ test('followers are asked to quiesce only once entries are everywhere, a majorit
   }
 });
 
-test('a follower that holds more or less than the leader says, or watches the leader no more, does not quiesce', () => {
+test('a follower does not quiesce if the commit index differs or it cannot monitor the leader', () => {
   const differing: readonly [string, (cluster: Cluster) => void][] = [
     ['another commit index', () => undefined],
     ['a link that is down', (cluster) => cluster.link(2, 1, 'closed')],
@@ -98,7 +98,7 @@ test('a follower that holds more or less than the leader says, or watches the le
   }
 });
 
-test('what is proposed between the question and the answers keeps the leader awake', () => {
+test('a proposal during the quiesce round keeps the leader awake', () => {
   const cluster = led();
   cluster.tick(100, 1);
   cluster.deliver();
@@ -110,7 +110,7 @@ test('what is proposed between the question and the answers keeps the leader awa
   assert.deepEqual(quiescedNodes(cluster), [1, 2, 3], 'asked again');
 });
 
-test('an answer to an earlier question counts for nothing', () => {
+test('a quiesce response to an earlier round is ignored', () => {
   const cluster = led();
   cluster.tick(100, 1);
   cluster.deliver(1, 2);
@@ -124,7 +124,7 @@ test('an answer to an earlier question counts for nothing', () => {
   assert.deepEqual(quiescedNodes(cluster), [1, 2, 3]);
 });
 
-test('a lost question or a lost answer leaves the leader awake, and it asks again', () => {
+test('the leader stays awake and retries if a quiesce request or response is lost', () => {
   for (const [from, to] of [
     [1, 3],
     [3, 1],
@@ -145,7 +145,7 @@ test('a lost question or a lost answer leaves the leader awake, and it asks agai
 
 // Waking
 
-test('a proposal wakes the leader, and its append the followers; then all quiesce again', () => {
+test('a proposal wakes the leader and its followers, and all quiesce again afterwards', () => {
   const cluster = quiescedCluster();
   cluster.tick(60_000);
   assert.equal(cluster.propose(1, 'a'), 2);
@@ -159,7 +159,7 @@ test('a proposal wakes the leader, and its append the followers; then all quiesc
   assert.deepEqual(quiescedNodes(cluster), [1, 2, 3]);
 });
 
-test('a leader that has woken gives its followers the time to answer', () => {
+test('a woken leader gives its followers time to respond before it checks the quorum', () => {
   const cluster = quiescedCluster();
   cluster.tick(60_000);
   cluster.propose(1, 'a');
@@ -167,7 +167,7 @@ test('a leader that has woken gives its followers the time to answer', () => {
   assert.equal(cluster.node(1).core.role, 'leader', 'no server was to speak while the group was quiesced');
 });
 
-test('a read at the leader takes a heartbeat round of its own', () => {
+test('a read on a quiesced leader starts a new heartbeat round', () => {
   const cluster = quiescedCluster();
   cluster.tick(60_000);
   cluster.readIndex(1, 7);
@@ -177,7 +177,7 @@ test('a read at the leader takes a heartbeat round of its own', () => {
   assert.deepEqual(cluster.node(1).reads, [{ requestId: 7, index: 1 }]);
 });
 
-test('a read at a follower wakes it and the leader', () => {
+test('a read on a quiesced follower wakes it and the leader', () => {
   const cluster = quiescedCluster();
   cluster.readIndex(2, 7);
   assert.deepEqual(quiescedNodes(cluster), [1, 3]);
@@ -185,7 +185,7 @@ test('a read at a follower wakes it and the leader', () => {
   assert.deepEqual(cluster.node(2).reads, [{ requestId: 7, index: 1 }]);
 });
 
-test('a paused leader that had quiesced confirms no read when it goes on and another leads', () => {
+test('a quiesced leader that was deposed while isolated confirms no read', () => {
   const cluster = quiescedCluster();
   cluster.cut(1);
   for (const survivor of [2, 3]) cluster.presence(survivor, 1, 'silent');
@@ -201,7 +201,7 @@ test('a paused leader that had quiesced confirms no read when it goes on and ano
   assert.deepEqual(cluster.leaders, [2]);
 });
 
-test('a change of the members and a transfer wake the group', () => {
+test('a membership change or a leadership transfer wakes the Raft group', () => {
   const cluster = quiescedCluster([1, 2, 3], {});
   assert.ok(cluster.change(1, ['removed', 3]) !== undefined);
   assert.ok(!quiescedNodes(cluster).includes(1));
@@ -214,7 +214,7 @@ test('a change of the members and a transfer wake the group', () => {
   assert.deepEqual(other.leaders, [2]);
 });
 
-test('followers that a client has woken do not wait anew for a leader whose node has fallen silent', () => {
+test("a follower woken by a client does not restart its timeout if the leader's node is silent", () => {
   const cluster = quiescedCluster();
   cluster.cut(1);
   for (const survivor of [2, 3]) {
@@ -226,13 +226,13 @@ test('followers that a client has woken do not wait anew for a leader whose node
   assert.deepEqual(cluster.leaders, [1, 2]);
 });
 
-test('a follower that is about to forward something expects to hear the leader', () => {
+test('a follower starts its election timer before it forwards a request', () => {
   const cluster = quiescedCluster();
   cluster.node(2).core.expectLeader(cluster.nowMs);
   assert.ok(cluster.node(2).core.nextDeadlineMs < Number.POSITIVE_INFINITY);
 });
 
-test('a follower does not miss a leader that proposes nothing of what it has forwarded', () => {
+test('a follower does not campaign if the leader proposes nothing for a forwarded request', () => {
   const cluster = quiescedCluster();
   cluster.node(2).core.expectLeader(cluster.nowMs);
   const { campaigns } = cluster.node(2);
@@ -244,7 +244,7 @@ test('a follower does not miss a leader that proposes nothing of what it has for
   assert.deepEqual(quiescedNodes(cluster), [1, 2, 3]);
 });
 
-test('a leader does not quiesce on the word of a follower that has woken since', () => {
+test('a leader does not quiesce if a follower has woken since it agreed', () => {
   const cluster = led();
   cluster.tick(100, 1);
   cluster.deliver();

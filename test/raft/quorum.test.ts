@@ -15,7 +15,7 @@ test('majorityOf is more than half', () => {
   assert.deepEqual([1, 2, 3, 4, 5, 6, 7].map(majorityOf), [1, 2, 2, 3, 3, 4, 4]);
 });
 
-test('committedIndex is that of the table', () => {
+test('committedIndex returns the expected index for simple and joint configurations', () => {
   const table: [voters: number[], outgoing: number[], match: Record<number, number>, committed: number][] = [
     [[], [], {}, 0],
     [[1], [], { 1: 7 }, 7],
@@ -24,7 +24,7 @@ test('committedIndex is that of the table', () => {
     [[1, 2, 3], [], { 1: 9 }, 0],
     [[1, 2, 3, 4], [], { 1: 9, 2: 8, 3: 7, 4: 6 }, 7],
     [[1, 2, 3, 4, 5], [], { 1: 9, 2: 8, 3: 7, 4: 6, 5: 5 }, 7],
-    // Joint: each half must hold it.
+    // Joint consensus needs a majority of both voter sets.
     [[1, 2, 3], [4, 5, 6], { 1: 9, 2: 9, 3: 9, 4: 5, 5: 5, 6: 1 }, 5],
     [[1, 2, 3], [4, 5, 6], { 1: 9, 2: 9, 3: 9 }, 0],
     [[1, 2, 3], [1, 2, 4], { 1: 9, 2: 3, 3: 9, 4: 6 }, 6],
@@ -37,7 +37,7 @@ test('committedIndex is that of the table', () => {
   }
 });
 
-test('voteOutcome is that of the table', () => {
+test('voteOutcome returns the expected result for simple and joint configurations', () => {
   const table: [voters: number[], outgoing: number[], yes: number[], no: number[], outcome: VoteOutcome][] = [
     [[1], [], [1], [], 'won'],
     [[1, 2], [], [1], [], 'pending'],
@@ -51,7 +51,7 @@ test('voteOutcome is that of the table', () => {
     [[1, 2, 3], [4, 5, 6], [1, 2, 4, 5], [3, 6], 'won'],
     [[1, 2, 3], [4, 5, 6], [1, 2, 3, 4], [5, 6], 'lost'],
     [[1, 2, 3], [4, 5, 6], [4, 5, 6], [1, 2], 'lost'],
-    // A learner's vote is not counted, nor a stranger's.
+    // Votes of learners and non-members do not count.
     [[1, 2, 3], [], [1, 99, 42], [], 'pending'],
   ];
   for (const [voters, outgoing, yes, no, outcome] of table) {
@@ -74,7 +74,7 @@ const configurations = fc
   .record({ voters: actorSet.filter((voters) => voters.length > 0), outgoing: actorSet, learners: actorSet })
   .map((configuration): Configuration => configuration);
 
-/** The definition: every subset of a half that is larger than the rest of it. */
+/** Returns every majority of a voter set by brute force: each subset that is larger than its complement. */
 function majorities(half: readonly ActorId[]): ActorId[][] {
   let subsets: ActorId[][] = [[]];
   for (const actor of half) subsets = subsets.flatMap((subset) => [subset, [...subset, actor]]);
@@ -85,7 +85,7 @@ function halvesOf({ voters, outgoing }: Configuration): (readonly ActorId[])[] {
   return outgoing.length === 0 ? [voters] : [voters, outgoing];
 }
 
-test('committedIndex is the highest that some majority of each half holds', () => {
+test('committedIndex is the highest index stored on a majority of each voter set', () => {
   fc.assert(
     fc.property(configurations, fc.array(fc.nat(5), { minLength: 8, maxLength: 8 }), (configuration, match) => {
       const isCommitted = (index: number): boolean =>
@@ -101,7 +101,7 @@ test('committedIndex is the highest that some majority of each half holds', () =
   );
 });
 
-test('a vote is won with some majority of each half, and lost when none can be reached', () => {
+test('an election is won with a majority of each voter set, and lost once that is impossible', () => {
   fc.assert(
     fc.property(
       configurations,

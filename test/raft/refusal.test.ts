@@ -13,7 +13,7 @@ const vote = (preVote: boolean): Message => ({
   leadershipTransfer: false,
 });
 
-test('a message of an impossible term is refused, and so is the acknowledgement of what is not there', () => {
+test('rejects an implausibly high term and an acknowledgement beyond the end of the log', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   const { core } = cluster.node(1);
@@ -39,7 +39,7 @@ test('a message of an impossible term is refused, and so is the acknowledgement 
   });
 });
 
-test('a heartbeat with an impossible commit index is refused', () => {
+test('rejects a heartbeat with an implausibly high commit index', () => {
   const cluster = new Cluster([1, 2, 3]);
   cluster.elect(1);
   const { core } = cluster.node(2);

@@ -1,10 +1,10 @@
-/** Section 5.2: a follower that lacks what the leader's log begins after. */
+/** Section 5.2 of Ongaro's dissertation: snapshots for a follower that needs entries that the leader has compacted. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, logIndex } from '../../src/base/index.js';
 import { Cluster, type ClusterOptions } from './cluster.js';
 
-/** Node 1 leads; 3 has heard nothing of its entries 2 to 6; the logs of 1 and 2 begin after entry 5. */
+/** Returns a cluster led by node 1. Node 3 lacks entries 2 to 6, and nodes 1 and 2 have compacted through entry 5. */
 function cutCluster(options: ClusterOptions = {}): Cluster {
   const cluster = new Cluster([1, 2, 3], options);
   cluster.elect(1);
@@ -17,7 +17,7 @@ function cutCluster(options: ClusterOptions = {}): Cluster {
   return cluster;
 }
 
-/** The links are back, and those of node 3 are open to both sides. */
+/** Heals the network and reopens node 3's links in both directions. */
 function reconnect(cluster: Cluster): void {
   cluster.heal();
   for (const peer of [1, 2]) {
@@ -30,7 +30,7 @@ function matchOf(cluster: Cluster, leader: number, actor: number): number | unde
   return cluster.node(leader).core.matchIndexes()?.get(actorId(actor));
 }
 
-test('a follower that lacks the begin gets it in pieces, and the entries after it', () => {
+test('a follower that needs compacted entries gets a snapshot in chunks, then the rest of the log', () => {
   const cluster = cutCluster();
   const pieces: number[] = [];
   cluster.onSent = ({ message }) => {
@@ -64,7 +64,7 @@ test('a snapshot is acknowledged only when it is durable', () => {
   assert.equal(matchOf(cluster, 1, 3), 6);
 });
 
-test('a crash before the snapshot is durable leaves the old log, and it is sent again', () => {
+test('a crash before the snapshot is durable keeps the old log, and the snapshot is resent', () => {
   const cluster = cutCluster();
   reconnect(cluster);
   for (let turn = 0; turn < 50 && cluster.node(3).core.beginIndex === 0; turn++) {
@@ -79,7 +79,7 @@ test('a crash before the snapshot is durable leaves the old log, and it is sent 
   assert.deepEqual([cluster.node(3).core.beginIndex, matchOf(cluster, 1, 3)], [5, 6]);
 });
 
-test('a piece that is lost is asked for again', () => {
+test('a snapshot transfer recovers from a lost chunk', () => {
   const cluster = cutCluster();
   reconnect(cluster);
   for (let turn = 0; turn < 50 && cluster.sentBy(1, 'snapshot').every(({ offset }) => offset === 0); turn++)
@@ -94,7 +94,7 @@ test('a piece that is lost is asked for again', () => {
   assert.deepEqual([cluster.node(3).core.beginIndex, matchOf(cluster, 1, 3)], [5, 6]);
 });
 
-test('a follower that has the entries keeps what follows them', () => {
+test("a follower that already has a snapshot's entries ignores it and keeps its log", () => {
   const cluster = cutCluster();
   const before = cluster.node(2).entries.length;
   const whole = { offset: 0, totalBytes: 1, digest: '', data: new Uint8Array(1) };
@@ -109,8 +109,8 @@ test('a follower that has the entries keeps what follows them', () => {
   assert.equal(cluster.sentBy(2, 'append-result').at(-1)?.index, before);
 });
 
-test('logs that differ at the begin meet below it: a snapshot takes the place of the other history', () => {
-  // Node 3 has entries of an old leader up to where the log of the new one begins.
+test("a snapshot replaces a follower's log that conflicts before the start of the leader's log", () => {
+  // Node 3 has an old leader's entries up to the index at which the new leader compacts its log.
   const cluster = new Cluster([1, 2, 3], {
     disks: {
       1: { terms: [1, 2, 2, 2], term: 2 },
@@ -127,7 +127,7 @@ test('logs that differ at the begin meet below it: a snapshot takes the place of
   assert.equal(cluster.node(3).snapshots, 1);
 });
 
-test('a snapshot of a former leader is not taken', () => {
+test('a snapshot from a former leader is ignored', () => {
   const cluster = cutCluster();
   const { term } = cluster.node(1).core;
   cluster.campaign(2);
@@ -147,7 +147,7 @@ test('a snapshot of a former leader is not taken', () => {
   assert.ok(cluster.node(3).core.beginIndex < future);
 });
 
-test('a configuration below the begin is that of the snapshot', () => {
+test('a new member gets a compacted configuration from the snapshot', () => {
   const cluster = new Cluster([1, 2], { spares: [3] });
   cluster.elect(1);
   cluster.propose(1, 'a');

@@ -5,7 +5,7 @@ import { Cluster, type ClusterOptions, SETTINGS } from './cluster.js';
 
 const TIMEOUT_MS = SETTINGS.electionTimeoutMs;
 
-/** Node 1 leads with sparse heartbeats, and a round has just been answered. `settings` may be changed later. */
+/** Returns a cluster led by node 1, just after a sparse heartbeat round. Tests may change `settings` later. */
 function sparseCluster(options: ClusterOptions = {}) {
   const settings = { ...SETTINGS, sparseAbove: -1 };
   const cluster = new Cluster([1, 2, 3], { ...options, settings });
@@ -19,7 +19,7 @@ function run(cluster: Cluster, forMs: number): void {
     cluster.tick(Math.min(10, endMs - cluster.nowMs));
 }
 
-/** The types of the messages that are sent within so long. */
+/** Runs the cluster for `forMs` and returns the types of the messages sent. */
 function sentWithin(cluster: Cluster, forMs: number): string[] {
   const types: string[] = [];
   cluster.onSent = ({ message }) => types.push(message.type);
@@ -27,7 +27,7 @@ function sentWithin(cluster: Cluster, forMs: number): string[] {
   return types;
 }
 
-test('a round comes once per election time-out; nobody misses the leader, and the nodes watch each other', () => {
+test("sends one round per election timeout without elections, and watches the peers' nodes", () => {
   const { cluster } = sparseCluster();
   const sent = sentWithin(cluster, 10 * TIMEOUT_MS + 900);
   assert.deepEqual(new Set(sent), new Set(['heartbeat', 'heartbeat-result']));
@@ -37,7 +37,7 @@ test('a round comes once per election time-out; nobody misses the leader, and th
   assert.deepEqual(cluster.node(2).core.watchedPeers, [actorId(1)]);
 });
 
-test('while the nodes are heard, a leader outlasts three lost rounds, and not seven', () => {
+test('while its node is alive, a leader survives three lost rounds but not seven', () => {
   const { cluster } = sparseCluster();
   cluster.cut(1);
   assert.ok(!sentWithin(cluster, 3.5 * TIMEOUT_MS).includes('vote-request'));
@@ -46,7 +46,7 @@ test('while the nodes are heard, a leader outlasts three lost rounds, and not se
   assert.deepEqual(cluster.leaders, [2]);
 });
 
-test('a leader on a silent node is replaced within an election time-out, and steps down at once', () => {
+test('a leader on a silent node steps down immediately and is replaced within an election timeout', () => {
   const { cluster } = sparseCluster();
   cluster.cut(1);
   for (const follower of [2, 3]) {
@@ -59,7 +59,7 @@ test('a leader on a silent node is replaced within an election time-out, and ste
   assert.deepEqual(cluster.leaders, [2]);
 });
 
-test('a leader that has restarted unnoticed is not waited for', () => {
+test('followers do not wait for a leader that restarted unnoticed', () => {
   const { cluster } = sparseCluster();
   cluster.crashed(1);
   cluster.restart(1);
@@ -68,14 +68,14 @@ test('a leader that has restarted unnoticed is not waited for', () => {
   assert.equal(cluster.node(1).core.term, 2);
 });
 
-test('a follower that has missed the leader in vain hears it at once', () => {
+test("a follower that wrongly suspected the leader's node does not campaign", () => {
   const { cluster } = sparseCluster();
   cluster.presence(2, 1, 'silent');
   cluster.presence(2, 1, 'present');
   assert.ok(!sentWithin(cluster, 2 * TIMEOUT_MS).includes('vote-request'));
 });
 
-test('when few groups are awake again, heartbeats and time-outs are as usual', () => {
+test('normal heartbeats and timeouts resume once few Raft groups are awake', () => {
   const { cluster, settings } = sparseCluster();
   settings.sparseAbove = 0;
   assert.ok(!sentWithin(cluster, 7 * TIMEOUT_MS).includes('vote-request'));
@@ -86,7 +86,7 @@ test('when few groups are awake again, heartbeats and time-outs are as usual', (
   assert.deepEqual(cluster.leaders, [2]);
 });
 
-test('a group with a learner keeps its usual heartbeats', () => {
+test('a Raft group with a learner keeps the normal heartbeat interval', () => {
   const { cluster } = sparseCluster({ spares: [4] });
   cluster.cut(4);
   cluster.change(1, ['learner', 4]);
@@ -94,7 +94,7 @@ test('a group with a learner keeps its usual heartbeats', () => {
   assert.equal(sentWithin(cluster, TIMEOUT_MS).length, 10 * 4);
 });
 
-test('a leader that one follower does not hear, and that does not hear the other, gives way soon', () => {
+test('a leader that cannot send to one follower or receive from the other is replaced quickly', () => {
   const { cluster } = sparseCluster();
   cluster.cut(1, 2);
   cluster.cut(3, 1);
@@ -105,7 +105,7 @@ test('a leader that one follower does not hear, and that does not hear the other
   assert.ok(cluster.leaders.length === 1 && cluster.leaders[0] !== 1, `${cluster.leaders} leads`);
 });
 
-test('a leader outlasts a short loss of its links just before a round', () => {
+test('a leader survives a brief link failure just before a round', () => {
   const { cluster } = sparseCluster();
   run(cluster, 0.9 * TIMEOUT_MS);
   cluster.cut(1);
@@ -116,7 +116,7 @@ test('a leader outlasts a short loss of its links just before a round', () => {
   assert.ok(!sentWithin(cluster, 2 * TIMEOUT_MS).includes('vote-request'));
 });
 
-test('a leader that has left is missed as usual where its successor is not told', () => {
+test("the normal election timeout applies if a removed leader's timeout-now message is lost", () => {
   const { cluster } = sparseCluster();
   cluster.onSent = ({ message }) => {
     if (message.type === 'timeout-now') cluster.inFlight.pop();
