@@ -1,12 +1,12 @@
 import { Command, CommanderError, Option } from 'commander';
 import { oneLine } from '../src/base/index.js';
 import { VERSION } from '../src/node/config/index.js';
+import { findSubcommand, withAliases } from './aliases.js';
 import { type CommandWord, findCommandWord, similarName } from './command-word.js';
 import { addFlagChecks } from './flag-checks.js';
-import { foreignBytesProblem } from './io/foreign-bytes.js';
+import { invalidUtf8Problem } from './io/invalid-utf8.js';
 import { COMMON_OPTIONS } from './io/options.js';
-import { EXIT, reportError, tellError } from './io/output.js';
-import { findSubcommand, withVocabulary } from './vocabulary.js';
+import { EXIT, printError, reportError } from './io/output.js';
 
 /** Command modules are loaded lazily, because startup dominates the run time of a short command. */
 const DEFINITIONS: Readonly<Record<string, () => Promise<Command>>> = {
@@ -44,7 +44,7 @@ const DEFINITIONS: Readonly<Record<string, () => Promise<Command>>> = {
 };
 
 export const COMMANDS: typeof DEFINITIONS = Object.fromEntries(
-  Object.entries(DEFINITIONS).map(([name, define]) => [name, async () => withVocabulary(await define())]),
+  Object.entries(DEFINITIONS).map(([name, define]) => [name, async () => withAliases(await define())]),
 );
 
 const allCommands = (): Promise<Command[]> => Promise.all(Object.values(COMMANDS).map((make) => make()));
@@ -56,7 +56,7 @@ const NAMES = [...Object.keys(COMMANDS), 'help'];
 
 /** Runs the command line and resolves to the exit code. Never resolves for a server. */
 export async function runCommandLine(args: readonly string[]): Promise<number> {
-  const problem = foreignBytesProblem(args);
+  const problem = invalidUtf8Problem(args);
   if (problem !== undefined) return usage(problem);
   try {
     return await dispatch(args);
@@ -82,17 +82,20 @@ async function dispatch(args: readonly string[]): Promise<number> {
   if (found.word === 'help') return await help(found.after[0]);
   if (!Object.hasOwn(COMMANDS, found.word)) return unknownCommand(found.word);
   const command = await load(found.word);
-  return await run(command, wordsFirst(command, found));
+  return await run(command, subcommandsFirst(command, found));
 }
 
 /** Moves subcommand names to the front, because the common options belong to the innermost subcommand. */
-function wordsFirst(command: Command, { before, after }: Pick<CommandWord, 'before' | 'after'>): readonly string[] {
+function subcommandsFirst(
+  command: Command,
+  { before, after }: Pick<CommandWord, 'before' | 'after'>,
+): readonly string[] {
   if (command.commands.length === 0) return [...before, ...after];
   const inner = findCommandWord(after, EARLY_OPTIONS);
   const rest = { before: [...before, ...inner.before], after: inner.after };
   if (inner.word === undefined) return [...rest.before, ...rest.after];
   const child = findSubcommand(command, inner.word);
-  return [inner.word, ...(child === undefined ? [...rest.before, ...rest.after] : wordsFirst(child, rest))];
+  return [inner.word, ...(child === undefined ? [...rest.before, ...rest.after] : subcommandsFirst(child, rest))];
 }
 
 async function load(name: string): Promise<Command> {
@@ -188,6 +191,6 @@ function unknownCommand(word: string): number {
 }
 
 function usage(message: string): number {
-  tellError(message);
+  printError(message);
   return EXIT.usage;
 }

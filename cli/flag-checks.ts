@@ -1,11 +1,11 @@
 import type { Command, Option } from 'commander';
 import { DEFAULT_STREAM } from '../src/event/index.js';
+import { isAlias } from './aliases.js';
 import { similarName } from './command-word.js';
 import { FILTER_OPTIONS } from './io/filter-options.js';
 import { flagOnlyOptions } from './io/flag-only.js';
 import { ENVIRONMENT_PREFIX, Settings, unreadFlags, variableName } from './io/options.js';
 import { EXIT, warn } from './io/output.js';
-import { isAlias } from './vocabulary.js';
 
 // Scripts override an option by repeating it. That is rejected only if the earlier value could have selected or
 // protected data, or stated a condition or a permission.

@@ -13,7 +13,7 @@
  */
 import { parseArgs } from 'node:util';
 import { DAMAGE_CASES } from './damage/cases.js';
-import { damageTheOnlyOne } from './damage/one-node.js';
+import { damageSingleNode } from './damage/one-node.js';
 import { STALE_CASES } from './damage/stale-cases.js';
 import { restoreStaleFiles } from './damage/stale-files.js';
 import { Table } from './damage/table.js';
@@ -24,7 +24,7 @@ const { values, positionals } = parseArgs({
   allowPositionals: true,
 });
 const [shape = 'three'] = positionals;
-const run = { three: damageOneOfThree, one: damageTheOnlyOne }[shape];
+const run = { three: damageOneOfThree, one: damageSingleNode }[shape];
 if (run === undefined) {
   process.stderr.write('usage: npm run damage -- [three|one] [--only PATTERN]\n');
   process.exit(2);

@@ -39,7 +39,7 @@ import { Cluster } from '../test/support/processes/cluster.js';
 import type { ClusterNode } from '../test/support/processes/cluster-node.js';
 import { flotilla } from '../test/support/processes/command-process.js';
 import { until } from '../test/support/until.js';
-import { groupWork, stoppedMember } from './faults/group-work.js';
+import { groupWork, pausedConsumer } from './faults/group-work.js';
 import { growth } from './faults/growth.js';
 import { leaderOutages } from './faults/leader-outages.js';
 import { lostNode } from './faults/lost-node.js';
@@ -80,7 +80,7 @@ const KINDS: Readonly<Record<string, (cluster: Cluster, rounds: number) => Promi
   growth: (_, streams) => growth(streams, print),
   'lost-node': (_, streams) => lostNode(streams, print),
   group: (all, events) => groupWork(all, events, print),
-  member: (all, seconds) => stoppedMember(all, seconds, print),
+  member: (all, seconds) => pausedConsumer(all, seconds, print),
 };
 const ROUNDS: Readonly<Record<string, number>> = {
   kill: 200,
@@ -219,9 +219,13 @@ async function disk(_: Cluster, rounds: number): Promise<void> {
     const toTheLastByte = round % 4 >= 2;
     const restart = round % 2 === 0;
     for (const node of small) fill(node, ROUND_BYTES);
-    await until('the small disks are nearly full', async () => (await Promise.all(small.map(isShort))).every(Boolean), {
-      timeoutMs: 60_000,
-    });
+    await until(
+      'the small disks are nearly full',
+      async () => (await Promise.all(small.map(hasDiskPressure))).every(Boolean),
+      {
+        timeoutMs: 60_000,
+      },
+    );
     if (toTheLastByte) for (const node of small) fill(node, 0);
     const before = producers.acknowledged.size;
     await sleep(500);
@@ -296,7 +300,7 @@ async function isReady(node: ClusterNode): Promise<boolean> {
  * Whether a node reports disk pressure. Also true if it has exited, because the disk may have filled before its next
  * poll.
  */
-async function isShort(node: ClusterNode): Promise<boolean> {
+async function hasDiskPressure(node: ClusterNode): Promise<boolean> {
   if (!node.running) return true;
   return /^flotilla_disk_pressure\{state="ok"\} 0$/m.test((await node.http('/metrics'))?.text ?? '');
 }
@@ -305,7 +309,7 @@ async function sync(_: Cluster, rounds: number): Promise<void> {
   const fifo = join(cluster.dataDir, '..', 'fiu');
   // `write` is excluded, because failing all such calls also breaks Node.js's wake-ups between threads, and it aborts.
   const names = ['posix/io/sync/fdatasync', 'posix/io/sync/fsync', 'posix/io/rw/pwrite'];
-  for (const node of cluster.nodes) startFragile(node, fifo);
+  for (const node of cluster.nodes) startWithFaultInjection(node, fifo);
   await cluster.ready();
   const producers = produce(4000);
   for (let round = 1; round <= rounds; round++) {
@@ -326,7 +330,7 @@ async function sync(_: Cluster, rounds: number): Promise<void> {
         ?.at(-1),
       acknowledged: producers.acknowledged.size,
     });
-    startFragile(node, fifo);
+    startWithFaultInjection(node, fifo);
     await cluster.ready();
     await producers.progress(50);
   }
@@ -334,7 +338,7 @@ async function sync(_: Cluster, rounds: number): Promise<void> {
 }
 
 /** Starts a node with libfiu preloaded, which makes system calls fail on demand. */
-function startFragile(node: ClusterNode, fifo: string): void {
+function startWithFaultInjection(node: ClusterNode, fifo: string): void {
   process.env['LD_PRELOAD'] = `${FIU}/fiu_run_preload.so ${FIU}/fiu_posix_preload.so`;
   process.env['FIU_CTRL_FIFO'] = fifo;
   try {

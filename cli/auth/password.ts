@@ -24,7 +24,7 @@ export async function passwordsOf(settings: Settings, ...options: readonly Passw
   const lines = linesOfInput();
   const passwords: string[] = [];
   for (const option of options) {
-    const given = settings.text(option) ?? (process.stdin.isTTY ? await askFor(PROMPTS[option]) : undefined);
+    const given = settings.text(option) ?? (process.stdin.isTTY ? await promptFor(PROMPTS[option]) : undefined);
     const password = given ?? (await lines.next()).value;
     passwords.push(password ?? settings.missing(option, ', and no password was given on standard input'));
   }
@@ -38,7 +38,7 @@ async function* linesOfInput(): AsyncGenerator<string, undefined> {
   return undefined;
 }
 
-async function askFor(prompt: string): Promise<string> {
+async function promptFor(prompt: string): Promise<string> {
   process.stderr.write(`${oneLine(prompt)}: `);
   const unseen = new Writable({ write: (_, __, done) => done() });
   const terminal = createInterface({ input: process.stdin, output: unseen, terminal: true });

@@ -98,13 +98,13 @@ export function accountTable(accounts: readonly AccountInfo[]): string {
   const rows = accounts.map(({ name, createdMs, permissions, rateLimits }) => [
     name,
     new Date(createdMs).toISOString(),
-    permissions.map(wordsOf).join('; '),
+    permissions.map(permissionText).join('; '),
     rateLimits.join(', '),
   ]);
   return tableOf([['NAME', 'CREATED', 'PERMISSIONS', 'RATE LIMITS'], ...rows]);
 }
 
-function wordsOf({ actions, streams, namespaces, groups }: Permission): string {
+function permissionText({ actions, streams, namespaces, groups }: Permission): string {
   const on = streams.length === 0 ? [] : [`on ${streams.join(', ')}`];
   const only = namespaces.length === 0 ? [] : [`for ${namespaces.join(', ')}`];
   const within = groups === undefined ? [] : [`in groups ${groups.join(', ')}`];

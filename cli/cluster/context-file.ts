@@ -41,14 +41,15 @@ export async function contextOf(name: string | undefined): Promise<Context> {
   const chosen = name ?? current;
   if (chosen === undefined) return new Map();
   const context = byName.get(chosen);
-  if (context === undefined) throw new Error(`${path} has no context ${JSON.stringify(chosen)}${listed(byName)}`);
+  if (context === undefined)
+    throw new Error(`${path} has no context ${JSON.stringify(chosen)}${availableContextsText(byName)}`);
   const isSecret = context.has('api-key') || context.has('token');
   if (isSecret && (statSync(path).mode & 0o007) !== 0)
     warn(`other users can read the secrets in ${path}; run: chmod 600 ${path}`);
   return new Map([...context].map(([option, value]) => [option, FILES.has(option) ? pathIn(path, value) : value]));
 }
 
-export function listed(byName: Contexts['byName']): string {
+export function availableContextsText(byName: Contexts['byName']): string {
   return byName.size === 0 ? '' : `; available contexts: ${[...byName.keys()].join(', ')}`;
 }
 

@@ -7,12 +7,12 @@ import { onInterrupt } from '../server/stop-requests.js';
 import { warnIfExisting } from './group-start.js';
 
 /** Range options that are rejected with a consumer group, because it tracks its own position. */
-const OTHERS = ['start-at', 'end-before', 'end-at', 'until', 'backwards', 'last', 'latest'];
+const RANGE_OPTIONS = ['start-at', 'end-before', 'end-at', 'until', 'backwards', 'last', 'latest'];
 /** The options that can set a new consumer group's start position. */
 export const STARTS = ['start', 'start-after', 'since', 'from-now'];
 
 /** The options of `flotilla consume --group`. */
-export interface MemberJob
+export interface GroupConsumeJob
   extends Pick<GroupOptions, 'glob' | 'exclude' | 'type' | 'where' | 'ignoreCase'>,
     Pick<ReadOptions, 'startAfter' | 'since' | 'fromNow'>,
     EventStyle {
@@ -24,10 +24,10 @@ export interface MemberJob
 }
 
 /** Without `-t`, the interval for checking whether the consumer group has caught up. */
-const LOOK_MS = 250;
+const POLL_MS = 250;
 
-export function refuseBoundsOfReads(settings: Settings): void {
-  for (const name of OTHERS)
+export function rejectRangeOptions(settings: Settings): void {
+  for (const name of RANGE_OPTIONS)
     if (settings.isFlagGiven(name))
       settings.refuse(name, 'a consumer group tracks its own position; change it with "flotilla group reset"');
   if (settings.isFlagGiven('non-durable')) settings.refuse('non-durable', 'consumer groups receive only stored events');
@@ -39,7 +39,12 @@ export function refuseBoundsOfReads(settings: Settings): void {
  * Joins a consumer group, creating it if necessary, and prints its events. Each event is acknowledged after it has been
  * flushed to the OS. Resolves to the exit code.
  */
-export async function runMember(client: FlotillaClient, name: string, job: MemberJob, output: Output): Promise<number> {
+export async function runGroupConsumer(
+  client: FlotillaClient,
+  name: string,
+  job: GroupConsumeJob,
+  output: Output,
+): Promise<number> {
   const stop = new AbortController();
   const interruptedCode = job.tail ? EXIT.success : EXIT.interrupted;
   let exitCode: number = EXIT.success;
@@ -73,7 +78,7 @@ export async function runMember(client: FlotillaClient, name: string, job: Membe
 }
 
 /** Returns the start position to use if the consumer group does not exist yet. */
-function startOf({ startAfter, since, fromNow }: MemberJob): GroupStart {
+function startOf({ startAfter, since, fromNow }: GroupConsumeJob): GroupStart {
   if (startAfter !== undefined) return { after: startAfter };
   if (since !== undefined) return { since };
   return fromNow === true ? 'end' : 'beginning';
@@ -82,7 +87,7 @@ function startOf({ startAfter, since, fromNow }: MemberJob): GroupStart {
 /** Stops the consumer when the consumer group has nothing more to deliver. Failed requests are retried. */
 async function endWhenDone(group: ReturnType<FlotillaClient['group']>, stop: AbortController): Promise<void> {
   while (!stop.signal.aborted) {
-    await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     try {
       const { lag, inFlight, members, paused } = await group.info();
       if (paused) warn(`consumer group ${group.name} is paused; run "flotilla group resume ${group.name}"`);

@@ -97,19 +97,19 @@ function listCommand(): Command {
     const groups = await withReader(settings, (client) => client.groups(page));
     const rows = groups.map((group) => [
       group.name,
-      ...Object.values(figuresOf(group)),
+      ...Object.values(statsOf(group)),
       backlogText(group),
       ...(group.paused ? ['paused'] : []),
     ]);
-    const titles = ['group', ...FIGURES, 'backlog'].map((title) => title.toUpperCase());
+    const titles = ['group', ...STATS, 'backlog'].map((title) => title.toUpperCase());
     if (groups.some(({ paused }) => paused)) titles.push('STATE');
     await printResult(settings.flag('json') ? groups : tableOf([titles, ...rows]));
   });
 }
 
-const FIGURES = ['lag', 'in flight', 'members', 'acknowledged', 'redelivered', 'parked', 'skipped'] as const;
+const STATS = ['lag', 'in flight', 'members', 'acknowledged', 'redelivered', 'parked', 'skipped'] as const;
 
-function figuresOf(group: GroupInfo): Record<(typeof FIGURES)[number], string> {
+function statsOf(group: GroupInfo): Record<(typeof STATS)[number], string> {
   return {
     lag: String(group.lag),
     'in flight': String(group.inFlight),
@@ -219,7 +219,7 @@ async function print(settings: Settings, group: GroupInfo): Promise<void> {
     ['group', group.name],
     ['filter', termsOf(group).join(' ')],
     ['order', group.order],
-    ...Object.entries(figuresOf(group)),
+    ...Object.entries(statsOf(group)),
     ['backlog', backlogText(group)],
     ['backlog age', backlogAgeText(group)],
     ['state', group.paused ? 'paused' : 'running'],

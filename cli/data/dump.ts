@@ -4,7 +4,7 @@ import type { FlotillaClient } from '../../src/client/index.js';
 import { DEFAULT_GLOB, parseEventId } from '../../src/event/index.js';
 import type { DumpEnd } from '../../src/offline/index.js';
 import { SYSTEM_GLOBS } from '../events/system-globs.js';
-import { addDirectoryOptions, clientCommand, nodesMeant, Settings, streamOf, withReader } from '../io/options.js';
+import { addDirectoryOptions, clientCommand, Settings, selectedNodes, streamOf, withReader } from '../io/options.js';
 import { Output, warn } from '../io/output.js';
 
 const HELP = `Prints a header with the stream's name and incarnation, then one JSON line per event.
@@ -48,7 +48,7 @@ function endOf(text: string): DumpEnd {
 
 async function dumpDirectory(settings: Settings, through: DumpEnd | undefined): Promise<void> {
   const group = settings.integer('raft-group', 1, Number.MAX_SAFE_INTEGER);
-  const [node, ...others] = await nodesMeant(settings);
+  const [node, ...others] = await selectedNodes(settings);
   if (node === undefined || others.length > 0) {
     const actors = [node, ...others].map((each) => each?.actor).join(', ');
     return settings.fail(`the directory contains actors ${actors}; select one with -A`);

@@ -1,6 +1,6 @@
 import { Command } from 'commander';
 import type { InspectedGroup, InspectedNode, InspectedSegment } from '../../src/offline/index.js';
-import { addDirectoryOptions, nodesMeant, Settings } from '../io/options.js';
+import { addDirectoryOptions, Settings, selectedNodes } from '../io/options.js';
 import { alignedLines, printResult, sizeText, withProgress } from '../io/output.js';
 
 /** `flotilla inspect`: shows a stopped node's on-disk state. */
@@ -23,7 +23,7 @@ Examples:
     const settings = new Settings(command);
     const { inspectNode } = await import('../../src/offline/index.js');
     const nodes: InspectedNode[] = [];
-    for (const node of await nodesMeant(settings))
+    for (const node of await selectedNodes(settings))
       nodes.push(await withProgress('reading the log', () => inspectNode(node)));
     await printResult(settings.flag('json') ? nodes : nodes.map(textOf).join('\n'));
   });

@@ -1,6 +1,6 @@
 import { Command } from 'commander';
 import type { Repair } from '../../src/offline/index.js';
-import { addDirectoryOptions, nodesMeant, Settings } from '../io/options.js';
+import { addDirectoryOptions, Settings, selectedNodes } from '../io/options.js';
 import { printResult, withProgress } from '../io/output.js';
 import {
   addFromOption,
@@ -31,7 +31,7 @@ export function repairCommand(): Command {
     .addHelpText('after', HELP);
   return command.action(async () => {
     const settings = new Settings(command);
-    const [node, ...others] = await nodesMeant(settings);
+    const [node, ...others] = await selectedNodes(settings);
     if (node === undefined || others.length > 0)
       return settings.fail('the directory contains several nodes; select one with -A');
     const options = { ...node, from: fromOf(settings), dryRun: !settings.flag('yes-lose-events') };

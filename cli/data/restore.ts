@@ -46,8 +46,7 @@ export function restoreCommand(): Command {
     const settings = new Settings(command);
     const into = settings.checkedText('into', (text) => checkStreamName(text, 'into'));
     const isNew = into === undefined;
-    if (!isNew)
-      for (const name of ['data-dir', 'actor-id', 'advertise', 'verify-only']) refuseBesideInto(settings, name);
+    if (!isNew) for (const name of ['data-dir', 'actor-id', 'advertise', 'verify-only']) rejectWithInto(settings, name);
     if (isNew && settings.isFlagGiven('replicas')) settings.refuse('replicas', 'requires --into');
     if (settings.flag('verify-only')) process.exitCode = await verify(backup, settings);
     else await (isNew ? restore(backup, settings) : restoreStream(backup, into, settings));
@@ -90,7 +89,7 @@ function warnIfStale({ confirmed, stream }: BackupSummary): void {
   if (!confirmed) warn(`no majority confirmed the end of the backup of stream ${stream}: newer events may be missing`);
 }
 
-function refuseBesideInto(settings: Settings, name: string): void {
+function rejectWithInto(settings: Settings, name: string): void {
   if (settings.isFlagGiven(name))
     settings.refuse(name, 'cannot be combined with --into, which restores into a running cluster');
 }

@@ -1,6 +1,6 @@
 import { Command } from 'commander';
 import type { SalvageOptions } from '../../src/offline/index.js';
-import { addDirectoryOptions, nodesMeant, pathOf, Settings, streamOf } from '../io/options.js';
+import { addDirectoryOptions, pathOf, Settings, selectedNodes, streamOf } from '../io/options.js';
 import { EXIT, note, Output, printResult } from '../io/output.js';
 import { addFromOption, fromOf, lossText } from './loss-report.js';
 
@@ -28,7 +28,7 @@ export function salvageCommand(): Command {
     const settings = new Settings(command);
     const stream = settings.integer('raft-group', 1, Number.MAX_SAFE_INTEGER) ?? streamOf(settings);
     const backupDirectory = pathOf(settings, 'backup');
-    const [node = settings.missing('actor-id'), ...others] = await nodesMeant(settings);
+    const [node = settings.missing('actor-id'), ...others] = await selectedNodes(settings);
     const from = [...fromOf(settings), ...(others.length > 0 ? [node.dataDir] : [])];
     const { isLossless, salvageStream } = await import('../../src/offline/index.js');
     const output = new Output();

@@ -1,6 +1,6 @@
 import { Command } from 'commander';
 import type { Damage, Remedy, Verification, VerifiedGroup } from '../../src/offline/index.js';
-import { addDirectoryOptions, nodesMeant, Settings } from '../io/options.js';
+import { addDirectoryOptions, Settings, selectedNodes } from '../io/options.js';
 import { EXIT, printResult, withProgress } from '../io/output.js';
 
 /** `flotilla verify`: checks a stopped node's data for corruption. */
@@ -22,7 +22,7 @@ Examples:
     const settings = new Settings(command);
     const { verifyNode } = await import('../../src/offline/index.js');
     const found: Verification[] = [];
-    for (const node of await nodesMeant(settings)) {
+    for (const node of await selectedNodes(settings)) {
       const doing = `verifying actor ${node.actor}`;
       const verified = withProgress(doing, (say) =>
         verifyNode(node, ({ records }) => say(`${doing}, ${records} records`)),
@@ -43,15 +43,15 @@ function textOf({ path, groups, damages, notes }: Verification): string {
   const remarks = notes.map((note) => `  note: ${note}\n`).join('');
   if (damages.length === 0) return `${path}: intact (${held})\n${remarks}`;
   const remedies = [...new Set(damages.map(({ remedy }) => remedy))]
-    .map((remedy) => `  ${remedy}: ${REMEDIES[remedy]}\n`)
+    .map((remedy) => `  ${remedy}: ${REPAIR_ACTIONS[remedy]}\n`)
     .join('');
   return (
     `${path}: ${damages.length} ${damages.length === 1 ? 'problem' : 'problems'} (readable: ` +
-    `${held})\n${damages.map(damageText).join('')}${remarks}What to do:\n${remedies}`
+    `${held})\n${damages.map(corruptionText).join('')}${remarks}What to do:\n${remedies}`
   );
 }
 
-function damageText({ file, records, what, remedy }: Damage): string {
+function corruptionText({ file, records, what, remedy }: Damage): string {
   const which =
     records === undefined
       ? ''
@@ -61,7 +61,7 @@ function damageText({ file, records, what, remedy }: Damage): string {
   return `  ${file}:${which} ${what} [${remedy}]\n`;
 }
 
-const REMEDIES: Readonly<Record<Remedy, string>> = {
+const REPAIR_ACTIONS: Readonly<Record<Remedy, string>> = {
   start: 'start the node: it rebuilds this from the remaining data.',
   refetch:
     'start the node: it votes and serves the intact records. In a cluster, it repairs the corrupt records from ' +

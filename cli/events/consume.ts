@@ -3,9 +3,9 @@ import { FlotillaError } from '../../src/base/index.js';
 import type { FlotillaClient, ReadOptions } from '../../src/client/index.js';
 import { checkChannelName, checkGroupName, parseEventId } from '../../src/event/index.js';
 import { parsePointInTime } from '../../src/wire/index.js';
-import { refuseBoundsOfReads, runMember, STARTS } from '../consumers/consume-group.js';
+import { rejectRangeOptions, runGroupConsumer, STARTS } from '../consumers/consume-group.js';
 import { parseGroupStart } from '../consumers/group-start.js';
-import { addFilterOptions, filterOf, refuseFilter } from '../io/filter-options.js';
+import { addFilterOptions, filterOf, rejectFilterOptions } from '../io/filter-options.js';
 import { clientCommand, Settings, withReader } from '../io/options.js';
 import { EXIT, Output, warn } from '../io/output.js';
 import { onInterrupt } from '../server/stop-requests.js';
@@ -68,14 +68,14 @@ export function consumeCommand(): Command {
     };
     const job = await jobOf(settings, mode, { isStored: settings.isGiven('group') });
     const group = settings.checkedText('group', (text) => checkGroupName(text, 'group'));
-    if (group !== undefined) refuseBoundsOfReads(settings);
+    if (group !== undefined) rejectRangeOptions(settings);
     if (job.channel !== undefined && group !== undefined)
       settings.refuse('channel', 'cannot be combined with a consumer group, which has its own filter');
     const hasStart = STARTS.some((name) => settings.isFlagGiven(name));
     process.exitCode = await withReader(settings, (client) =>
       group === undefined
         ? runConsume(client, job, new Output())
-        : runMember(client, group, { ...job, hasStart }, new Output()),
+        : runGroupConsumer(client, group, { ...job, hasStart }, new Output()),
     );
   });
 }
@@ -107,8 +107,8 @@ export async function jobOf(settings: Settings, mode: ConsumeJob, { isStored = f
     ...mode,
     ...startOf(settings, mode),
   };
-  refuseContradictions(settings, job);
-  if (job.channel !== undefined) refuseFilter(settings);
+  rejectConflictingOptions(settings, job);
+  if (job.channel !== undefined) rejectFilterOptions(settings);
   return job;
 }
 
@@ -124,7 +124,7 @@ function startOf(settings: Settings, { tail, fromNow }: ConsumeJob): Partial<Con
 }
 
 /** Reports conflicting options as a usage error. The node would reject them too. */
-function refuseContradictions(settings: Settings, job: ConsumeJob): void {
+function rejectConflictingOptions(settings: Settings, job: ConsumeJob): void {
   const { startAfter, startAt, endBefore, endAt, until, backwards = false, last = 0, tail } = job;
   const { fromNow = false, nonDurable = false, latest = false } = job;
   const given = (value: unknown): boolean => value !== undefined;

@@ -15,8 +15,8 @@ import { addFilterOptions, filterOf } from '../io/filter-options.js';
 import { clientCommand, openClient, Settings } from '../io/options.js';
 import { EXIT, note, printResult, warn, withProgress } from '../io/output.js';
 import { untilInterrupted } from '../server/stop-requests.js';
-import { isCallFull, LineCalls } from './line-calls.js';
-import { JSON_LINE_BYTES, jsonText, type LineOf, linesOf, openInput, readLines, textUntil } from './lines.js';
+import { isCallFull, LineAppender } from './line-appender.js';
+import { JSON_LINE_BYTES, jsonText, linesOf, openInput, type ParsedLine, readLines, textUntil } from './lines.js';
 import { systemEventsText } from './system-globs.js';
 
 const HELP = `Events get new ids and timestamps. To preserve them, use "flotilla backup" instead.
@@ -74,10 +74,10 @@ export interface ImportJob {
 class ImportRun {
   private readonly client: FlotillaClient | undefined;
   private readonly job: ImportJob;
-  private readonly calls: LineCalls<EventId>;
+  private readonly calls: LineAppender<EventId>;
   private readonly ids = new ImportedIds();
   private readonly stop = new AbortController();
-  private waiting: LineOf<EventInput>[] = [];
+  private waiting: ParsedLine<EventInput>[] = [];
   private waitingBytes = 0;
   /** The original ids of the pending and in-flight events. */
   private oldIds: (EventId | undefined)[] = [];
@@ -89,7 +89,7 @@ class ImportRun {
   constructor(client: FlotillaClient | undefined, job: ImportJob, say: (doing: string) => void) {
     this.client = client;
     this.job = job;
-    this.calls = new LineCalls(
+    this.calls = new LineAppender(
       (events) => this.append(events),
       (first, { length }) => {
         this.imported += length;
@@ -144,7 +144,7 @@ class ImportRun {
     if (refusal !== undefined) throw refusal;
   }
 
-  private async add({ value: { id, event }, ...line }: LineOf<ExportedEvent>): Promise<void> {
+  private async add({ value: { id, event }, ...line }: ParsedLine<ExportedEvent>): Promise<void> {
     const { parentId } = event;
     const needsReceipt =
       parentId !== undefined && !this.job.keepParents && this.waitingIds.has(formatEventId(parentId));
@@ -223,7 +223,7 @@ function exportedEventOf(line: Uint8Array, field: string, systemPrefix: string |
 }
 
 /** A run of events whose ids are consecutive and have one actor, both before and after the import. */
-interface Stretch {
+interface IdRun {
   readonly oldFirst: EventId;
   readonly newFirst: EventId;
   count: number;
@@ -234,7 +234,7 @@ interface Stretch {
  * has started, which clears the map. Beyond the size limit, the oldest entries are dropped.
  */
 export class ImportedIds {
-  private stretches: Stretch[] = [];
+  private stretches: IdRun[] = [];
   private last: Counter = counter(0);
 
   /** Records the new id of an imported event. */

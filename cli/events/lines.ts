@@ -92,7 +92,7 @@ function withoutCarriageReturn(line: Uint8Array): Uint8Array {
 }
 
 /** A value parsed from one line. */
-export interface LineOf<Value> {
+export interface ParsedLine<Value> {
   readonly lineNumber: number;
   /** The size of the line. */
   readonly bytes: number;
@@ -106,10 +106,10 @@ export interface LineOf<Value> {
 export async function* readLines<Value>(
   lines: AsyncIterable<Uint8Array[]>,
   read: (line: Uint8Array, field: string) => Value | undefined,
-): AsyncGenerator<LineOf<Value>[], void, undefined> {
+): AsyncGenerator<ParsedLine<Value>[], void, undefined> {
   let lineNumber = 0;
   for await (const some of lines) {
-    const found: LineOf<Value>[] = [];
+    const found: ParsedLine<Value>[] = [];
     try {
       for (const line of some) {
         lineNumber++;

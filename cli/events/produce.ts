@@ -9,7 +9,7 @@ import { clientCommand, openClient, Settings } from '../io/options.js';
 import { EXIT, note, Output } from '../io/output.js';
 import { untilInterrupted } from '../server/stop-requests.js';
 import { addEventOptions, dataOf, type EventFields, fieldsOf, LineCheck } from './event-options.js';
-import { callsOf, LineCalls } from './line-calls.js';
+import { callsOf, LineAppender } from './line-appender.js';
 import { JSON_LINE_BYTES, jsonText, linesOf, readLines, standardInput, textUntil } from './lines.js';
 
 const HELP = `Prints each event's id once a majority has it on disk. Events given with -d form one
@@ -120,7 +120,7 @@ class ProduceRun {
   private readonly client: FlotillaClient;
   private readonly job: ProduceJob;
   private readonly output = new Output();
-  private readonly lines: LineCalls<Receipt | undefined>;
+  private readonly lines: LineAppender<Receipt | undefined>;
   private acknowledged = 0;
   /** The smallest number of nodes with subscribers that any non-durable batch reached. */
   private nodes = Number.POSITIVE_INFINITY;
@@ -132,7 +132,7 @@ class ProduceRun {
   constructor(client: FlotillaClient, job: ProduceJob) {
     this.client = client;
     this.job = job;
-    this.lines = new LineCalls(
+    this.lines = new LineAppender(
       (events) => this.send(events),
       (receipt, events) => this.print(receipt, events),
     );

@@ -48,7 +48,7 @@ export function warnOfList(glob: string): void {
 export const FILTER_OPTIONS = ['namespace', 'exclude', 'type', 'where', 'ignore-case'] as const;
 
 /** Rejects filter options next to --channel, which has its own filter. */
-export function refuseFilter(settings: Settings): void {
+export function rejectFilterOptions(settings: Settings): void {
   for (const name of FILTER_OPTIONS)
     if (settings.isGiven(name)) settings.refuse(name, 'cannot be combined with --channel, which has its own filter');
 }

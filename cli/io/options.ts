@@ -356,7 +356,7 @@ export function actorIdOf(settings: Settings): number | undefined {
  * Returns the node selected by --actor-id, or else all nodes in the data directory. Exits with a usage error if there
  * are none.
  */
-export async function nodesMeant(settings: Settings): Promise<StoppedNodeAddress[]> {
+export async function selectedNodes(settings: Settings): Promise<StoppedNodeAddress[]> {
   const dataDir = dataDirOf(settings);
   const actor = actorIdOf(settings);
   if (actor !== undefined) return [{ dataDir, actor }];

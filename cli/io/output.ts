@@ -36,7 +36,7 @@ export class Output {
     this.isTerminal = stream.isTTY === true;
     stream.on('error', (error: NodeJS.ErrnoException) => {
       // `watchStdout` reports errors on stdout, once for all writers.
-      if (stream !== process.stdout && !isReaderGone(error)) tellOfFailedWrite('the file', error);
+      if (stream !== process.stdout && !isReaderGone(error)) reportFailedWrite('the file', error);
       this.closed = true;
       this.onClosed();
     });
@@ -109,7 +109,7 @@ export function watchStdout(): (exitCode: number) => number {
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (!failed && !isReaderGone(error)) {
       failed = true;
-      tellOfFailedWrite('stdout', error);
+      reportFailedWrite('stdout', error);
     }
   });
   return (exitCode) => (failed && exitCode === EXIT.success ? EXIT.failed : exitCode);
@@ -117,18 +117,18 @@ export function watchStdout(): (exitCode: number) => number {
 
 const isReaderGone = (error: NodeJS.ErrnoException): boolean => error.code === 'EPIPE';
 
-function tellOfFailedWrite(what: string, error: Error): void {
-  tellError(`${what} can't be written: ${error.message}`);
+function reportFailedWrite(what: string, error: Error): void {
+  printError(`${what} can't be written: ${error.message}`);
 }
 
 /** Prints an error to stderr and returns its exit code. */
 export function reportError(error: unknown): number {
   const isOurs = error instanceof FlotillaError;
-  tellError(isOurs ? `${error.message} (${error.code})` : messageOf(error));
+  printError(isOurs ? `${error.message} (${error.code})` : messageOf(error));
   return isOurs ? ERRORS[error.code].exit : EXIT.failed;
 }
 
-export function tellError(message: string): void {
+export function printError(message: string): void {
   note(`error: ${message}`);
 }
 

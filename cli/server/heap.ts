@@ -7,7 +7,7 @@ import { runInNewContext } from 'node:vm';
  * The target size of each of V8's two semi-spaces, which default to up to 16 MiB. Off-heap buffers accumulate in
  * proportion. A node's batches become garbage within milliseconds, so larger semi-spaces only cost memory.
  */
-const HALF_BYTES = 4 * 1024 * 1024;
+const SEMI_SPACE_BYTES = 4 * 1024 * 1024;
 
 /**
  * By default, V8 lets the old generation grow fourfold between collections. Here it may double, and above this heap
@@ -50,7 +50,7 @@ function setAfterCollections(choose: () => string): void {
  */
 export function keepYoungGenerationSmall(): void {
   if (/semi[-_]space/.test([...process.execArgv, process.env['NODE_OPTIONS']].join(' '))) return;
-  setAfterCollections(() => `--semi-space-growth-factor=${youngBytes() < 2 * HALF_BYTES ? 2 : 1}`);
+  setAfterCollections(() => `--semi-space-growth-factor=${youngBytes() < 2 * SEMI_SPACE_BYTES ? 2 : 1}`);
 }
 
 function youngBytes(): number {
@@ -67,7 +67,7 @@ export function optimiseEarly(): void {
   if (process.versions.node.startsWith('20.')) setFlagsFromString('--interrupt-budget=12000');
 }
 
-const LOOK_MS = 8000;
+const SAMPLE_MS = 8000;
 /**
  * A process is busy if its CPU share between two samples exceeds both this value and half of the burst's peak, or if it
  * grows by `BUSY_BYTES`. A forced collection also discards optimized code, which slows a node by a third for a few
@@ -76,7 +76,7 @@ const LOOK_MS = 8000;
 const BUSY_SHARE = 0.1;
 const BUSY_BYTES = 16 * 1024 * 1024;
 /** The numbers of quiet samples after which to collect. The second collection frees what timeouts have released. */
-const COLLECTING_LOOKS = [2, 5];
+const COLLECT_AFTER_SAMPLES = [2, 5];
 /** A collection blocks the event loop for up to a millisecond per megabyte, so larger heaps are left to V8. */
 const COLLECTED_HEAP_BYTES_MAX = 2 * HEAP_BYTES;
 
@@ -84,8 +84,8 @@ const COLLECTED_HEAP_BYTES_MAX = 2 * HEAP_BYTES;
  * Releases the memory of a burst within a minute. V8 collects old garbage only when it needs the space, which takes
  * minutes in a mostly idle process.
  */
-export function collectAfterBursts(lookMs = LOOK_MS): void {
-  const bursts = new Bursts();
+export function collectAfterBursts(lookMs = SAMPLE_MS): void {
+  const bursts = new BurstDetector();
   let before = usage();
   setInterval(() => {
     const { processorMs, bytes } = usage();
@@ -96,7 +96,7 @@ export function collectAfterBursts(lookMs = LOOK_MS): void {
 }
 
 /** Detects the end of a burst of work. */
-export class Bursts {
+export class BurstDetector {
   private peakShare = 0;
   private quietLooks = 0;
 
@@ -105,8 +105,8 @@ export class Bursts {
     this.peakShare = Math.max(this.peakShare, share);
     const isBusy = share > Math.max(BUSY_SHARE, this.peakShare / 2) || grownBytes > BUSY_BYTES;
     this.quietLooks = isBusy ? 0 : this.quietLooks + 1;
-    if (this.quietLooks === COLLECTING_LOOKS.at(-1)) this.peakShare = 0;
-    return COLLECTING_LOOKS.includes(this.quietLooks);
+    if (this.quietLooks === COLLECT_AFTER_SAMPLES.at(-1)) this.peakShare = 0;
+    return COLLECT_AFTER_SAMPLES.includes(this.quietLooks);
   }
 }
 
@@ -118,7 +118,7 @@ function usage(): { readonly processorMs: number; readonly bytes: number } {
 
 /** GC observers run only between event loop iterations, so the young generation may have doubled several times. */
 function collect(): void {
-  if (youngBytes() > 3 * HALF_BYTES && process.features.inspector) void collectAndShrink();
+  if (youngBytes() > 3 * SEMI_SPACE_BYTES && process.features.inspector) void collectAndShrink();
   else collectAndCompact();
 }
 

@@ -15,7 +15,7 @@ import type { RunningNode } from '../../src/node/node-supervisor.js';
 import type { Logging, Metrics } from '../../src/telemetry/index.js';
 import { collect } from '../command-word.js';
 import { acceptSupervision } from '../dev/supervised-node.js';
-import { EXIT, tellError } from '../io/output.js';
+import { EXIT, printError } from '../io/output.js';
 import { readTextFile } from '../io/text-file.js';
 import { collectAfterBursts, keepHeapBounded, keepYoungGenerationSmall, optimiseEarly } from './heap.js';
 import { stopRequest } from './stop-requests.js';
@@ -98,7 +98,7 @@ async function serve(flags: Flags): Promise<number> {
       return startNode(...parts);
     });
   }
-  for (const problem of resolution.problems) tellError(problem);
+  for (const problem of resolution.problems) printError(problem);
   return EXIT.usage;
 }
 
@@ -129,10 +129,10 @@ export async function runServer(config: ServerConfig, start: StartNode): Promise
       onDrop: () => metrics.logLinesDropped.inc(),
     });
   } catch (error) {
-    tellError(`--log-dest: the log can't be opened (${messageOf(error)}); check the path and its permissions`);
+    printError(`--log-dest: the log can't be opened (${messageOf(error)}); check the path and its permissions`);
     return EXIT.failed;
   }
-  endOnDefects(logging);
+  exitOnUncaughtException(logging);
   let node: StartedNode | undefined;
   const stopping = stopRequest(renewOnHangUp(config, logging, () => node?.renewCertificates()));
   for (const warning of config.warnings) logging.logger('node').warn({}, warning);
@@ -156,7 +156,7 @@ async function runNode(logging: Logging, stopping: Promise<string>, starting: Pr
     // On a terminal, the log line would duplicate the error message below.
     const fields = fieldsOf(error);
     if (!('reason' in fields && process.stdout.isTTY)) logging.fatal(fields, 'the node could not start');
-    tellError(explainStartFailure(error));
+    printError(explainStartFailure(error));
     return EXIT.failed;
   }
   if (node === undefined) {
@@ -179,7 +179,7 @@ async function runNode(logging: Logging, stopping: Promise<string>, starting: Pr
 /** Reports that the node stopped itself, which it does only if continuing could violate a guarantee. */
 function failed(logging: Logging, error: unknown): number {
   logging.fatal(fieldsOf(error), 'the node stopped');
-  tellError(`the node stopped: ${messageOf(error ?? 'unknown reason')}`);
+  printError(`the node stopped: ${messageOf(error ?? 'unknown reason')}`);
   return EXIT.failed;
 }
 
@@ -193,10 +193,10 @@ function codeOf(error: unknown): unknown {
 }
 
 /** Exits immediately on an uncaught exception, because the state is unknown and nothing more may be acknowledged. */
-function endOnDefects(logging: Logging): void {
+function exitOnUncaughtException(logging: Logging): void {
   process.on('uncaughtException', (error: unknown) => {
     logging.fatal({ error }, 'an internal error stopped the node');
-    tellError(`an internal error stopped the node: ${messageOf(error)}; the log has the details`);
+    printError(`an internal error stopped the node: ${messageOf(error)}; the log has the details`);
     process.exit(EXIT.failed);
   });
 }

@@ -130,14 +130,14 @@ function deleteCommand(): Command {
   return command.option('--json', 'print the result as JSON').action(async (name: string) => {
     const settings = new Settings(command);
     checkName(settings, name, true);
-    await requireConsent(settings, `Delete stream ${name} with all its events?`);
+    await requireConfirmation(settings, `Delete stream ${name} with all its events?`);
     await withClient(settings, (client) => client.deleteStream(name));
     await printResult(settings.flag('json') ? { name, deleted: true } : `Deleted stream ${name}\n`);
   });
 }
 
 /** Requires --yes or an interactive confirmation, and otherwise ends the command. */
-async function requireConsent(settings: Settings, question: string): Promise<void> {
+async function requireConfirmation(settings: Settings, question: string): Promise<void> {
   if (settings.flag('yes')) return;
   if (!process.stdin.isTTY) settings.missing('yes', ': deletion is permanent');
   if (!(await confirm(question))) throw new FlotillaError('CANCELLED', 'nothing was deleted');
@@ -166,9 +166,9 @@ function showCommand(): Command {
   });
 }
 
-const BOUNDS = ['max-events', 'max-bytes', 'max-age'] as const;
+const RETENTION_OPTIONS = ['max-events', 'max-bytes', 'max-age'] as const;
 
-const CHANGES = [...BOUNDS, 'writer', 'schema', 'dead-letter'] as const;
+const CHANGES = [...RETENTION_OPTIONS, 'writer', 'schema', 'dead-letter'] as const;
 
 const SET_HELP = `Omitted settings are unchanged. Retention permanently deletes older events on all
 replicas. Disk space is freed in the background.
@@ -218,9 +218,9 @@ function addSettings(command: Command): Command {
 
 function settingsOf(settings: Settings): StreamChanges {
   return {
-    maxEvents: boundOf(settings, 'max-events', COUNT_UNITS, 'a whole number'),
-    maxBytes: boundOf(settings, 'max-bytes', SIZE_UNITS, 'a size, such as 512MiB or 20GiB'),
-    maxAgeMs: boundOf(settings, 'max-age', DURATION_UNITS, 'a duration with its unit, such as 90s, 12h or 7d'),
+    maxEvents: limitOf(settings, 'max-events', COUNT_UNITS, 'a whole number'),
+    maxBytes: limitOf(settings, 'max-bytes', SIZE_UNITS, 'a size, such as 512MiB or 20GiB'),
+    maxAgeMs: limitOf(settings, 'max-age', DURATION_UNITS, 'a duration with its unit, such as 90s, 12h or 7d'),
     writer: writerOf(settings),
     deadLetters: settings.isGiven('dead-letter') ? settings.flag('dead-letter') : undefined,
   };
@@ -234,9 +234,9 @@ function writerOf(settings: Settings): string | null | undefined {
 }
 
 /** Parses a retention limit. Returns undefined if the option is not given, and null for no limit. */
-function boundOf(
+function limitOf(
   settings: Settings,
-  name: (typeof BOUNDS)[number],
+  name: (typeof RETENTION_OPTIONS)[number],
   units: Units,
   what: string,
 ): number | null | undefined {

@@ -33,7 +33,7 @@ interface Samples {
  * reads of the corrupt data with an error, or return exactly the acknowledged events. The same applies to the offline
  * tools.
  */
-export async function damageTheOnlyOne(cases: readonly DamageCase[], table: Table): Promise<void> {
+export async function damageSingleNode(cases: readonly DamageCase[], table: Table): Promise<void> {
   if (cases.length === 0) return;
   const cluster = await Cluster.plan({ nodes: 1, args: ARGS });
   try {

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import type { FlotillaClient } from '../../src/client/index.js';
-import { counterOf, type KnownEvent } from './answers.js';
+import { counterOf, type KnownEvent } from './read-checker.js';
 
 /**
  * The event size, large enough to fill segments quickly. Half of the events are highly compressible, and half are
@@ -11,9 +11,9 @@ const dataOf = (number: number): string =>
   number % 2 === 0 ? 'x'.repeat(DATA_BYTES) : randomBytes(DATA_BYTES).toString('base64').slice(0, DATA_BYTES);
 const NAMESPACES = 7;
 /** The number of concurrent appends. Records then hold events of several namespaces, so the index stores copies. */
-const TOGETHER = 15;
+const CONCURRENT_APPENDS = 15;
 /** An event count that fills more than one segment. */
-export const MORE_THAN_A_SEGMENT = 10 * TOGETHER;
+export const MORE_THAN_A_SEGMENT = 10 * CONCURRENT_APPENDS;
 const KEPT_AFTER_TRIMMING = 200;
 const TRIM_ABOVE = 700;
 
@@ -37,8 +37,8 @@ export class ProducedEvents {
   }
 
   async produce(count: number): Promise<void> {
-    for (let left = count; left > 0; left -= TOGETHER) {
-      const events = Array.from({ length: Math.min(TOGETHER, left) }, () => {
+    for (let left = count; left > 0; left -= CONCURRENT_APPENDS) {
+      const events = Array.from({ length: Math.min(CONCURRENT_APPENDS, left) }, () => {
         const number = this.produced++;
         return { namespace: `/damage/${number % NAMESPACES}/events`, data: `${number}:${dataOf(number)}` };
       });

@@ -8,7 +8,7 @@ import { proto } from '../../src/wire/index.js';
 import { Cluster } from '../../test/support/processes/cluster.js';
 import type { ClusterNode } from '../../test/support/processes/cluster-node.js';
 import { until } from '../../test/support/until.js';
-import { Questions, WrongAnswer } from './answers.js';
+import { ReadChecker, WrongResultError } from './read-checker.js';
 import type { StaleCase } from './stale-cases.js';
 import { makeStaleSample, type StaleSample } from './stale-sample.js';
 import type { Outcome, Table } from './table.js';
@@ -107,7 +107,7 @@ class StaleTrial {
     await this.requireRightIndex();
     await victim.kill('SIGTERM');
     const damages = await this.damages();
-    if (damages.length > 0) throw new WrongAnswer(`node 1 failed verification: ${JSON.stringify(damages)}`);
+    if (damages.length > 0) throw new WrongResultError(`node 1 failed verification: ${JSON.stringify(damages)}`);
     return outcomeIn(this.log);
   }
 
@@ -125,8 +125,9 @@ class StaleTrial {
       return 'served correct data';
     }
     const outcome = victim.running ? 'rejected some reads' : 'refused to start';
-    if (!this.log.includes(this.folder)) throw new WrongAnswer(`the node ${outcome}, but its log names no file`);
-    if (damages.length === 0) throw new WrongAnswer(`the node ${outcome}, but flotilla verify found no corruption`);
+    if (!this.log.includes(this.folder)) throw new WrongResultError(`the node ${outcome}, but its log names no file`);
+    if (damages.length === 0)
+      throw new WrongResultError(`the node ${outcome}, but flotilla verify found no corruption`);
     return outcome;
   }
 
@@ -134,9 +135,9 @@ class StaleTrial {
   private async refusalsOf({ address }: ClusterNode): Promise<FlotillaError[]> {
     const failures = await Promise.all(
       [...this.sample.known].map(async ([stream, known]) => {
-        const questions = new Questions(address, proto.Consistency.CONFIRMED, stream);
+        const questions = new ReadChecker(address, proto.Consistency.CONFIRMED, stream);
         const failure = await questions.forwards(known, { orRefused: true });
-        if (failure?.code === 'NOT_FOUND') throw new WrongAnswer(`${address}: stream ${stream} is lost`);
+        if (failure?.code === 'NOT_FOUND') throw new WrongResultError(`${address}: stream ${stream} is lost`);
         return failure ?? [];
       }),
     );
@@ -145,9 +146,9 @@ class StaleTrial {
 
   /** Filtered reads and namespace listings use the index. */
   private async requireRightIndex(): Promise<void> {
-    const questions = new Questions(this.victim.address, proto.Consistency.CONFIRMED);
+    const questions = new ReadChecker(this.victim.address, proto.Consistency.CONFIRMED);
     const [message] = (await questions.all(this.sample.known.get('default') ?? assert.fail())).messages;
-    if (message !== undefined) throw new WrongAnswer(`node 1 rejected a read: ${message}`);
+    if (message !== undefined) throw new WrongResultError(`node 1 rejected a read: ${message}`);
   }
 
   private async damages(): Promise<readonly unknown[]> {

@@ -5,8 +5,8 @@ import type { FlotillaClient } from '../../src/client/index.js';
 import type { Cluster } from '../../test/support/processes/cluster.js';
 import type { ClusterNode } from '../../test/support/processes/cluster-node.js';
 import { until } from '../../test/support/until.js';
-import type { KnownEvent } from './answers.js';
 import { MORE_THAN_A_SEGMENT, ProducedEvents } from './producing.js';
+import type { KnownEvent } from './read-checker.js';
 import type { StaleCopies } from './stale-cases.js';
 import { caughtUp } from './three-nodes.js';
 

@@ -7,10 +7,10 @@ import { proto } from '../../src/wire/index.js';
 import { Cluster } from '../../test/support/processes/cluster.js';
 import type { ClusterNode } from '../../test/support/processes/cluster-node.js';
 import { until } from '../../test/support/until.js';
-import { Questions, WrongAnswer } from './answers.js';
 import type { DamageCase } from './cases.js';
 import { instanceOf, segmentNamed, segmentsOf } from './node-folder.js';
 import { MORE_THAN_A_SEGMENT, ProducedEvents } from './producing.js';
+import { ReadChecker, WrongResultError } from './read-checker.js';
 import type { Outcome, Table } from './table.js';
 
 export const ARGS = [
@@ -168,7 +168,7 @@ class Round {
   private async requireSound(node: ClusterNode): Promise<void> {
     const { damages } = await verifyNode({ dataDir: this.cluster.dataDir, actor: node.actor }, () => undefined);
     if (damages.length > 0)
-      throw new WrongAnswer(`node ${node.actor} failed verification after stopping: ${JSON.stringify(damages)}`);
+      throw new WrongResultError(`node ${node.actor} failed verification after stopping: ${JSON.stringify(damages)}`);
   }
 
   private async requireWhole(node: ClusterNode): Promise<void> {
@@ -209,7 +209,7 @@ class Round {
 
   /** Checks continuously during startup that every successful confirmed read returns all acknowledged events. */
   private async watch(node: ClusterNode, signal: AbortSignal): Promise<void> {
-    const questions = new Questions(node.address, proto.Consistency.CONFIRMED);
+    const questions = new ReadChecker(node.address, proto.Consistency.CONFIRMED);
     const { known } = this.produced;
     while (!signal.aborted) {
       await questions.forwards(known, { orRefused: true });
@@ -220,15 +220,16 @@ class Round {
   private async requireRightAnswers(damaged: ClusterNode, asked: readonly ClusterNode[]): Promise<void> {
     const { known } = this.produced;
     for (const node of asked) {
-      const questions = new Questions(node.address, proto.Consistency.LOCAL);
+      const questions = new ReadChecker(node.address, proto.Consistency.LOCAL);
       const failures =
         node === damaged ? (await questions.all(known)).messages : [(await questions.forwards(known))?.message];
       const failure = failures.find((message) => message !== undefined);
       if (failure !== undefined)
-        throw new WrongAnswer(`node ${node.actor} rejected a read of data that its peers have: ${failure}`);
+        throw new WrongResultError(`node ${node.actor} rejected a read of data that its peers have: ${failure}`);
     }
     const spread = known.filter((_, at) => at % 40 === 0);
-    const refused = await new Questions(damaged.address, proto.Consistency.LOCAL).byId(spread);
-    if (refused.length > 0) throw new WrongAnswer(`node ${damaged.actor} failed to get ${refused.length} events by id`);
+    const refused = await new ReadChecker(damaged.address, proto.Consistency.LOCAL).byId(spread);
+    if (refused.length > 0)
+      throw new WrongResultError(`node ${damaged.actor} failed to get ${refused.length} events by id`);
   }
 }

@@ -8,8 +8,8 @@ import { createLogging, createMetrics, type RunningNode, resolveConfig, startNod
 import { dumpNode, inspectNode, type Verification, verifyNode } from '../../src/offline/index.js';
 import { proto } from '../../src/wire/index.js';
 import { until } from '../../test/support/until.js';
-import { type KnownEvent, Questions, WrongAnswer } from './answers.js';
 import type { DamageCase } from './cases.js';
+import { type KnownEvent, ReadChecker, WrongResultError } from './read-checker.js';
 import type { Outcome } from './table.js';
 
 /** A copy of a stopped node's directory, with the events acknowledged up to that point. */
@@ -67,7 +67,9 @@ export class Trial {
       await inspectNode(this.address);
       const result = await this.started();
       if (result.outcome !== 'served correct data' && damages.length === 0)
-        throw new WrongAnswer(`the node ${result.outcome}, but flotilla verify found no corruption: ${result.note}`);
+        throw new WrongResultError(
+          `the node ${result.outcome}, but flotilla verify found no corruption: ${result.note}`,
+        );
       const remedies = [...new Set(damages.map(({ remedy }) => remedy))].join(', ') || 'ok';
       return { outcome: result.outcome, note: `verify: ${remedies}; dump: ${dump}${result.note}` };
     } catch (error) {
@@ -99,7 +101,9 @@ export class Trial {
     const take = ({ id, namespace, data }: Partial<KnownEvent>): void => {
       const expected = this.known[next++];
       if (id !== expected?.id || namespace !== expected?.namespace || data !== expected?.data)
-        throw new WrongAnswer(`dump: wrong id or content: got ${id}, expected ${expected?.id ?? 'no more events'}`);
+        throw new WrongResultError(
+          `dump: wrong id or content: got ${id}, expected ${expected?.id ?? 'no more events'}`,
+        );
     };
     try {
       await dumpNode(
@@ -117,7 +121,7 @@ export class Trial {
       return `${error.code} after ${next} events`;
     }
     if (next !== this.known.length)
-      throw new WrongAnswer(`dump: reported success after only ${next} of ${this.known.length} events`);
+      throw new WrongResultError(`dump: reported success after only ${next} of ${this.known.length} events`);
     return 'complete';
   }
 
@@ -145,9 +149,11 @@ export class Trial {
     }
     const left = await this.verified();
     if (refusal === undefined && left.length > 0)
-      throw new WrongAnswer(`all reads succeeded, but flotilla verify still finds corruption: ${JSON.stringify(left)}`);
+      throw new WrongResultError(
+        `all reads succeeded, but flotilla verify still finds corruption: ${JSON.stringify(left)}`,
+      );
     if (refusal !== undefined && left.length === 0)
-      throw new WrongAnswer(`reads failed with "${refusal}", but flotilla verify finds no corruption`);
+      throw new WrongResultError(`reads failed with "${refusal}", but flotilla verify finds no corruption`);
     return refusal === undefined
       ? { outcome: 'served correct data', note: '' }
       : { outcome: 'rejected some reads', note: `\n    ${refusal}` };
@@ -183,7 +189,7 @@ export class Trial {
   /** Runs all read checks. Returns a description of the rejected range, or undefined if all events were served. */
   private async questioned(): Promise<string | undefined> {
     const { known } = this;
-    const questions = new Questions(this.host, proto.Consistency.CONFIRMED);
+    const questions = new ReadChecker(this.host, proto.Consistency.CONFIRMED);
     const { messages, reached } = await questions.all(known);
     const refused = new Set(await questions.byId(known));
     const [message] = messages;
@@ -196,7 +202,7 @@ export class Trial {
       (read.failure === undefined) !== (message === undefined) ||
       (read.failure === undefined && read.ids.length !== known.length)
     )
-      throw new WrongAnswer(
+      throw new WrongResultError(
         `the client received ${read.ids.length} of ${known.length} events; error: ` +
           `${read.failure?.message ?? 'none'}`,
       );
@@ -206,7 +212,7 @@ export class Trial {
     }
     const firstRefused = known.findIndex((event) => refused.has(event));
     if (read.ids.length !== firstRefused)
-      throw new WrongAnswer(
+      throw new WrongResultError(
         `the client received ${read.ids.length} events, but the first get by id to fail is at ` +
           `position ${firstRefused}`,
       );
@@ -219,10 +225,10 @@ export class Trial {
     );
     const failure = await questions.rest(known.slice(known.indexOf(last) + 1));
     if (failure !== undefined)
-      throw new WrongAnswer(`failed to read events after the corrupt range: ${failure.message}`);
+      throw new WrongResultError(`failed to read events after the corrupt range: ${failure.message}`);
     for (const words of [this.folder, 'records', 'events', 'flotilla verify', 'flotilla restore'])
       if (!messages.every((text) => text.includes(words)))
-        throw new WrongAnswer(`expected "${words}" in every error message: ${messages.join('\n')}`);
+        throw new WrongResultError(`expected "${words}" in every error message: ${messages.join('\n')}`);
     return `${refused.size} of ${known.length} events: ${message}`;
   }
 

@@ -80,12 +80,12 @@ export async function groupWork(
   await filled;
   for (const member of members) member.kill();
 
-  await requireOneAnswerEach(client, count);
+  await requireOneResponseEach(client, count);
   print({ events: count, answers: count, killedMembers, killedLeaders });
 }
 
 /** Pauses one of two consumers with SIGSTOP for `seconds`, under full load. */
-export async function stoppedMember(
+export async function pausedConsumer(
   cluster: Cluster,
   seconds: number,
   print: (row: Record<string, unknown>) => void,
@@ -114,14 +114,14 @@ export async function stoppedMember(
     await until('the other consumer has finished', async () => (await group.info()).acknowledged === count, {
       timeoutMs: 300_000,
     });
-    await requireOneAnswerEach(client, count);
+    await requireOneResponseEach(client, count);
     print({ events: count, answers: count });
   } finally {
     for (const member of [stopped, working]) member.kill('SIGKILL');
   }
 }
 
-async function requireOneAnswerEach(client: FlotillaClient, count: number): Promise<void> {
+async function requireOneResponseEach(client: FlotillaClient, count: number): Promise<void> {
   const answers = new Uint8Array(count);
   for await (const events of client.readBatches({ glob: '/results' }))
     for (const event of events) {

@@ -15,7 +15,7 @@ const SHARE_MAX = 1.3;
 const MOVED_MAX = 1.5;
 /** The pause between two events of one stream. */
 const PAUSE_MS = 2000;
-export const PATIENCE = { timeoutMs: 300_000, everyMs: 1000 };
+export const LONG_WAIT = { timeoutMs: 300_000, everyMs: 1000 };
 
 /** For each cluster size, prints the distribution of replicas and leaders, and the number of replicas created. */
 export async function growth(streams: number, print: (row: Record<string, unknown>) => void): Promise<void> {
@@ -72,7 +72,11 @@ async function resize(
   for (const node of cluster.nodes.slice(before.size, size)) await join(cluster, node).then(look);
   for (const node of cluster.running.slice(size).reverse()) await leave(client, node).then(look);
   const mean = (streams * Math.min(REPLICAS, size)) / size;
-  const shares = await until('the cluster is balanced', () => evenShares(cluster, client, { mean, streams }), PATIENCE);
+  const shares = await until(
+    'the cluster is balanced',
+    () => evenShares(cluster, client, { mean, streams }),
+    LONG_WAIT,
+  );
   const least = cluster.running.reduce((sum, node) => sum + Math.max(0, mean - (before.get(node) ?? 0)), 0);
   const moved = seen.size - known;
   assert.ok(moved <= MOVED_MAX * least, `${moved} replicas were created, but only ${least} were needed`);
@@ -101,7 +105,7 @@ async function leave(client: FlotillaClient, node: ClusterNode): Promise<void> {
     if (!(error instanceof FlotillaError && error.code === 'OUTCOME_UNKNOWN')) throw error;
   });
   const hasLeft = async (): Promise<boolean> => (await client.status()).every(({ actorId }) => actorId !== node.actor);
-  await until(`node ${node.actor} has left`, hasLeft, PATIENCE);
+  await until(`node ${node.actor} has left`, hasLeft, LONG_WAIT);
   await node.kill('SIGKILL');
 }
 

@@ -5,7 +5,7 @@ import type { RecordedProducers } from '../../test/support/clients/recorded-prod
 import { Cluster } from '../../test/support/processes/cluster.js';
 import { type ClusterNode, readThrough } from '../../test/support/processes/cluster-node.js';
 import { until } from '../../test/support/until.js';
-import { PATIENCE, writeTo } from './growth.js';
+import { LONG_WAIT, writeTo } from './growth.js';
 
 const REPLACE_AFTER_SECONDS = 10;
 const REPLICAS = 3;
@@ -45,12 +45,12 @@ async function loseOne(cluster: Cluster, streams: number): Promise<Record<string
     // Every node has `default`.
     return voters.reduce((sum, count) => sum + count - 1, 0) === REPLICAS * streams;
   };
-  await until('every replica is a voter', isWhole, PATIENCE);
+  await until('every replica is a voter', isWhole, LONG_WAIT);
   const lost = cluster.node(2);
   const replaced = (await votingReplicasOn(lost)) - 1;
   await lost.kill('SIGKILL');
   const startMs = performance.now();
-  await until('every stream is fully replicated again', isWhole, PATIENCE);
+  await until('every stream is fully replicated again', isWhole, LONG_WAIT);
   return { replaced, seconds: Math.round((performance.now() - startMs) / 1000) };
 }
 

@@ -103,7 +103,7 @@ export interface Caller {
 }
 
 /** The unauthenticated caller, which has no permissions. */
-export const NOBODY: Caller = { principal: 'nobody', permissions: [] };
+export const UNAUTHENTICATED_CALLER: Caller = { principal: 'nobody', permissions: [] };
 
 /** Returns a caller with all permissions. In a cluster without a key, every caller is unrestricted. */
 export function unrestricted(principal: string): Caller {

@@ -1,5 +1,5 @@
 /** A failure that is not expected to succeed on retry. */
-const REFUSED = { exit: 1, retryable: false } as const;
+const NOT_RETRYABLE = { exit: 1, retryable: false } as const;
 /** The call had no effect, and a retry may succeed. */
 const UNAVAILABLE = { grpc: 'UNAVAILABLE', http: 503, exit: 1, retryable: true } as const;
 /** A limit is temporarily exhausted. */
@@ -7,7 +7,7 @@ const EXHAUSTED = { grpc: 'RESOURCE_EXHAUSTED', exit: 1, retryable: true } as co
 /** The outcome of the call is unknown. */
 const UNKNOWN = { http: 504, exit: 4, retryable: false, uncertain: true } as const;
 /** The system is not in the state that the call requires. */
-const FAILED_PRECONDITION = { ...REFUSED, grpc: 'FAILED_PRECONDITION', http: 409 } as const;
+const FAILED_PRECONDITION = { ...NOT_RETRYABLE, grpc: 'FAILED_PRECONDITION', http: 409 } as const;
 
 /**
  * The codes of all errors from a node or the client. They are a public contract, and a test checks that
@@ -17,31 +17,31 @@ export const ERRORS = {
   INVALID_ARGUMENT: {
     grpc: 'INVALID_ARGUMENT',
     http: 400,
-    ...REFUSED,
+    ...NOT_RETRYABLE,
     meaning: 'A field is invalid. The message names the field and the problem.',
   },
   UNAUTHENTICATED: {
     grpc: 'UNAUTHENTICATED',
     http: 401,
-    ...REFUSED,
+    ...NOT_RETRYABLE,
     meaning: 'Credentials are missing or invalid. The request had no effect.',
   },
   PERMISSION_DENIED: {
     grpc: 'PERMISSION_DENIED',
     http: 403,
-    ...REFUSED,
+    ...NOT_RETRYABLE,
     meaning: 'The caller lacks the required permission. The request had no effect.',
   },
   NOT_FOUND: {
     grpc: 'NOT_FOUND',
     http: 404,
-    ...REFUSED,
+    ...NOT_RETRYABLE,
     meaning: 'The stream, event, consumer group, channel, webhook, API key, user or other resource does not exist.',
   },
   ALREADY_EXISTS: {
     grpc: 'ALREADY_EXISTS',
     http: 409,
-    ...REFUSED,
+    ...NOT_RETRYABLE,
     meaning: 'A different resource already has this name.',
   },
   POSITION_MISMATCH: {
@@ -53,13 +53,13 @@ export const ERRORS = {
   POSITION_REMOVED: {
     grpc: 'OUT_OF_RANGE',
     http: 416,
-    ...REFUSED,
+    ...NOT_RETRYABLE,
     meaning: 'Retention has deleted events at this position. The message gives the first retained id.',
   },
   MESSAGE_TOO_LARGE: {
     grpc: 'RESOURCE_EXHAUSTED',
     http: 413,
-    ...REFUSED,
+    ...NOT_RETRYABLE,
     meaning: 'An event, batch or message exceeds a size limit.',
   },
   TOO_MANY_REQUESTS: {
@@ -68,7 +68,7 @@ export const ERRORS = {
     meaning: 'A rate, queue or concurrency limit was reached. The request had no effect.',
   },
   LIMIT_REACHED: {
-    ...REFUSED,
+    ...NOT_RETRYABLE,
     grpc: 'RESOURCE_EXHAUSTED',
     http: 409,
     meaning: 'The maximum number of resources, such as channels in a stream, was reached. Delete one first.',
@@ -113,18 +113,18 @@ export const ERRORS = {
   SEQUENCE_REUSED: {
     grpc: 'ALREADY_EXISTS',
     http: 409,
-    ...REFUSED,
+    ...NOT_RETRYABLE,
     meaning: 'The sequence number or idempotency key was already used for different events. Nothing was appended.',
   },
   CONDITION_FAILED: {
     grpc: 'ABORTED',
     http: 412,
-    ...REFUSED,
+    ...NOT_RETRYABLE,
     exit: 5,
     meaning: 'An existing event, named in the message, violates an append condition. Nothing was appended.',
   },
   SCHEMA_VIOLATION: {
-    ...REFUSED,
+    ...NOT_RETRYABLE,
     grpc: 'FAILED_PRECONDITION',
     http: 422,
     meaning: 'An event violates a schema. The message names the event, schema and field. Nothing was appended.',
@@ -162,7 +162,7 @@ export const ERRORS = {
   DATA_LOSS: {
     grpc: 'DATA_LOSS',
     http: 500,
-    ...REFUSED,
+    ...NOT_RETRYABLE,
     uncertain: true,
     meaning: 'Stored data is corrupt, and this node will not serve it.',
   },
@@ -186,14 +186,14 @@ export const ERRORS = {
   CANCELLED: {
     grpc: 'CANCELLED',
     http: 499,
-    ...REFUSED,
+    ...NOT_RETRYABLE,
     uncertain: true,
     meaning: 'The caller cancelled the request or disconnected.',
   },
   INTERNAL: {
     grpc: 'INTERNAL',
     http: 500,
-    ...REFUSED,
+    ...NOT_RETRYABLE,
     uncertain: true,
     meaning: "An internal error occurred. See the node's log for details.",
   },

@@ -25,28 +25,28 @@ export const groupId = (value: number): GroupId => value as GroupId;
 export const counter = (value: number): Counter => value as Counter;
 
 /** The index and time of a record, or of the position just after it. */
-export interface TimedPlace {
+export interface TimedPosition {
   readonly index: LogIndex;
   /** Log time, in Unix milliseconds. */
   readonly timeMs: number;
 }
 
 /** Tests whether a log position is at or after a given time. Monotonic: false up to some position, then true. */
-export type TimeBound = (place: TimedPlace) => boolean;
+export type TimeBound = (place: TimedPosition) => boolean;
 
 /** The identity of a node in a Raft configuration. */
-export interface Seat {
+export interface NodeInstance {
   readonly actor: ActorId;
   /** The fingerprint of the key generated with the node's data directory, as 32 hexadecimal digits. */
   readonly instance: string;
 }
 
-export function sameSeat(one: Seat, other: Seat): boolean {
+export function sameInstance(one: NodeInstance, other: NodeInstance): boolean {
   return one.actor === other.actor && one.instance === other.instance;
 }
 
 /** A cluster member and its address. */
-export interface Member extends Seat {
+export interface Member extends NodeInstance {
   /** The advertised HOST:PORT. */
   readonly address: string;
 }

@@ -3,8 +3,8 @@ import { checkRange, FlotillaError, invalidArgument, knownPermission, LIMITS, na
 import { type ChannelSecurity, channelSecurity, type Identity, NO_SECURITY, ROUTED_CHANNEL } from '../rpc/index.js';
 import { proto } from '../wire/index.js';
 import { checkOptions, checkText, checkTexts, wordOf } from './arguments.js';
-import { askInTurn, repeatable } from './connection/ask-in-turn.js';
-import type { ClientContext } from './connection/attempts.js';
+import { callWithRetry, idempotent } from './connection/call-with-retry.js';
+import type { ClientContext } from './connection/retry-state.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
 import { listPage, type PageOptions } from './list-page.js';
 import { optionsCheck } from './option-check.js';
@@ -156,7 +156,7 @@ export class Access {
     const rateLimits = rateLimitsOf(options);
     const request = { name, permissions: checked(permissions), rateLimits };
     const asking = { signal: options.signal, feature: featureOf(request) };
-    const answer = await askInTurn(this.context, ACCESS, 'createApiKey', request, asking);
+    const answer = await callWithRetry(this.context, ACCESS, 'createApiKey', request, asking);
     await requireGroupsKept(request, answer.apiKey, () => this.revokeKey(name));
     return { ...infoOf(answer.apiKey), secret: answer.secret };
   }
@@ -164,7 +164,7 @@ export class Access {
   /** Lists API keys in creation order, or a page of them by name. */
   async keys(options: PageOptions = {}): Promise<AccountInfo[]> {
     return await listPage(options, async (page, asking) => {
-      const { apiKeys } = await askInTurn(this.context, ACCESS, 'listApiKeys', page, asking);
+      const { apiKeys } = await callWithRetry(this.context, ACCESS, 'listApiKeys', page, asking);
       return apiKeys.map(infoOf);
     });
   }
@@ -173,7 +173,7 @@ export class Access {
   async key(name: string, options: CallOptions = {}): Promise<AccountInfo> {
     checkText(name, 'name');
     const call = { isRead: true, signal: signalOf(options) };
-    return infoOf((await askInTurn(this.context, ACCESS, 'getApiKey', { name }, call)).apiKey);
+    return infoOf((await callWithRetry(this.context, ACCESS, 'getApiKey', { name }, call)).apiKey);
   }
 
   /** Replaces an API key's secret and returns the new one. Rejects with NOT_FOUND for an unknown key. */
@@ -182,7 +182,7 @@ export class Access {
     const call = { signal: signalOf(options, checkRotation) };
     const { overlapMs = LIMITS.secretOverlapMs } = options;
     checkRange('overlapMs', overlapMs, 0, LIMITS.secretOverlapMsMax);
-    return (await askInTurn(this.context, ACCESS, 'rotateApiKey', { name, overlapMs }, call)).secret;
+    return (await callWithRetry(this.context, ACCESS, 'rotateApiKey', { name, overlapMs }, call)).secret;
   }
 
   /**
@@ -214,7 +214,7 @@ export class Access {
     const rateLimits = rateLimitsOf(options);
     const request = { name, password, permissions: checked(permissions), rateLimits };
     const asking = { signal: options.signal, feature: featureOf(request) };
-    const { user } = await askInTurn(this.context, ACCESS, 'createUser', request, asking);
+    const { user } = await callWithRetry(this.context, ACCESS, 'createUser', request, asking);
     await requireGroupsKept(request, user, () => this.deleteUser(name));
     return infoOf(user);
   }
@@ -222,7 +222,7 @@ export class Access {
   /** Lists users in creation order, or a page of them by name. */
   async users(options: PageOptions = {}): Promise<AccountInfo[]> {
     return await listPage(options, async (page, asking) => {
-      const { users } = await askInTurn(this.context, ACCESS, 'listUsers', page, asking);
+      const { users } = await callWithRetry(this.context, ACCESS, 'listUsers', page, asking);
       return users.map(infoOf);
     });
   }
@@ -231,14 +231,14 @@ export class Access {
   async user(name: string, options: CallOptions = {}): Promise<AccountInfo> {
     checkText(name, 'name');
     const call = { isRead: true, signal: signalOf(options) };
-    return infoOf((await askInTurn(this.context, ACCESS, 'getUser', { name }, call)).user);
+    return infoOf((await callWithRetry(this.context, ACCESS, 'getUser', { name }, call)).user);
   }
 
   /** Resets a user's password and invalidates their tokens. Rejects with NOT_FOUND for an unknown user. */
   async setPassword(name: string, password: string, options: CallOptions = {}): Promise<void> {
     checkText(name, 'name');
     checkText(password, 'password');
-    await askInTurn(this.context, ACCESS, 'setPassword', { name, password }, { signal: signalOf(options) });
+    await callWithRetry(this.context, ACCESS, 'setPassword', { name, password }, { signal: signalOf(options) });
   }
 
   /**
@@ -250,7 +250,7 @@ export class Access {
     checkText(newPassword, 'newPassword');
     checkChange(options);
     const request = { user: options.user ?? '', password, newPassword };
-    await askInTurn(this.context, ACCESS, 'changePassword', request, { signal: options.signal });
+    await callWithRetry(this.context, ACCESS, 'changePassword', request, { signal: options.signal });
   }
 
   /** Deletes a user, with the same effects as {@link revokeKey}. Rejects with NOT_FOUND for an unknown user. */
@@ -276,12 +276,12 @@ export class Access {
     const { user = '', password = '', permissions = [], lifetimeMs = 0 } = options;
     const request = { user, password, permissions: checked(permissions), lifetimeMs };
     // Not sent as a read, whose attempts time out quickly: a busy node can take seconds to verify a password.
-    const answer = await askInTurn(
+    const answer = await callWithRetry(
       this.context,
       ACCESS,
       'createToken',
       request,
-      repeatable({ signal: options.signal }),
+      idempotent({ signal: options.signal }),
     );
     await requireGroupsKept(request, answer);
     return { token: answer.token, expiresMs: answer.expiresMs };
@@ -358,6 +358,6 @@ async function removeAccount(
     signal,
     ...(pauseWebhooks && { feature: 'pausing the webhooks of an account', since: '0.3.0' as const }),
   };
-  const { webhooks, uncheckedStreams } = await askInTurn(context, ACCESS, method, { name, pauseWebhooks }, asking);
+  const { webhooks, uncheckedStreams } = await callWithRetry(context, ACCESS, method, { name, pauseWebhooks }, asking);
   return mode === undefined ? undefined : { webhooks, uncheckedStreams };
 }

@@ -9,8 +9,8 @@ import {
 import { checkStreamName } from '../event/index.js';
 import { encodePayload, invalidPayload, proto } from '../wire/index.js';
 import { checkOptions, checkText } from './arguments.js';
-import { askInTurn } from './connection/ask-in-turn.js';
-import type { ClientContext } from './connection/attempts.js';
+import { callWithRetry } from './connection/call-with-retry.js';
+import type { ClientContext } from './connection/retry-state.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
 import { listPage, type PageOptions } from './list-page.js';
 import { optionsCheck } from './option-check.js';
@@ -115,14 +115,14 @@ export async function createStream(
   checkNewStream(options, 'options', name);
   const { replicas, signal, ...settings } = options;
   const request = { stream: name, replicas: replicasOf(replicas), settings: settingsToProto(settings) };
-  const { stream } = await askInTurn(context, STREAM, 'createStream', request, { signal });
+  const { stream } = await callWithRetry(context, STREAM, 'createStream', request, { signal });
   if (stream === undefined) throw new FlotillaError('INTERNAL', "the node's response is missing the stream");
   return stream;
 }
 
 export function listStreams(context: ClientContext, options: PageOptions): Promise<StreamSummary[]> {
   return listPage(options, async (page, asking) => {
-    const { streams } = await askInTurn(context, STREAM, 'listStreams', page, asking);
+    const { streams } = await callWithRetry(context, STREAM, 'listStreams', page, asking);
     return streams;
   });
 }
@@ -130,7 +130,7 @@ export function listStreams(context: ClientContext, options: PageOptions): Promi
 export async function deleteStream(context: ClientContext, name: string, options: CallOptions): Promise<void> {
   checkText(name, 'name');
   checkStreamName(name, 'name');
-  await askInTurn(context, STREAM, 'deleteStream', { stream: name }, { signal: signalOf(options) });
+  await callWithRetry(context, STREAM, 'deleteStream', { stream: name }, { signal: signalOf(options) });
 }
 
 export function streamInfoFrom({ stream }: proto.GetStreamResponse): StreamInfo {
@@ -140,9 +140,9 @@ export function streamInfoFrom({ stream }: proto.GetStreamResponse): StreamInfo 
     name,
     incarnation,
     settings: {
-      maxEvents: boundFrom(settings?.maxEvents),
-      maxBytes: boundFrom(settings?.maxBytes),
-      maxAgeMs: boundFrom(settings?.maxAgeMs),
+      maxEvents: limitFrom(settings?.maxEvents),
+      maxBytes: limitFrom(settings?.maxBytes),
+      maxAgeMs: limitFrom(settings?.maxAgeMs),
       schemas: Object.fromEntries(
         (settings?.schemas ?? []).map(({ glob, schema }) => [glob, JSON.parse(schema) as EventSchema]),
       ),
@@ -163,10 +163,10 @@ export function replicasOf(replicas: number = LIMITS.streamReplicasDefault): num
 }
 
 /** The protocol value for no limit. A value of 0 leaves the setting unchanged. */
-const NO_BOUND = -1;
+const NO_LIMIT = -1;
 
-function boundFrom(value = NO_BOUND): number | null {
-  return value === NO_BOUND ? null : value;
+function limitFrom(value = NO_LIMIT): number | null {
+  return value === NO_LIMIT ? null : value;
 }
 
 /** Throws INVALID_ARGUMENT if a setting is invalid. */
@@ -180,7 +180,7 @@ function settingsToProto(changes: StreamChanges): proto.StreamSettings {
   checkOptions(schemas, {}, 'schemas');
   if (writer !== undefined && writer !== null) checkText(writer, 'writer');
   const of = (name: string, value: number | null | undefined): number => {
-    if (value === undefined || value === null) return value === null ? NO_BOUND : 0;
+    if (value === undefined || value === null) return value === null ? NO_LIMIT : 0;
     if (Number.isSafeInteger(value) && value >= 1) return value;
     throw invalidArgument(`${name}: ${value} is not a whole number from 1 to ${Number.MAX_SAFE_INTEGER}, or null`);
   };

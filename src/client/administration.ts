@@ -11,10 +11,10 @@ import {
   streamChangesToProto,
   streamInfoFrom,
 } from './admin.js';
-import { askInTurn } from './connection/ask-in-turn.js';
-import type { ClientContext } from './connection/attempts.js';
-import type { LearnedMembers } from './connection/learned-members.js';
-import { readInTurn } from './connection/read-in-turn.js';
+import { callWithRetry } from './connection/call-with-retry.js';
+import type { MemberDiscovery } from './connection/learned-members.js';
+import { resumableRead } from './connection/resumable-read.js';
+import type { ClientContext } from './connection/retry-state.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
 import { type DiagnoseOptions, diagnose } from './diagnostics.js';
 import type { PageOptions } from './list-page.js';
@@ -41,7 +41,7 @@ export abstract class Administration {
   /** @internal */
   protected abstract readonly context: ClientContext;
   /** @internal */
-  protected abstract readonly members: LearnedMembers;
+  protected abstract readonly members: MemberDiscovery;
 
   /**
    * Runs the health checks of `flotilla doctor` and returns the problems, failures first. Works without a quorum.
@@ -56,7 +56,7 @@ export abstract class Administration {
   /** Returns the status of each cluster member according to the responding node. */
   async status(options: CallOptions = {}): Promise<NodeStatus[]> {
     const asking = { isRead: true, signal: signalOf(options) };
-    const { nodes } = await askInTurn(this.context, CLUSTER, 'getStatus', { localOnly: false }, asking);
+    const { nodes } = await callWithRetry(this.context, CLUSTER, 'getStatus', { localOnly: false }, asking);
     this.members.learn(nodes);
     return nodes.map(nodeStatusFrom);
   }
@@ -126,7 +126,7 @@ export abstract class Administration {
   async stream(options: CallOptions = {}): Promise<StreamInfo> {
     const { stream } = this.context;
     return streamInfoFrom(
-      await askInTurn(this.context, STREAM, 'getStream', { stream }, { isRead: true, signal: signalOf(options) }),
+      await callWithRetry(this.context, STREAM, 'getStream', { stream }, { isRead: true, signal: signalOf(options) }),
     );
   }
 
@@ -138,12 +138,14 @@ export abstract class Administration {
    */
   async setStream(changes: StreamChanges, options: CallOptions = {}): Promise<StreamInfo> {
     const request = { stream: this.context.stream, settings: streamChangesToProto(changes) };
-    return streamInfoFrom(await askInTurn(this.context, STREAM, 'setStream', request, { signal: signalOf(options) }));
+    return streamInfoFrom(
+      await callWithRetry(this.context, STREAM, 'setStream', request, { signal: signalOf(options) }),
+    );
   }
 
   /** Reads the raw committed log, as used for backups. Fails like `read`. */
   readLog(options: LogOptions = {}): AsyncGenerator<LogPart, void, undefined> {
-    return readInTurn(this.context, () => new LogRead(this.context.stream, options));
+    return resumableRead(this.context, () => new LogRead(this.context.stream, options));
   }
 
   /** Reads the list of streams and the accounts for a backup. Requires `admin` for the whole cluster. */

@@ -10,7 +10,7 @@ export type Kind = 'string' | 'number' | 'boolean' | 'function' | 'object' | 'si
  */
 export function checkOptions(options: unknown, kinds: Readonly<Record<string, Kind>>, field = 'options'): void {
   if (typeof options !== 'object' || options === null) throw invalidArgument(`${field}: must be an object`);
-  if (options.constructor !== Object) refuseContainer(options, field);
+  if (options.constructor !== Object) rejectContainer(options, field);
   for (const name in kinds) {
     const kind = kinds[name];
     const value: unknown = Reflect.get(options, name);
@@ -21,7 +21,7 @@ export function checkOptions(options: unknown, kinds: Readonly<Record<string, Ki
 }
 
 /** The contents of these objects are not properties, so they would be mistaken for empty options. */
-function refuseContainer(options: object, field: string): void {
+function rejectContainer(options: object, field: string): void {
   if (options instanceof Promise) throw invalidArgument(`${field}: is a Promise; await it first`);
   if (Symbol.iterator in options) throw invalidArgument(`${field}: must be a plain object, not an array or collection`);
   if (isSignal(options)) warnOnce(`${field}: an AbortSignal is ignored here; pass { signal }`);

@@ -1,8 +1,8 @@
 import { FlotillaError } from '../base/index.js';
 import { checkChannelName } from '../event/index.js';
 import { proto } from '../wire/index.js';
-import { askInTurn } from './connection/ask-in-turn.js';
-import type { ClientContext } from './connection/attempts.js';
+import { callWithRetry } from './connection/call-with-retry.js';
+import type { ClientContext } from './connection/retry-state.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
 import { listPage, type PageOptions } from './list-page.js';
 import { optionsCheck } from './option-check.js';
@@ -48,18 +48,18 @@ export class Channel {
     // Creation is idempotent, so retry after an unknown outcome.
     const goesOn = ({ uncertain }: FlotillaError): boolean => uncertain;
     const asking = { goesOn, signal: signalOf(options) };
-    return infoOf(await askInTurn(this.context, CHANNEL, 'createChannel', request, asking));
+    return infoOf(await callWithRetry(this.context, CHANNEL, 'createChannel', request, asking));
   }
 
   /** Returns the channel's filter, or rejects with NOT_FOUND. */
   async info(options: CallOptions = {}): Promise<ChannelInfo> {
     const asking = { isRead: true, signal: signalOf(options) };
-    return infoOf(await askInTurn(this.context, CHANNEL, 'getChannel', this.named(), asking));
+    return infoOf(await callWithRetry(this.context, CHANNEL, 'getChannel', this.named(), asking));
   }
 
   /** Deletes the channel, or rejects with NOT_FOUND. Its open reads fail with NOT_FOUND. */
   async delete(options: CallOptions = {}): Promise<void> {
-    await askInTurn(this.context, CHANNEL, 'deleteChannel', this.named(), { signal: signalOf(options) });
+    await callWithRetry(this.context, CHANNEL, 'deleteChannel', this.named(), { signal: signalOf(options) });
   }
 
   private named(): { readonly stream: string; readonly name: string } {
@@ -69,7 +69,13 @@ export class Channel {
 
 export function channelsOf(context: ClientContext, options: PageOptions): Promise<ChannelInfo[]> {
   return listPage(options, async (page, asking) => {
-    const { channels } = await askInTurn(context, CHANNEL, 'listChannels', { stream: context.stream, ...page }, asking);
+    const { channels } = await callWithRetry(
+      context,
+      CHANNEL,
+      'listChannels',
+      { stream: context.stream, ...page },
+      asking,
+    );
     return channels.map((channel) => infoOf({ channel }));
   });
 }

@@ -4,9 +4,9 @@ import { ClusterPin, TokenSource } from '../rpc/index.js';
 import { type AccessOptions, securityOf } from './access.js';
 import { checkText } from './arguments.js';
 import { type DeprecatedClientOptions, deprecatedOptionsOf } from './compat/deprecated-options.js';
-import type { ClientContext } from './connection/attempts.js';
 import { Hosts } from './connection/hosts.js';
 import { IncarnationPin } from './connection/incarnation-pin.js';
+import type { ClientContext } from './connection/retry-state.js';
 import { optionsCheck } from './option-check.js';
 import { warnOnce } from './warnings.js';
 

@@ -8,11 +8,11 @@ import { discardSnapshots } from './aggregates/snapshots.js';
 import { checkOptions, checkText } from './arguments.js';
 import { Channel, type ChannelInfo, channelsOf } from './channel.js';
 import { type ClientOptions, contextForStream, contextOf } from './client-options.js';
-import { askInTurn } from './connection/ask-in-turn.js';
-import { type ClientContext, clientClosed } from './connection/attempts.js';
+import { callWithRetry } from './connection/call-with-retry.js';
 import { ConnectionPool } from './connection/connection-pool.js';
-import { LearnedMembers } from './connection/learned-members.js';
-import { readInTurn } from './connection/read-in-turn.js';
+import { MemberDiscovery } from './connection/learned-members.js';
+import { resumableRead } from './connection/resumable-read.js';
+import { type ClientContext, clientClosed } from './connection/retry-state.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
 import { ConsumerGroup } from './groups/consumer-group.js';
 import { type GroupInfo, infoOf } from './groups/group-info.js';
@@ -36,7 +36,7 @@ import type { ReadOptions } from './read/read-options.js';
 import { type Trace, type TraceOptions, traceEvent } from './read/trace.js';
 import { cancelScheduled, type ScheduledOptions, scheduledEvents } from './schedule.js';
 import type { EventDefinitions } from './typed/event-definitions.js';
-import { AS_IT_IS } from './typed/event-form.js';
+import { UNTYPED_FORM } from './typed/event-form.js';
 import type { EventSchemas } from './typed/event-types.js';
 import { TypedClient } from './typed/typed-client.js';
 import { Webhook, type WebhookInfo, webhooksOf } from './webhook.js';
@@ -65,7 +65,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
   private readonly producers = new Set<Producer>();
   private readonly closing = new AbortController();
   /** @internal */
-  protected readonly members: LearnedMembers;
+  protected readonly members: MemberDiscovery;
 
   constructor(options: ClientOptions = {}) {
     super();
@@ -82,7 +82,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
       pool,
       onConnected,
     });
-    this.members = new LearnedMembers(this.context);
+    this.members = new MemberDiscovery(this.context);
     this.access = new Access(this.context);
     this.publisher = new Publisher(this.context);
     this.producer = this.startProducer(ProducerIdentity.unnamed());
@@ -152,7 +152,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
 
   /** Returns a handle to a consumer group without contacting the cluster. See {@link ConsumerGroup.run}. */
   group(name: string, options: GroupOptions = {}): ConsumerGroup {
-    return new ConsumerGroup(this.context, name, options, AS_IT_IS);
+    return new ConsumerGroup(this.context, name, options, UNTYPED_FORM);
   }
 
   /**
@@ -166,7 +166,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
     evolve: Evolve<State, Event>,
     options?: AggregateOptions<State>,
   ): Aggregate<State, Event, EventInput> {
-    return new Aggregate(this, this.context, AS_IT_IS, { of, initial, evolve, options });
+    return new Aggregate(this, this.context, UNTYPED_FORM, { of, initial, evolve, options });
   }
 
   /**
@@ -185,7 +185,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
    * await client.projection('totals', { glob: '/orders/**' }).run((events) => addToTotals(events));
    */
   projection(name: string, options: ProjectionOptions = {}): Projection {
-    return new Projection(this.context, name, options, AS_IT_IS);
+    return new Projection(this.context, name, options, UNTYPED_FORM);
   }
 
   /** Lists the stream's projections by name. */
@@ -202,7 +202,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
   async groups(options: PageOptions = {}): Promise<GroupInfo[]> {
     return await listPage(options, async (page, asking) => {
       const request = { stream: this.context.stream, ...page };
-      const { groups } = await askInTurn(this.context, GROUP, 'listGroups', request, asking);
+      const { groups } = await callWithRetry(this.context, GROUP, 'listGroups', request, asking);
       return groups.map((group) => infoOf({ group }));
     });
   }
@@ -296,7 +296,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
   /** Lists the namespaces that match a glob in byte order, with event counts from the responding node. */
   async *namespaces(glob?: string, options: NamespacesOptions = {}): AsyncGenerator<NamespaceSummary, void, undefined> {
     const begin = (): NamespaceRead => new NamespaceRead(this.context.stream, glob, options);
-    for await (const namespaces of readInTurn(this.context, begin)) yield* namespaces;
+    for await (const namespaces of resumableRead(this.context, begin)) yield* namespaces;
   }
 
   /** Ends reads with CANCELLED, stops workers, waits for pending appends to complete or time out, and disconnects. */
@@ -320,6 +320,6 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
   }
 
   private batches(options: ReadOptions, stop?: AbortSignal): AsyncGenerator<Event[], void, undefined> {
-    return readInTurn(this.context, () => new EventRead(this.context, options), stop);
+    return resumableRead(this.context, () => new EventRead(this.context, options), stop);
   }
 }

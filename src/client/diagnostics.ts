@@ -1,8 +1,8 @@
 import { type Finding, FlotillaError, invalidArgument, shellCommand, toFlotillaError } from '../base/index.js';
 import { isUnknownMethod } from '../rpc/index.js';
 import { findingFromProto, proto } from '../wire/index.js';
-import { askInTurn, askOnce } from './connection/ask-in-turn.js';
-import type { ClientContext } from './connection/attempts.js';
+import { callNode, callWithRetry } from './connection/call-with-retry.js';
+import type { ClientContext } from './connection/retry-state.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
 import { optionsCheck } from './option-check.js';
 
@@ -22,7 +22,7 @@ export async function diagnose(context: ClientContext, options: DiagnoseOptions)
     throw invalidArgument(`stalledAfterMs: ${stalledAfterMs} is not a positive whole number`);
   const request = { stalledAfterMs: stalledAfterMs ?? 0 };
   // Not sent as a read, which would time out while the node is still waiting for an unresponsive peer.
-  const { findings, checkedNodes } = await askInTurn(
+  const { findings, checkedNodes } = await callWithRetry(
     context,
     proto.DiagnosticsServiceDefinition,
     'getDiagnostics',
@@ -46,7 +46,7 @@ async function probe(
   let reason: string;
   try {
     const request = { localOnly: true };
-    const { actorId } = await askOnce(context, address, proto.ClusterServiceDefinition, 'getStatus', request, call);
+    const { actorId } = await callNode(context, address, proto.ClusterServiceDefinition, 'getStatus', request, call);
     if (actorId === node) return [];
     reason = `node ${actorId} responds there`;
   } catch (error) {

@@ -1,5 +1,5 @@
 import { invalidArgument, pageOf } from '../base/index.js';
-import type { AskOptions } from './connection/ask-in-turn.js';
+import type { RetryCallOptions } from './connection/call-with-retry.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
 import { optionsCheck } from './option-check.js';
 
@@ -24,7 +24,7 @@ const checkPage = optionsCheck<PageOptions>({ limit: 'any', after: 'string', sig
 
 export async function listPage<Item extends { readonly name: string }>(
   options: PageOptions,
-  ask: (page: { readonly limit: number; readonly after: string }, asking: AskOptions) => Promise<Item[]>,
+  ask: (page: { readonly limit: number; readonly after: string }, asking: RetryCallOptions) => Promise<Item[]>,
 ): Promise<Item[]> {
   const signal = signalOf(options, checkPage);
   const { limit = 0, after = '' } = options;

@@ -1,7 +1,7 @@
 import { proto } from '../wire/index.js';
 import { checkActor, checkTexts } from './arguments.js';
-import { askInTurn } from './connection/ask-in-turn.js';
-import type { ClientContext } from './connection/attempts.js';
+import { callWithRetry } from './connection/call-with-retry.js';
+import type { ClientContext } from './connection/retry-state.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
 import { optionsCheck } from './option-check.js';
 
@@ -87,12 +87,13 @@ export async function formCluster(
 ): Promise<number[]> {
   checkTexts(without, 'without');
   const request = { withoutAddresses: [...without] };
-  return (await askInTurn(context, CLUSTER, 'formCluster', request, { signal: signalOf(options) })).voters;
+  return (await callWithRetry(context, CLUSTER, 'formCluster', request, { signal: signalOf(options) })).voters;
 }
 
 export async function removeMember(context: ClientContext, actor: number, options: CallOptions): Promise<number[]> {
   checkActor(actor, 'actor');
-  return (await askInTurn(context, CLUSTER, 'removeMember', { actorId: actor }, { signal: signalOf(options) })).voters;
+  return (await callWithRetry(context, CLUSTER, 'removeMember', { actorId: actor }, { signal: signalOf(options) }))
+    .voters;
 }
 
 export async function transferLeadership(
@@ -102,7 +103,7 @@ export async function transferLeadership(
 ): Promise<number | undefined> {
   checkActor(actor, 'actor', 0);
   const asked = { signal: signalOf(options) };
-  const { leaderActorId } = await askInTurn(context, CLUSTER, 'transferLeadership', { actorId: actor }, asked);
+  const { leaderActorId } = await callWithRetry(context, CLUSTER, 'transferLeadership', { actorId: actor }, asked);
   return leaderActorId === 0 ? undefined : leaderActorId;
 }
 
@@ -112,7 +113,7 @@ export async function drainMember(
   options: CallOptions,
 ): Promise<string[]> {
   checkActor(request.actorId, 'actor');
-  return (await askInTurn(context, CLUSTER, 'drainMember', request, { signal: signalOf(options) })).ledStreams;
+  return (await callWithRetry(context, CLUSTER, 'drainMember', request, { signal: signalOf(options) })).ledStreams;
 }
 
 const checkBalance = optionsCheck<BalanceOptions & CallOptions>({ dryRun: 'boolean', signal: 'signal' });
@@ -124,7 +125,7 @@ export async function balanceStreams(
   checkBalance(options);
   const { dryRun = false } = options;
   const asked = { isRead: dryRun, signal: options.signal };
-  const { moves } = await askInTurn(context, CLUSTER, 'balanceStreams', { dryRun }, asked);
+  const { moves } = await callWithRetry(context, CLUSTER, 'balanceStreams', { dryRun }, asked);
   return moves.map((move) => ({
     stream: move.stream,
     from: move.fromActorIds,

@@ -4,9 +4,9 @@ import { type ClientDuplex, RpcClient } from '../rpc/index.js';
 import { type LogRecord, proto } from '../wire/index.js';
 import { replicasOf } from './admin.js';
 import { checkOptions, checkText } from './arguments.js';
-import { Attempts, type ClientContext } from './connection/attempts.js';
 import { connected } from './connection/connected.js';
 import { KEEPALIVE } from './connection/connection-pool.js';
+import { type ClientContext, RetryState } from './connection/retry-state.js';
 import { type CallOptions, linkSignals } from './connection/signals.js';
 import { optionsCheck } from './option-check.js';
 
@@ -40,7 +40,7 @@ export async function restoreLog(
   const replicas = replicasOf(options.replicas);
   const { signal, release } = linkSignals([context.closing, options.signal]);
   try {
-    const attempts = new Attempts(context, { signal });
+    const attempts = new RetryState(context, { signal });
     for (;;) {
       const client = new RpcClient(proto.BackupServiceDefinition, attempts.address, {
         ...KEEPALIVE,
@@ -51,7 +51,7 @@ export async function restoreLog(
         await connected(client, call, attempts.overdueMs());
         attempts.contact();
         const start = { stream: name, replicas, checkpointBytes: copy.checkpoint.byteLength };
-        return await exchanged(call, send(call, start, copy));
+        return await awaitResponse(call, send(call, start, copy));
       } catch (error) {
         await attempts.failed(toFlotillaError(error));
       } finally {
@@ -92,7 +92,7 @@ function* messagesOf(records: readonly Pick<LogRecord, 'bytes'>[]): Generator<Ui
 }
 
 /** Waits for both directions of the call and returns the response. If the call fails, both report the same error. */
-async function exchanged(call: Call, sending: Promise<void>): Promise<proto.RestoreLogResponse> {
+async function awaitResponse(call: Call, sending: Promise<void>): Promise<proto.RestoreLogResponse> {
   let answer: proto.RestoreLogResponse | undefined;
   const receiving = call.receive((response) => {
     answer = response;

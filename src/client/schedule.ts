@@ -2,8 +2,8 @@ import { LIMITS } from '../base/index.js';
 import { parseEventId } from '../event/index.js';
 import { eventFromProto, proto } from '../wire/index.js';
 import { checkText } from './arguments.js';
-import { askInTurn } from './connection/ask-in-turn.js';
-import type { ClientContext } from './connection/attempts.js';
+import { callWithRetry } from './connection/call-with-retry.js';
+import type { ClientContext } from './connection/retry-state.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
 import { optionsCheck } from './option-check.js';
 import { countOf } from './read/bounds.js';
@@ -33,7 +33,7 @@ export async function* scheduledEvents(
   let after = '';
   do {
     const request = { stream: context.stream, globs, limit: Math.min(left, LIMITS.scheduleKeys), after };
-    const { events, next } = await askInTurn(context, SCHEDULE, 'listScheduled', request, asking);
+    const { events, next } = await callWithRetry(context, SCHEDULE, 'listScheduled', request, asking);
     for (const event of events) yield plainEvent(eventFromProto(event));
     left -= events.length;
     after = next;
@@ -44,5 +44,5 @@ export async function cancelScheduled(context: ClientContext, id: string, option
   checkText(id, 'id');
   parseEventId(id, 'id');
   const request = { stream: context.stream, id, incarnation: context.incarnation.first };
-  await askInTurn(context, SCHEDULE, 'cancelScheduled', request, { feature: FEATURE, signal: signalOf(options) });
+  await callWithRetry(context, SCHEDULE, 'cancelScheduled', request, { feature: FEATURE, signal: signalOf(options) });
 }

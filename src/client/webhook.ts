@@ -1,8 +1,8 @@
 import { FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
 import { proto } from '../wire/index.js';
 import { checkText, wordOf } from './arguments.js';
-import { askInTurn, repeatable } from './connection/ask-in-turn.js';
-import type { ClientContext } from './connection/attempts.js';
+import { callWithRetry, idempotent } from './connection/call-with-retry.js';
+import type { ClientContext } from './connection/retry-state.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
 import { type GroupInfo, infoOf as groupInfoOf } from './groups/group-info.js';
 import {
@@ -107,11 +107,11 @@ const SETTINGS = {
   uniqueIds: 'boolean',
   maxPerMinute: 'any',
 } as const;
-const OF_INFO = { echoed: [...PROGRESS_KEYS, 'pausedFor', 'headerNames', 'createdBy'] };
+const INFO_KEYS = { echoed: [...PROGRESS_KEYS, 'pausedFor', 'headerNames', 'createdBy'] };
 
-const checkChanges = optionsCheck<WebhookChanges>(SETTINGS, OF_INFO);
+const checkChanges = optionsCheck<WebhookChanges>(SETTINGS, INFO_KEYS);
 
-const checkNewWebhook = optionsCheck<WebhookOptions>({ ...SETTINGS, start: 'any', secret: 'any' }, OF_INFO);
+const checkNewWebhook = optionsCheck<WebhookOptions>({ ...SETTINGS, start: 'any', secret: 'any' }, INFO_KEYS);
 
 const checkSecretOptions = optionsCheck<SecretOptions>({ secret: 'string', overlapMs: 'any' });
 
@@ -143,37 +143,37 @@ export class Webhook {
     checkText(secret, 'secret');
     const request = { ...this.named(), settings, start: startOf(start, this.context.incarnation.first), secret };
     const asking = { signal: signalOf(call), feature: newFeatureOf(settings) };
-    const answer = await askInTurn(this.context, WEBHOOK, 'createWebhook', request, asking);
+    const answer = await callWithRetry(this.context, WEBHOOK, 'createWebhook', request, asking);
     return { ...infoOf(answer), secret: answer.secret };
   }
 
   /** Returns the webhook's settings and progress. */
   async info(options: CallOptions = {}): Promise<WebhookInfo> {
     const asking = { isRead: true, signal: signalOf(options) };
-    return infoOf(await askInTurn(this.context, WEBHOOK, 'getWebhook', this.named(), asking));
+    return infoOf(await callWithRetry(this.context, WEBHOOK, 'getWebhook', this.named(), asking));
   }
 
   /** Changes the given settings. */
   async set(changes: WebhookChanges, options: CallOptions = {}): Promise<WebhookInfo> {
     checkChanges(changes, 'changes', this.context.stream);
     const request = { ...this.named(), settings: settingsOf(changes) };
-    const asking = { ...repeatable(options), feature: newFeatureOf(request.settings) };
-    return infoOf(await askInTurn(this.context, WEBHOOK, 'setWebhook', request, asking));
+    const asking = { ...idempotent(options), feature: newFeatureOf(request.settings) };
+    return infoOf(await callWithRetry(this.context, WEBHOOK, 'setWebhook', request, asking));
   }
 
   /** Pauses delivery. Requests in flight are completed. */
   async pause(options: CallOptions = {}): Promise<WebhookInfo> {
-    return infoOf(await askInTurn(this.context, WEBHOOK, 'pauseWebhook', this.named(), repeatable(options)));
+    return infoOf(await callWithRetry(this.context, WEBHOOK, 'pauseWebhook', this.named(), idempotent(options)));
   }
 
   /** Resumes delivery with the pending event, whose attempt count is reset. */
   async resume(options: CallOptions = {}): Promise<WebhookInfo> {
-    return infoOf(await askInTurn(this.context, WEBHOOK, 'resumeWebhook', this.named(), repeatable(options)));
+    return infoOf(await callWithRetry(this.context, WEBHOOK, 'resumeWebhook', this.named(), idempotent(options)));
   }
 
   /** Deletes the webhook. */
   async delete(options: CallOptions = {}): Promise<void> {
-    await askInTurn(this.context, WEBHOOK, 'deleteWebhook', this.named(), { signal: signalOf(options) });
+    await callWithRetry(this.context, WEBHOOK, 'deleteWebhook', this.named(), { signal: signalOf(options) });
   }
 
   /** Replaces the signing secret and returns the new one, which cannot be retrieved later. */
@@ -181,13 +181,14 @@ export class Webhook {
     checkSecretOptions(options);
     const { secret = '', overlapMs = LIMITS.secretOverlapMs } = options;
     const request = { ...this.named(), secret, overlapMs: durationOf(overlapMs, 'overlapMs', Number.MAX_SAFE_INTEGER) };
-    return (await askInTurn(this.context, WEBHOOK, 'rotateWebhookSecret', request, { signal: signalOf(call) })).secret;
+    return (await callWithRetry(this.context, WEBHOOK, 'rotateWebhookSecret', request, { signal: signalOf(call) }))
+      .secret;
   }
 
   /** Sends one test event without storing or retrying it, even if the webhook is paused. */
   async test(options: CallOptions = {}): Promise<WebhookAttempt> {
     const asking = { signal: signalOf(options) };
-    const { attempt } = await askInTurn(this.context, WEBHOOK, 'testWebhook', this.named(), asking);
+    const { attempt } = await callWithRetry(this.context, WEBHOOK, 'testWebhook', this.named(), asking);
     if (attempt === undefined) throw incomplete();
     return attemptFrom(attempt);
   }
@@ -196,7 +197,7 @@ export class Webhook {
   async attempts(options: CallOptions & { readonly limit?: number } = {}): Promise<WebhookAttempt[]> {
     const asking = { isRead: true, signal: signalOf(options, checkAttemptsOptions) };
     const request = { ...this.named(), limit: countOf(Number(options.limit ?? 0), 'limit') };
-    const { attempts } = await askInTurn(this.context, WEBHOOK, 'listWebhookAttempts', request, asking);
+    const { attempts } = await callWithRetry(this.context, WEBHOOK, 'listWebhookAttempts', request, asking);
     return attempts.map(attemptFrom);
   }
 
@@ -207,7 +208,13 @@ export class Webhook {
 
 export function webhooksOf(context: ClientContext, options: PageOptions): Promise<WebhookInfo[]> {
   return listPage(options, async (page, asking) => {
-    const { webhooks } = await askInTurn(context, WEBHOOK, 'listWebhooks', { stream: context.stream, ...page }, asking);
+    const { webhooks } = await callWithRetry(
+      context,
+      WEBHOOK,
+      'listWebhooks',
+      { stream: context.stream, ...page },
+      asking,
+    );
     return webhooks.map((webhook) => infoOf({ webhook }));
   });
 }

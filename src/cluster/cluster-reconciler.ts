@@ -1,12 +1,12 @@
-import { type ActorId, LIMITS, type Member, type Seat, sameSeat } from '../base/index.js';
+import { type ActorId, LIMITS, type Member, type NodeInstance, sameInstance } from '../base/index.js';
 import {
+  availabilityOf,
   type ClusterCommand,
   type ClusterState,
   clusterCommand,
   type Founding,
   isDrained,
   type KeyPins,
-  standingOf,
   successorsOf,
   UNPINNED,
 } from '../machine/cluster/index.js';
@@ -17,7 +17,7 @@ import { CLUSTER_GROUP, type Cluster } from './cluster.js';
 import { LeaderLoop, type StepOutcome } from './reconciling-loop.js';
 
 /** The address and versions that a member's running process reports. */
-export interface Speaker extends Member {
+export interface MemberReport extends Member {
   readonly versions: VersionRange;
 }
 
@@ -27,11 +27,11 @@ export interface ClusterReconcilerOptions {
   readonly groups: () => readonly StreamGroup[];
   /** The content of the cluster's founding record. */
   readonly founding: Founding;
-  readonly self: Speaker;
+  readonly self: MemberReport;
   /** Whether every stream has removed a member. */
-  readonly isLetGo: (seat: Seat) => Promise<boolean>;
+  readonly isLetGo: (seat: NodeInstance) => Promise<boolean>;
   /** Returns the other members that are currently connected to this node. */
-  readonly others: () => readonly Speaker[];
+  readonly others: () => readonly MemberReport[];
   /** The keys that this node has pinned for migrated members. */
   readonly pins: () => KeyPins;
   readonly clock: Clock;
@@ -93,22 +93,22 @@ export class ClusterReconciler extends LeaderLoop {
 
   private get isLeaving(): boolean {
     const { cluster, self } = this.options;
-    return cluster.state.members.some((member) => sameSeat(member, self) && member.isLeaving);
+    return cluster.state.members.some((member) => sameInstance(member, self) && member.isLeaving);
   }
 
   /**
    * The members that could take over group 0. A leaving node must be removed by another leader, because it might never
    * learn that its own removal has committed.
    */
-  private get successors(): Seat[] {
+  private get successors(): NodeInstance[] {
     const { cluster, self, others } = this.options;
     const { state, group } = cluster;
     const candidates = this.isLeaving
-      ? standingOf(state.members).staying
+      ? availabilityOf(state.members).staying
       : successorsOf(state, CLUSTER_GROUP, self.actor);
     // Use the Raft configuration, not the cluster state, because a replacement node is not a voter yet.
     const seats = group.members.successorsAmong(candidates);
-    return seats.filter((seat) => others().some((other) => sameSeat(other, seat)));
+    return seats.filter((seat) => others().some((other) => sameInstance(other, seat)));
   }
 
   /** Returns false if there is no successor. Attempts rotate through them, in case one cannot hear this node. */
@@ -127,19 +127,19 @@ export function nextCommand(
   self: ActorId,
   state: ClusterState,
   configurations: readonly Membership[],
-  said: readonly Speaker[],
+  said: readonly MemberReport[],
 ): ClusterCommand | undefined {
   const { members, activeVersion } = state;
-  const speakers = said.filter((speaker) => members.some((member) => sameSeat(member, speaker)));
+  const speakers = said.filter((speaker) => members.some((member) => sameInstance(member, speaker)));
   const moved = speakers.find((speaker) =>
-    members.some((member) => sameSeat(member, speaker) && member.address !== speaker.address),
+    members.some((member) => sameInstance(member, speaker) && member.address !== speaker.address),
   );
   if (moved !== undefined) {
     const { actor, instance, address } = moved;
     return clusterCommand('member-address', self, { actor, instance, address });
   }
-  const isNamed = (seat: Seat): boolean =>
-    configurations.some((configuration) => configuration.members.some((each) => sameSeat(each, seat)));
+  const isNamed = (seat: NodeInstance): boolean =>
+    configurations.some((configuration) => configuration.members.some((each) => sameInstance(each, seat)));
   const gone = members.find((member) => member.isLeaving === true && !isNamed(member));
   if (gone !== undefined) return clusterCommand('member-left', self, { actor: gone.actor, instance: gone.instance });
   const version = commonVersion(members, speakers);
@@ -150,7 +150,7 @@ export function nextCommand(
  * Returns the highest version that all members support, including learners, which also receive every record. Returns 0
  * if any member is disconnected, because it may restart with a different version.
  */
-function commonVersion(members: readonly Member[], speakers: readonly Speaker[]): number {
+function commonVersion(members: readonly Member[], speakers: readonly MemberReport[]): number {
   const spoken = new Map(speakers.map(({ actor, versions }) => [actor, versions.highest]));
   return Math.min(...members.map(({ actor }) => spoken.get(actor) ?? 0));
 }

@@ -6,8 +6,8 @@ import {
   LIMITS,
   logIndex,
   type Member,
-  type Seat,
-  sameSeat,
+  type NodeInstance,
+  sameInstance,
   type Voucher,
 } from '../base/index.js';
 import {
@@ -26,7 +26,7 @@ import {
   type RestoredStream,
   type User,
 } from '../machine/cluster/index.js';
-import type { Clock, Group } from '../raft-group/index.js';
+import type { Clock, RaftGroup } from '../raft-group/index.js';
 
 /** The Raft group that holds the cluster state. Every member has a replica. */
 export const CLUSTER_GROUP = groupId(0);
@@ -40,7 +40,7 @@ const UNKNOWN_STATE = ClusterMachine.initial().state;
 
 export interface ClusterOptions {
   /** Must not be started yet. */
-  readonly group: Group<ClusterCommand, ClusterMachine>;
+  readonly group: RaftGroup<ClusterCommand, ClusterMachine>;
   readonly clock: Clock;
 }
 
@@ -51,7 +51,7 @@ interface Joining extends Balancing {
 
 /** One node's view of the cluster state in group 0 (members, versions and streams), and operations to change it. */
 export class Cluster {
-  readonly group: Group<ClusterCommand, ClusterMachine>;
+  readonly group: RaftGroup<ClusterCommand, ClusterMachine>;
   private readonly clock: Clock;
   private readonly listeners: ((state: ClusterState) => void)[] = [];
   private seen: ClusterState;
@@ -110,7 +110,7 @@ export class Cluster {
   }
 
   /** Returns the other members to which this node is not connected. */
-  unreachableBy(isLinked: (seat: Seat) => boolean): ActorId[] {
+  unreachableBy(isLinked: (seat: NodeInstance) => boolean): ActorId[] {
     const others = this.state.members.filter(({ actor }) => actor !== this.group.self);
     return others.filter((member) => !isLinked(member)).map(({ actor }) => actor);
   }
@@ -134,7 +134,7 @@ export class Cluster {
    * Removes a member. Leader only. Resolves when it is gone from the cluster state and all Raft configurations. Rejects
    * with INVALID_ARGUMENT if it is unknown or the last member, with OUTCOME_UNKNOWN on timeout, or like `execute`.
    */
-  async remove(seat: Seat, balancing: Balancing = {}): Promise<void> {
+  async remove(seat: NodeInstance, balancing: Balancing = {}): Promise<void> {
     await this.group.execute(clusterCommand('member-leaving', this.group.self, { ...seat, ...balancing }));
     const late = new AbortController();
     const timer = this.clock.after(LIMITS.memberChangeMs, () => late.abort());
@@ -215,8 +215,8 @@ export class Cluster {
     await this.group.execute(clusterCommand('user-deleted', this.group.self, { name }));
   }
 
-  private async hasLeft(seat: Seat, signal: AbortSignal): Promise<void> {
-    await this.until(() => !this.state.members.some((member) => sameSeat(member, seat)), signal);
+  private async hasLeft(seat: NodeInstance, signal: AbortSignal): Promise<void> {
+    await this.until(() => !this.state.members.some((member) => sameInstance(member, seat)), signal);
   }
 
   private async until(condition: () => boolean, signal: AbortSignal): Promise<void> {

@@ -1,15 +1,15 @@
-import { type GroupId, LIMITS, type Seat, type Term } from '../base/index.js';
+import { type GroupId, LIMITS, type NodeInstance, type Term } from '../base/index.js';
 import { isDrained, successorsOf } from '../machine/cluster/index.js';
 import type { StreamGroup } from '../stream/index.js';
 import type { Cluster } from './cluster.js';
 import { ReconcilingLoop, type ReconcilingLoopOptions, type StepOutcome } from './reconciling-loop.js';
 
 export interface LeaderReconcilerOptions extends ReconcilingLoopOptions {
-  readonly self: Seat;
+  readonly self: NodeInstance;
   readonly cluster: Pick<Cluster, 'state'>;
   /** Returns the Raft groups of this node's streams. */
   readonly groups: () => readonly StreamGroup[];
-  readonly isLinked: (seat: Seat) => boolean;
+  readonly isLinked: (seat: NodeInstance) => boolean;
 }
 
 /**
@@ -60,7 +60,7 @@ export class LeaderReconciler extends ReconcilingLoop {
   }
 
   /** Returns the preferred leader, if it can take over without stalling the stream. */
-  private successorOf(group: StreamGroup): Seat | undefined {
+  private successorOf(group: StreamGroup): NodeInstance | undefined {
     const { cluster, isLinked } = this.options;
     return group.members.successorsAmong(successorsOf(cluster.state, group.id, group.self)).find(isLinked);
   }

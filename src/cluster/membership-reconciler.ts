@@ -1,4 +1,4 @@
-import { type ActorId, type GroupId, LIMITS, type Seat, sameSeat } from '../base/index.js';
+import { type ActorId, type GroupId, LIMITS, type NodeInstance, sameInstance } from '../base/index.js';
 import { type ClusterState, isHeldBy, streamOf } from '../machine/cluster/index.js';
 import { changeConfiguration, isJoint, isMember, isQuorum } from '../raft/index.js';
 import type { Clock, Logger } from '../raft-group/index.js';
@@ -17,11 +17,11 @@ export interface MembershipReconcilerOptions {
     readonly group: Pick<StreamGroup, 'members' | 'confirmReadIndex'>;
   };
   /** Whether the link to this exact instance is open. */
-  readonly isLinked: (seat: Seat) => boolean;
+  readonly isLinked: (seat: NodeInstance) => boolean;
   /** Shared by all Raft groups of this node. */
-  readonly copying: Copying;
+  readonly copying: CopyLimiter;
   /** Whether the Raft groups that a node must leave before this one have removed it. Absent if there are none. */
-  readonly isLetGo?: (seat: Seat) => Promise<boolean>;
+  readonly isLetGo?: (seat: NodeInstance) => Promise<boolean>;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -38,7 +38,7 @@ interface Copy {
  * Limits how many streams this node copies to new replicas at a time. Copies to a stalled member do not count, and no
  * new ones to it are started.
  */
-export class Copying {
+export class CopyLimiter {
   private readonly admitted = new Set<Copy>();
 
   admits(copy: Copy): boolean {
@@ -79,7 +79,7 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
     if (changes.length === 0 || group.members.ids.replaced.length > 0) return 'done';
     const next = changes.find(
       (change) =>
-        (change.to !== 'removed' || letGo.some((seat) => sameSeat(seat, change.seat))) && this.isPossible(change),
+        (change.to !== 'removed' || letGo.some((seat) => sameInstance(seat, change.seat))) && this.isPossible(change),
     );
     if (next === undefined) return 'later';
     const { seat, to } = next;
@@ -133,7 +133,7 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
   }
 
   /** Returns the nodes to be removed that no other Raft group still needs in this one. */
-  private async seatsLetGo(): Promise<readonly Seat[]> {
+  private async seatsLetGo(): Promise<readonly NodeInstance[]> {
     const { isLetGo } = this.options;
     const seats = this.changes.filter(({ to }) => to === 'removed').map(({ seat }) => seat);
     if (isLetGo === undefined) return seats;
@@ -142,7 +142,7 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
   }
 
   /** The members on which the stream is placed. Empty for a Raft group that is on every member. */
-  private get places(): readonly Seat[] {
+  private get places(): readonly NodeInstance[] {
     const { group, cluster } = this.options;
     const { placement } = streamOf(cluster.state, group.id) ?? {};
     return placement === undefined
@@ -150,13 +150,13 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
       : cluster.state.members.filter(({ actor }) => placement.replicas.includes(actor));
   }
 
-  private get changes(): readonly SeatChange[] {
+  private get changes(): readonly ConfigurationChange[] {
     const { group, cluster } = this.options;
     return changesOf(group.membership, cluster.state, group.id);
   }
 
   /** Whether the change is allowed now. Majorities of both the old and new voters must be reachable to commit it. */
-  private isPossible({ seat, to }: SeatChange): boolean {
+  private isPossible({ seat, to }: ConfigurationChange): boolean {
     const { group, isLinked } = this.options;
     const { membership, self } = group;
     if (to === 'removed' ? !this.mayLeave(seat) : !this.mayJoin(seat)) return false;
@@ -169,18 +169,20 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
    * A node joins group 0 before any other Raft group and leaves it last, because the leader of any group needs the
    * cluster state.
    */
-  private mayJoin(seat: Seat): boolean {
+  private mayJoin(seat: NodeInstance): boolean {
     const { cluster, group } = this.options;
-    return group.id === CLUSTER_GROUP || cluster.group.members.committed.members.some((each) => sameSeat(each, seat));
+    return (
+      group.id === CLUSTER_GROUP || cluster.group.members.committed.members.some((each) => sameInstance(each, seat))
+    );
   }
 
-  private mayLeave(seat: Seat): boolean {
+  private mayLeave(seat: NodeInstance): boolean {
     const { group, cluster } = this.options;
     const { voters } = group.membership;
     // The last voter stays until another one has caught up.
     if (voters.every((actor) => actor === seat.actor)) return false;
     // A node that has been replaced never returns, so its removal waits for nothing.
-    const isThere = cluster.state.members.some((member) => sameSeat(member, seat));
+    const isThere = cluster.state.members.some((member) => sameInstance(member, seat));
     if (isThere && this.successorsOf(seat).some(({ actor }) => !voters.includes(actor))) return false;
     // Another leader must remove this node from group 0, since it might never learn that its removal committed.
     return group.id !== CLUSTER_GROUP || seat.actor !== group.self;
@@ -190,12 +192,12 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
    * Returns the members that must be voters before a node is removed. A Raft group that is on every member waits only
    * if it would otherwise lose fault tolerance, and only for members that can catch up.
    */
-  private successorsOf(leaving: Seat): readonly Seat[] {
+  private successorsOf(leaving: NodeInstance): readonly NodeInstance[] {
     const { group, cluster, isLinked } = this.options;
     const { places } = this;
     if (places.length > 0) return places;
     const { voters } = group.membership;
-    const isUp = (seat: Seat): boolean => seat.actor === group.self || isLinked(seat);
+    const isUp = (seat: NodeInstance): boolean => seat.actor === group.self || isLinked(seat);
     if (voters.length > FAULT_TOLERANT_VOTERS || !voters.includes(leaving.actor) || !isUp(leaving)) return [];
     return cluster.state.members.filter(
       (member) => member.isLeaving !== true && isUp(member) && !group.members.isStalled(member.actor),
@@ -204,8 +206,8 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
 }
 
 /** A node's new role in a Raft configuration. */
-export interface SeatChange {
-  readonly seat: Seat;
+export interface ConfigurationChange {
+  readonly seat: NodeInstance;
   readonly to: 'learner' | 'removed';
 }
 
@@ -213,7 +215,7 @@ export interface SeatChange {
  * Returns the changes that make a configuration match the cluster state, most urgent first: replaced nodes never
  * return, so their removal comes first. Changes are applied one at a time, and none during a joint configuration.
  */
-export function changesOf(membership: Membership, state: ClusterState, group: GroupId): SeatChange[] {
+export function changesOf(membership: Membership, state: ClusterState, group: GroupId): ConfigurationChange[] {
   const { clusterId, members } = state;
   // The state has no members until the founding record is applied.
   if (clusterId === '' || isJoint(membership)) return [];
@@ -224,9 +226,9 @@ export function changesOf(membership: Membership, state: ClusterState, group: Gr
     ({ actor, isLeaving }) => isLeaving !== true && (stream === undefined || isHeldBy(stream, actor)),
   );
   const removed = membership.members
-    .filter((seat) => !wanted.some((member) => sameSeat(member, seat)))
+    .filter((seat) => !wanted.some((member) => sameInstance(member, seat)))
     .map((seat) => ({ seat, to: 'removed' }) as const);
-  const isReplaced = ({ seat }: SeatChange): boolean => !members.some((member) => sameSeat(member, seat));
+  const isReplaced = ({ seat }: ConfigurationChange): boolean => !members.some((member) => sameInstance(member, seat));
   const hasCapacity = membership.learners.length < LIMITS.learners;
   const added = wanted
     .filter(({ actor }) => hasCapacity && !membership.members.some((seat) => seat.actor === actor))

@@ -1,7 +1,7 @@
-import { FlotillaError, type GroupId, type Seat, sameSeat } from '../base/index.js';
+import { FlotillaError, type GroupId, type NodeInstance, sameInstance } from '../base/index.js';
 import { type CatalogueEntry, type ClusterState, isHeldBy, streamOf } from '../machine/cluster/index.js';
 import { STREAM_KIND } from '../machine/stream/index.js';
-import type { GroupFolder } from '../raft-group/index.js';
+import type { GroupDirectory } from '../raft-group/index.js';
 import type { Membership } from '../wire/index.js';
 import type { Cluster } from './cluster.js';
 import { CLUSTER_GROUP } from './cluster.js';
@@ -12,8 +12,8 @@ export const NO_MEMBERS: Membership = { voters: [], outgoing: [], learners: [], 
 
 export interface ReplicaReconcilerOptions extends ReconcilingLoopOptions {
   readonly cluster: Pick<Cluster, 'state'> & { readonly group: Pick<Cluster['group'], 'confirmReadIndex'> };
-  readonly self: Seat;
-  readonly storage: GroupFolder;
+  readonly self: NodeInstance;
+  readonly storage: GroupDirectory;
   /** Starts a stored replica, unless it is already running. */
   readonly begin: (group: GroupId) => void;
   /** Stops a replica before it is deleted from disk. */
@@ -44,7 +44,7 @@ export class ReplicaReconciler extends ReconcilingLoop {
     const { cluster, storage, isLetGo, begin, onFatal } = this.options;
     try {
       const kept = [...storage.groups(), ...storage.retiredGroups(), ...(storage.quarantine?.notes.keys() ?? [])];
-      for (const group of leftOver(cluster.state, kept)) await this.remove(group);
+      for (const group of deletedGroups(cluster.state, kept)) await this.remove(group);
       for (const { group } of this.stored) if (!this.retiring.has(group)) begin(group);
       for (const group of this.unwanted) this.options.end(group);
       for (const group of this.retiring) await this.retire(group);
@@ -132,15 +132,15 @@ export class ReplicaReconciler extends ReconcilingLoop {
  * Returns the Raft groups of deleted streams. Groups that this node's catalogue does not know yet are excluded, because
  * their ids are at least `nextGroup`.
  */
-export function leftOver(state: ClusterState, stored: readonly GroupId[]): GroupId[] {
+export function deletedGroups(state: ClusterState, stored: readonly GroupId[]): GroupId[] {
   return stored.filter(
     (group) => group !== CLUSTER_GROUP && group < state.nextGroup && streamOf(state, group) === undefined,
   );
 }
 
 /** Returns the initial membership of a new replica. Replicas other than the founders learn it from the log. */
-function membershipFor(self: Seat, placement: CatalogueEntry['placement']): Membership {
+function membershipFor(self: NodeInstance, placement: CatalogueEntry['placement']): Membership {
   const { founders = [], later = [] } = placement ?? {};
-  if (later.includes(self.actor) || !founders.some((seat) => sameSeat(seat, self))) return NO_MEMBERS;
+  if (later.includes(self.actor) || !founders.some((seat) => sameInstance(seat, self))) return NO_MEMBERS;
   return { voters: founders.map(({ actor }) => actor), outgoing: [], learners: [], members: founders };
 }

@@ -1,15 +1,22 @@
-import { type ActorId, FlotillaError, type GroupId, type Member, type Seat, sameSeat } from '../base/index.js';
+import {
+  type ActorId,
+  FlotillaError,
+  type GroupId,
+  type Member,
+  type NodeInstance,
+  sameInstance,
+} from '../base/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
 import {
   type CatalogueEntry,
   CLUSTER_KIND,
   isHeldBy,
   type KeyPins,
-  mayName,
+  mayListMember,
   streamOf,
 } from '../machine/cluster/index.js';
 import { STREAM_KIND } from '../machine/stream/index.js';
-import { Deadlines, type GroupFolder, GroupHost, type GroupHostOptions, type Logger } from '../raft-group/index.js';
+import { Deadlines, type GroupDirectory, GroupHost, type GroupHostOptions, type Logger } from '../raft-group/index.js';
 import {
   DEFAULT_GROUP,
   type HostedStream,
@@ -19,15 +26,15 @@ import {
   StreamHost,
   type StreamStorage,
 } from '../stream/index.js';
-import { AwayReconciler } from './away-reconciler.js';
 import { CLUSTER_GROUP, Cluster } from './cluster.js';
-import { ClusterReconciler, type Speaker } from './cluster-reconciler.js';
+import { ClusterReconciler, type MemberReport } from './cluster-reconciler.js';
 import { LeaderReconciler } from './leader-reconciler.js';
-import { haveLetGo, isNamedIn } from './letting-go.js';
-import { Copying, MembershipReconciler } from './membership-reconciler.js';
+import { isListedIn, isRemovalCommitted } from './member-removal.js';
+import { CopyLimiter, MembershipReconciler } from './membership-reconciler.js';
 import { isTrueInTime, type ReconcilingLoop } from './reconciling-loop.js';
 import { RejoinReconciler } from './rejoin-reconciler.js';
 import { ReplicaReconciler } from './replica-reconciler.js';
+import { UnreachableMemberReconciler } from './unreachable-member-reconciler.js';
 
 /** The state machine kinds of a node's Raft groups, keyed by the name stored on disk. */
 export const MACHINES = { [CLUSTER_KIND.name]: CLUSTER_KIND, [STREAM_KIND.name]: STREAM_KIND };
@@ -45,9 +52,9 @@ export class ClusterReplicaLost extends FlotillaError {
 }
 
 export interface ReplicationOptions extends Omit<GroupHostOptions, 'self' | 'instance'> {
-  readonly self: Speaker;
+  readonly self: MemberReport;
   /** Stores group 0 and the Raft groups of streams. */
-  readonly storage: StreamStorage & GroupFolder;
+  readonly storage: StreamStorage & GroupDirectory;
   readonly transport: NodeTransport;
   /** Returns the options specific to one Raft group. */
   readonly hosted: (group: GroupId) => HostedStream;
@@ -59,12 +66,12 @@ export interface ReconcilingOptions {
   readonly founding: { readonly clusterId: string; readonly members: readonly Member[] };
   readonly links: {
     /** Whether the link to this exact instance is open. */
-    isLinkedWith(seat: Seat): boolean;
+    isLinkedWith(seat: NodeInstance): boolean;
     /** Returns the addresses and versions that the connected peers report. */
-    callers(): readonly Speaker[];
+    callers(): readonly MemberReport[];
     pins?(): KeyPins;
     /** Calls {@link Replication.hasLetGo} on another member. May be absent if every stream is on every node. */
-    hasLetGo?(actor: ActorId, seat: Seat, group?: GroupId): Promise<boolean>;
+    hasLetGo?(actor: ActorId, seat: NodeInstance, group?: GroupId): Promise<boolean>;
   };
   /** How long a member may be unreachable before its replicas are moved. If absent, they never are. */
   readonly replaceAfterMs?: number | undefined;
@@ -74,7 +81,7 @@ export interface ReconcilingOptions {
 /** The loops that reconcile a node's Raft groups with the cluster state, and that state with the members. */
 interface Reconcilers {
   readonly cluster: ClusterReconciler;
-  readonly away: AwayReconciler;
+  readonly away: UnreachableMemberReconciler;
   readonly replicas: ReplicaReconciler;
   readonly leaders: LeaderReconciler;
   readonly rejoin: RejoinReconciler;
@@ -178,7 +185,7 @@ export class Replication {
    * Whether this node has all of its assigned replicas, they are up to date, and none of them lists `seat`. If `only`
    * is set, checks only that Raft group.
    */
-  async hasLetGo(seat: Seat, only?: GroupId): Promise<boolean> {
+  async hasLetGo(seat: NodeInstance, only?: GroupId): Promise<boolean> {
     // Skip this for a single group, or two nodes that query each other could deadlock.
     if (only === undefined) await this.catchUp();
     const { cluster, streams } = this;
@@ -190,7 +197,7 @@ export class Replication {
     const asked = concerned.filter((entry) => isHeldBy(entry, self.actor));
     const groups = asked.flatMap((entry) => streams.get(entry.group)?.group ?? []);
     const isHere = groups.length === asked.length && (only === undefined || groups.length === 1);
-    return isHere && (await haveLetGo(groups, seat, clock));
+    return isHere && (await isRemovalCommitted(groups, seat, clock));
   }
 
   /** Whether a majority of the stream confirms a leader. May reject instead of returning false. */
@@ -206,8 +213,8 @@ export class Replication {
   }
 
   /** Returns the streams ever placed on a member, so that an unrelated stream without a majority cannot block it. */
-  private streamsNaming({ actor }: Seat): CatalogueEntry[] {
-    return this.cluster.state.streams.filter((entry) => mayName(entry, actor));
+  private streamsNaming({ actor }: NodeInstance): CatalogueEntry[] {
+    return this.cluster.state.streams.filter((entry) => mayListMember(entry, actor));
   }
 
   private takesPart(group: GroupId): boolean {
@@ -236,21 +243,21 @@ export class Replication {
    * Whether the streams have removed a node. A leaving node stays in group 0 until no stream needs it. A replaced node
    * never returns, so its successor must not wait for a stream that lost its majority along with it.
    */
-  private async isLetGo(seat: Seat, options: ReconcilingOptions): Promise<boolean> {
+  private async isLetGo(seat: NodeInstance, options: ReconcilingOptions): Promise<boolean> {
     const { clock } = this.options;
     const groups = this.streamsNaming(seat).flatMap(({ group }) => this.streams.get(group)?.group ?? []);
-    if (!this.cluster.state.members.some((member) => sameSeat(member, seat)))
-      return await haveLetGo(
+    if (!this.cluster.state.members.some((member) => sameInstance(member, seat)))
+      return await isRemovalCommitted(
         groups.filter(({ id }) => id === DEFAULT_GROUP),
         seat,
         clock,
       );
-    if (isNamedIn(groups, seat)) return false;
+    if (isListedIn(groups, seat)) return false;
     return (await this.isLetGoElsewhere(seat, options)) && (await this.hasLetGo(seat));
   }
 
   /** Checks the streams that have no replica on this node, by asking a member that has one. */
-  private async isLetGoElsewhere(seat: Seat, { links }: ReconcilingOptions): Promise<boolean> {
+  private async isLetGoElsewhere(seat: NodeInstance, { links }: ReconcilingOptions): Promise<boolean> {
     const { members } = this.cluster.state;
     const { self, clock } = this.options;
     const asked = new Set<ActorId>();
@@ -280,10 +287,10 @@ export class Replication {
     const { founding, links, replaceAfterMs, logger } = options;
     const { cluster, streams } = this;
     const { self, clock, storage, onFatal } = this.options;
-    const isLinked = (seat: Seat): boolean => links.isLinkedWith(seat);
-    const shared = { cluster, clock, logger, copying: new Copying(), isLinked };
+    const isLinked = (seat: NodeInstance): boolean => links.isLinkedWith(seat);
+    const shared = { cluster, clock, logger, copying: new CopyLimiter(), isLinked };
     const groups = (): StreamGroup[] => [...streams.all].map(({ group }) => group);
-    const isLetGo = (seat: Seat): Promise<boolean> => this.isLetGo(seat, options);
+    const isLetGo = (seat: NodeInstance): Promise<boolean> => this.isLetGo(seat, options);
     const founded = groups()
       .filter(({ id }) => id === DEFAULT_GROUP)
       .map(({ id, incarnation }) => ({ name: DEFAULT_STREAM, group: id, incarnation }));
@@ -297,7 +304,7 @@ export class Replication {
         pins: () => links.pins?.() ?? {},
         isLetGo,
       }),
-      away: new AwayReconciler({ ...shared, replaceAfterMs }),
+      away: new UnreachableMemberReconciler({ ...shared, replaceAfterMs }),
       replicas: new ReplicaReconciler({
         ...shared,
         self,

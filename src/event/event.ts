@@ -23,19 +23,19 @@ export function formatEventId(id: EventId): string {
 export function parseEventId(text: string, field: string): EventId {
   const short = SHORT_FORM.exec(text);
   if (short === null && !LONG_FORM.test(text)) {
-    throw refused(text, field, 'expected 25 digits or counter.actor, such as 12345.7');
+    throw invalidEventId(text, field, 'expected 25 digits or counter.actor, such as 12345.7');
   }
   const counterValue = Number(short?.[1] ?? text.slice(0, COUNTER_DIGITS));
   const actorValue = Number(short?.[2] ?? text.slice(COUNTER_DIGITS));
   // Above 2^53 Number() rounds, but never to a value within the limit.
   if (counterValue < 1 || counterValue > LIMITS.counterMax)
-    throw refused(text, field, 'its counter must be 1 to 2^53 - 1');
+    throw invalidEventId(text, field, 'its counter must be 1 to 2^53 - 1');
   if (actorValue < 1 || actorValue > LIMITS.actorIdMax)
-    throw refused(text, field, `its actor must be 1 to ${LIMITS.actorIdMax}`);
+    throw invalidEventId(text, field, `its actor must be 1 to ${LIMITS.actorIdMax}`);
   return { counter: counter(counterValue), actor: actorId(actorValue) };
 }
 
-function refused(text: string, field: string, why: string): FlotillaError {
+function invalidEventId(text: string, field: string, why: string): FlotillaError {
   return invalidArgument(`${field}: ${excerpt(text)} is not an event id: ${why}`);
 }
 

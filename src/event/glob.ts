@@ -115,7 +115,8 @@ function parseGlob(pattern: string, field: string): GlobToken[] {
       if (at >= characters.length) tokens.push({ kind: 'star' });
     } else if (character === '[') {
       const end = classEnd(characters, at);
-      if (end === undefined) throw refused(pattern, field, at, 'the character class is empty or has no closing "]"');
+      if (end === undefined)
+        throw invalidGlob(pattern, field, at, 'the character class is empty or has no closing "]"');
       tokens.push(parseClass(characters.slice(at + 1, end)));
       at = end;
     } else if (character === '*') tokens.push({ kind: 'star' });
@@ -138,13 +139,13 @@ function checkText(pattern: string, field: string): void {
 function checkRecursive(characters: readonly string[], at: number, pattern: string, field: string): void {
   const before = characters[at - 1];
   const after = characters[at + 2];
-  if (after === '*') throw refused(pattern, field, at, 'there are more than two stars in a row');
+  if (after === '*') throw invalidGlob(pattern, field, at, 'there are more than two stars in a row');
   if ((before !== undefined && before !== '/') || (after !== undefined && after !== '/')) {
-    throw refused(pattern, field, at, '"**" must be a whole component, between slashes');
+    throw invalidGlob(pattern, field, at, '"**" must be a whole component, between slashes');
   }
 }
 
-function refused(pattern: string, field: string, at: number, why: string): FlotillaError {
+function invalidGlob(pattern: string, field: string, at: number, why: string): FlotillaError {
   return invalidArgument(`${field}: the glob ${excerpt(pattern)} is invalid at character ${at + 1}: ${why}`);
 }
 

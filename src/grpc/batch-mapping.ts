@@ -67,7 +67,7 @@ export function numberedFromProto(
   }
 }
 
-export function answerToProto(answer: ProduceAnswer): proto.ProduceResponse {
+export function produceResponseToProto(answer: ProduceAnswer): proto.ProduceResponse {
   switch (answer.kind) {
     case 'receipt': {
       const { requestId, receipt } = answer;

@@ -1,9 +1,9 @@
 import { type ChannelSecurity, type Handlers, RpcClient } from '../rpc/index.js';
 import type { AskNode, ClusterUseCases, NodeRole } from '../service/index.js';
-import { proto, SPOKEN_VERSIONS } from '../wire/index.js';
+import { proto, SUPPORTED_VERSIONS } from '../wire/index.js';
 
 /** How long an unresponsive node may delay the cluster status. */
-const ASK_TIMEOUT_MS = 500;
+const STATUS_TIMEOUT_MS = 500;
 
 const ROLES: Readonly<Record<NodeRole, proto.NodeRole>> = {
   unknown: proto.NodeRole.UNSPECIFIED,
@@ -20,7 +20,7 @@ export function clusterHandlers(cluster: ClusterUseCases): Handlers<typeof proto
       const members = await cluster.members(caller);
       return {
         members: members.map(({ actor: actorId, address }) => ({ actorId, address })),
-        highestVersion: SPOKEN_VERSIONS.highest,
+        highestVersion: SUPPORTED_VERSIONS.highest,
         activeVersion: await cluster.activeVersion(caller),
       };
     },
@@ -54,8 +54,8 @@ export function clusterHandlers(cluster: ClusterUseCases): Handlers<typeof proto
 }
 
 /** Requests another node's status. Concurrent requests share a call, because each call opens a connection. */
-export function askNodeOver(security: ChannelSecurity | undefined): AskNode {
-  const ask = askingOver(security);
+export function remoteStatusOver(security: ChannelSecurity | undefined): AskNode {
+  const ask = fetchStatusOver(security);
   const inFlight = new Map<number, ReturnType<AskNode>>();
   return (member) => {
     const answer = inFlight.get(member.actor) ?? ask(member).finally(() => inFlight.delete(member.actor));
@@ -64,12 +64,12 @@ export function askNodeOver(security: ChannelSecurity | undefined): AskNode {
   };
 }
 
-const askingOver =
+const fetchStatusOver =
   (security: ChannelSecurity | undefined): AskNode =>
   async ({ actor, address }) => {
     const client = new RpcClient(proto.ClusterServiceDefinition, address, { security });
     try {
-      const { actorId, nodes } = await client.unary('getStatus', { localOnly: true }, { timeoutMs: ASK_TIMEOUT_MS });
+      const { actorId, nodes } = await client.unary('getStatus', { localOnly: true }, { timeoutMs: STATUS_TIMEOUT_MS });
       const [status] = nodes;
       if (status === undefined || actorId !== actor) return undefined;
       const [role = 'unknown'] = (Object.keys(ROLES) as NodeRole[]).filter((each) => ROLES[each] === status.role);

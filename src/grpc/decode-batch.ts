@@ -48,7 +48,7 @@ export function largeBatches(limits: WorkerLimits, run: (task: BatchTask) => Pro
     if (request === undefined) throw present(error, 'decoding returned neither a request nor an error');
     return { taken: error ?? taken, ...request };
   };
-  return { takes: carriesBatch, refused: refusedBatch, decode };
+  return { takes: carriesBatch, refused: rejectedBatch, decode };
 }
 
 export function runBatchTask(task: BatchTask): BatchResult {
@@ -87,7 +87,7 @@ export function decodeBatch({ path, schema, bytes, compression }: LargeRequest, 
     const taken = checkBatch(contentFromProto(request), limits.event);
     return { ...request, events: [], packed: undefined, taken };
   } catch (error) {
-    const told = error instanceof FlotillaError ? refusedBatch(path, plain, error) : undefined;
+    const told = error instanceof FlotillaError ? rejectedBatch(path, plain, error) : undefined;
     if (told === undefined) throw error;
     return told;
   }
@@ -97,7 +97,7 @@ export function decodeBatch({ path, schema, bytes, compression }: LargeRequest, 
  * Builds a placeholder for a rejected batch of a Produce stream. It keeps the request id, so other batches are
  * unaffected. Returns undefined for a malformed message, because the rest of the stream cannot be trusted either.
  */
-export function refusedBatch(path: string, bytes: Uint8Array, error: FlotillaError): AnyBatchRequest | undefined {
+export function rejectedBatch(path: string, bytes: Uint8Array, error: FlotillaError): AnyBatchRequest | undefined {
   if (path !== PRODUCE || isMalformed(error)) return undefined;
   const requestId = varintOf(bytes, REQUEST_ID).toString();
   return { requestId, stream: '', events: [], packed: undefined, producer: undefined, conditions: [], taken: error };

@@ -2,8 +2,8 @@ import { invalidArgument } from '../base/index.js';
 import { formatEventId } from '../event/index.js';
 import type { Handlers } from '../rpc/index.js';
 import type { Consistency, EventUseCases, ReadPart, ReadRequest, ReadSink } from '../service/index.js';
-import { EncodedMessage, eventToProto, type proto, receiptToProto, refuseSeconds } from '../wire/index.js';
-import { answerToProto, batchFromProto, contentFromProto, numberedFromProto } from './batch-mapping.js';
+import { EncodedMessage, eventToProto, type proto, receiptToProto, rejectSeconds } from '../wire/index.js';
+import { batchFromProto, contentFromProto, numberedFromProto, produceResponseToProto } from './batch-mapping.js';
 import type { ProduceHandler } from './multiplex/multiplex-produce-session.js';
 import type { ReadHandlers } from './multiplex/multiplex-session.js';
 
@@ -35,7 +35,7 @@ export function produceHandler(events: EventUseCases): ProduceHandler {
   return (stream, call) =>
     events.produce(call.caller, {
       receive: (onBatch) => stream.receive((request) => onBatch(numberedFromProto(request, call))),
-      answer: (answer) => stream.send(answerToProto(answer)),
+      answer: (answer) => stream.send(produceResponseToProto(answer)),
     });
 }
 
@@ -63,8 +63,8 @@ export function readFromProto(request: proto.ReadRequest): ReadRequest {
   if (consistency === undefined)
     throw invalidArgument(`consistency: ${request.consistency} is unknown; use 0, 1 (confirmed) or 2 (local)`);
   const { glob, filter, untilMs } = request;
-  refuseSeconds(request.sinceMs, 'since_ms');
-  refuseSeconds(untilMs, 'until_ms');
+  rejectSeconds(request.sinceMs, 'since_ms');
+  rejectSeconds(untilMs, 'until_ms');
   return {
     ...request,
     filter: { ...filter, globs: [...(glob === '' ? [] : [glob]), ...(filter?.globs ?? [])] },

@@ -12,10 +12,10 @@ import type {
 } from '../service/index.js';
 import { backlogOf } from '../service/index.js';
 import type { ParkedEvent } from '../stream/index.js';
-import { eventToProto, type proto, refuseSeconds } from '../wire/index.js';
+import { eventToProto, type proto, rejectSeconds } from '../wire/index.js';
 import { batchFromProto } from './batch-mapping.js';
 import { filterToProto } from './channel-handlers.js';
-import { deliveriesToProto, responseOf, settledToProto, settlementFromProto } from './member-mapping.js';
+import { deliveriesToProto, responseOf, settledToProto, settlementFromProto } from './consumer-mapping.js';
 
 /** Implements proto/flotilla/v1/group_service.proto. */
 export function groupHandlers(groups: GroupUseCases): Handlers<typeof proto.GroupServiceDefinition> {
@@ -60,7 +60,7 @@ export function groupHandlers(groups: GroupUseCases): Handlers<typeof proto.Grou
           // A handler that blocks its process cannot respond to pings, but its lease is still valid.
           if (answer.kind === 'joined') call.allowSilence?.(answer.group.settings.ackTimeoutMs);
           if (answer.kind === 'changed') call.allowSilence?.(answer.ackTimeoutMs);
-          return stream.send(answerToProto(answer, isPacked));
+          return stream.send(consumeResponseToProto(answer, isPacked));
         },
       });
     },
@@ -106,7 +106,7 @@ export function startFromProto(message: proto.GroupStart | undefined): GroupStar
     case 'afterId':
       return { after: parseEventId(start.value, 'start.after_id'), incarnation: message?.incarnation };
     case 'sinceMs':
-      refuseSeconds(start.value, 'start.since_ms');
+      rejectSeconds(start.value, 'start.since_ms');
       return { sinceMs: start.value };
     case 'end':
       return start.value ? 'end' : 'beginning';
@@ -158,7 +158,7 @@ function uncompressed(append: proto.AppendRequest): proto.AppendRequest {
   throw invalidArgument('packed.body: only Append and Produce accept a compressed batch');
 }
 
-function answerToProto(answer: MemberAnswer, isPacked: boolean): proto.ConsumeResponse {
+function consumeResponseToProto(answer: MemberAnswer, isPacked: boolean): proto.ConsumeResponse {
   if (answer.kind === 'settled') return settledToProto(answer);
   if (answer.kind === 'deliveries') return deliveriesToProto(answer.deliveries, isPacked);
   if (answer.kind === 'expired') return responseOf({ $case: 'expired', value: { deliveryIds: [...answer.ids] } });

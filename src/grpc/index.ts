@@ -16,7 +16,7 @@ import { scheduleHandlers } from './schedule-handlers.js';
 import { backupHandlers, namespaceHandlers, streamHandlers, traceHandlers } from './stream-handlers.js';
 import { webhookHandlers } from './webhook-handlers.js';
 
-export { askNodeOver } from './cluster-handlers.js';
+export { remoteStatusOver } from './cluster-handlers.js';
 export { largeBatches } from './decode-batch.js';
 export { remoteReportsOver } from './diagnostics-handlers.js';
 

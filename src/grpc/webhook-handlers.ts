@@ -42,17 +42,17 @@ export function webhookHandlers(webhooks: WebhookUseCases): Handlers<typeof prot
 function settingsFromProto(settings: proto.WebhookSettings | undefined): WebhookSettings {
   if (settings === undefined) return {};
   const { url, filter, order, format, timeoutMs, maxDeliveries, backoffMs, backoffMaxMs } = settings;
-  const ids = wordOf('ids', settings.ids, ['event', 'unique']);
+  const ids = enumFromProto('ids', settings.ids, ['event', 'unique']);
   return {
     url: url || undefined,
     filter,
-    order: wordOf('order', order, GROUP_ORDERS),
-    format: wordOf('format', format, WEBHOOK_FORMATS),
+    order: enumFromProto('order', order, GROUP_ORDERS),
+    format: enumFromProto('format', format, WEBHOOK_FORMATS),
     timeoutMs: timeoutMs || undefined,
     maxDeliveries: maxDeliveries || undefined,
     backoffMs: backoffMs || undefined,
     backoffMaxMs: backoffMaxMs || undefined,
-    onUndeliverable: wordOf('on_undeliverable', settings.onUndeliverable, UNDELIVERABLE),
+    onUndeliverable: enumFromProto('on_undeliverable', settings.onUndeliverable, UNDELIVERABLE),
     maxRedirects: settings.maxRedirects === 0 ? undefined : Math.max(0, settings.maxRedirects),
     maxPerMinute: settings.maxPerMinute === 0 ? undefined : Math.max(0, settings.maxPerMinute),
     headers: settings.headers && Object.fromEntries(settings.headers.values),
@@ -61,7 +61,7 @@ function settingsFromProto(settings: proto.WebhookSettings | undefined): Webhook
 }
 
 /** Maps an enum value to `words[value - 1]`. 0 means unspecified. */
-function wordOf<Word extends string>(field: string, value: number, words: readonly Word[]): Word | undefined {
+function enumFromProto<Word extends string>(field: string, value: number, words: readonly Word[]): Word | undefined {
   const word = words[value - 1];
   if (value === 0 || word !== undefined) return word;
   throw invalidArgument(`settings.${field}: ${value} is unknown; use 1 to ${words.length}`);

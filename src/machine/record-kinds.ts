@@ -89,7 +89,7 @@ export function recordKindOf(code: number): RecordKind | undefined {
 }
 
 /** Returns an UPGRADE_NEEDED error if the active version does not allow this kind yet. */
-export function refusalOfKind(
+export function rejectionOfKind(
   kind: RecordKind,
   activeVersion: number,
   { since }: Pick<RecordKindTraits, 'since'> = traitsOf(kind),

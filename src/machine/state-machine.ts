@@ -56,20 +56,20 @@ export type Decision =
 export interface Admission<C extends Command, M> {
   decide(command: C, machine: M): Decision;
   /** Called after the command is appended to the log. */
-  appended(command: C, place: CommandPlace): void;
+  appended(command: C, place: CommandPosition): void;
   /** Called after the records up to `index` are applied. */
   applied(index: LogIndex): void;
 }
 
 /** The position of a command in the leader's log. */
-export interface CommandPlace {
+export interface CommandPosition {
   readonly index: LogIndex;
   /** The counter of its first event, or of the next event if it has none. */
   readonly firstCounter: Counter;
 }
 
 /** The first event counter and the timestamp for the commands of a record. */
-export interface RecordPlace {
+export interface RecordPosition {
   readonly firstCounter: Counter;
   /** UTC milliseconds. */
   readonly timestampMs: number;
@@ -111,5 +111,5 @@ export interface MachineKind<C extends Command, M extends StateMachine> {
   /** Creates the admission control for a leader's new term. */
   admission(term: Term): Admission<C, M>;
   /** Writes the payload of a record. Only a shared kind can have more than one command. */
-  write(payload: Uint8Array, commands: readonly C[], place: RecordPlace): void;
+  write(payload: Uint8Array, commands: readonly C[], place: RecordPosition): void;
 }

@@ -2,12 +2,12 @@ import { join } from 'node:path';
 import {
   groupsPathOf,
   hardStatePath,
+  listQuarantineDirectories,
   type NodeIdentity,
   readKnownMembers,
-  setAsideFolders,
   writeIdentity,
 } from '../storage/directory/index.js';
-import { type Disk, readSlots, unlessDamaged } from '../storage/disk/index.js';
+import { type Disk, readSlots, unlessDataLoss } from '../storage/disk/index.js';
 import type { StoredHardState } from '../storage/log/index.js';
 import { DEFAULT_GROUP } from '../stream/index.js';
 
@@ -25,12 +25,12 @@ export async function undoFalseQuarantine(
   if (clusterId !== undefined || predecessor === undefined || predecessor.secret !== undefined) return undefined;
   // Release ad8c9e0 stored this exact text, so do not reword it.
   if (!predecessor.reason.endsWith('hard-state is damaged: neither of its two slots is valid')) return undefined;
-  const known = await unlessDamaged(readKnownMembers(disk, path));
+  const known = await unlessDataLoss(readKnownMembers(disk, path));
   if (known?.self.instance !== predecessor.instance) return undefined;
   const groupsPath = groupsPathOf(path);
   // After a crash, the data may already have been restored.
   const isBack = (await disk.list(groupsPath)).length > 0;
-  const source = isBack ? groupsPath : (await setAsideFolders(path)).at(-1)?.path;
+  const source = isBack ? groupsPath : (await listQuarantineDirectories(path)).at(-1)?.path;
   if (source === undefined || (await disk.list(source)).join() !== String(DEFAULT_GROUP)) return undefined;
   const hardState = await readSlots<StoredHardState>(disk, hardStatePath(join(source, String(DEFAULT_GROUP))));
   if (hardState?.newest === undefined) return undefined;

@@ -1,4 +1,4 @@
-import type { Member, Seat } from '../base/index.js';
+import type { Member, NodeInstance } from '../base/index.js';
 import type { Membership } from '../wire/index.js';
 
 /**
@@ -9,6 +9,6 @@ export function legacyMembersOf({ members }: Membership): Member[] {
   return members.filter(hasAddress).map(({ actor, instance, address }) => ({ actor, instance, address }));
 }
 
-function hasAddress(seat: Seat): seat is Member {
+function hasAddress(seat: NodeInstance): seat is Member {
   return 'address' in seat;
 }

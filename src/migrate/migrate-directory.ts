@@ -13,7 +13,7 @@ import {
   readIdentity,
   writeIdentity,
 } from '../storage/directory/index.js';
-import { guardFormatOf, unlessDamaged } from '../storage/disk/index.js';
+import { guardFormatOf, unlessDataLoss } from '../storage/disk/index.js';
 import { type Disk, type LevelStorage, nodeDisk, openStorage } from '../storage/index.js';
 import { withMirror } from '../storage/level/index.js';
 import { DEFAULT_GROUP, incarnationOf } from '../stream/index.js';
@@ -60,7 +60,7 @@ export function needsMigration({ secret, migration, clusterId, predecessor }: Pa
 /** Does nothing if the directory needs no migration, or has no readable identity of this actor. */
 export async function migrateDirectory(options: MigrationOptions): Promise<void> {
   const { path, actor, disk = nodeDisk, logger, beforeCommit } = options;
-  const stored = await unlessDamaged(readIdentity(path, disk));
+  const stored = await unlessDataLoss(readIdentity(path, disk));
   if (stored?.actor !== actor) return;
   const restored = await undoFalseQuarantine(disk, path, stored);
   if (restored !== undefined) logger?.info({ path }, 'migration: restored data that ad8c9e0 quarantined by mistake');
@@ -76,7 +76,7 @@ export async function migrateDirectory(options: MigrationOptions): Promise<void>
   const known = await KnownMembers.open(disk, path);
   if (found.migration === undefined) {
     logger?.info({ path }, 'migration: found data of release a8c31cb; verifying it');
-    const log = await rehearse({ path, disk, identity });
+    const log = await dryRun({ path, disk, identity });
     await beforeCommit?.(clusterOf(identity, known, log), log);
     identity = {
       ...identity,
@@ -106,7 +106,7 @@ function unjoinedIdentity({ actor, successorOf }: NodeIdentity & { successorOf?:
   return { ...identity, predecessor: { ...successorOf, secret: NodeKey.generate().secret } };
 }
 
-async function rehearse(folder: MemberFolder): Promise<RecoveredGroup> {
+async function dryRun(folder: MemberFolder): Promise<RecoveredGroup> {
   const mirror = { ...folder, path: join(folder.path, 'migration.tmp') };
   try {
     await folder.disk.remove(mirror.path);

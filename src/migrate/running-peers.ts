@@ -1,6 +1,6 @@
 import { FlotillaError, type Member } from '../base/index.js';
 import { VERSION_4 } from '../machine/index.js';
-import { meet, RpcDiscoveryClient } from '../peer/index.js';
+import { fetchIntroduction, RpcDiscoveryClient } from '../peer/index.js';
 
 export interface LegacyCluster {
   readonly clusterId: string;
@@ -18,7 +18,9 @@ export async function requireLegacyPeersStopped(cluster: LegacyCluster, peers: r
   const addresses = [...new Set([...others.map(({ address }) => address), ...peers])];
   // That release has no TLS.
   const client = new RpcDiscoveryClient(undefined);
-  const answers = await Promise.allSettled(addresses.map((address) => meet(client, address, self, clusterId)));
+  const answers = await Promise.allSettled(
+    addresses.map((address) => fetchIntroduction(client, address, self, clusterId)),
+  );
   client.keep(new Set());
   const running = answers
     .flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []))

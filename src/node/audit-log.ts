@@ -1,7 +1,7 @@
 import { LIMITS } from '../base/index.js';
 import { shorten } from '../event/index.js';
 import type { Logger } from '../raft-group/index.js';
-import type { OnAnswered } from '../rpc/server.js';
+import type { OnCallCompleted } from '../rpc/server.js';
 import type { StatusLog } from './status-log.js';
 
 /** Matches calls that change configuration, copy all data or manage access. */
@@ -16,7 +16,7 @@ const SUBJECTS = ['stream', 'name', 'user', 'actorId', 'id'];
 const SUBJECT_LENGTH = 100;
 
 /** The minimum time between log lines for identical failures. */
-const QUIET_MS = 60_000;
+const REPEAT_INTERVAL_MS = 60_000;
 
 /** Logs administrative calls and rejected callers, one line per call. Identical failures are logged once a minute. */
 export class AuditLog {
@@ -30,7 +30,7 @@ export class AuditLog {
     this.status = status;
   }
 
-  readonly answered: OnAnswered = (method, { caller, peer }, code, request) => {
+  readonly answered: OnCallCompleted = (method, { caller, peer }, code, request) => {
     const isRefusal = code === 'UNAUTHENTICATED' || code === 'PERMISSION_DENIED' || code === 'TOO_MANY_REQUESTS';
     if (!isRefusal && !ADMINISTRATIVE.test(method) && !DERIVED_CHANGE.test(method)) return;
     const { principal } = caller;
@@ -51,7 +51,7 @@ export class AuditLog {
   private isNews(kind: string): boolean {
     const nowMs = performance.now();
     const toldMs = this.told.get(kind);
-    if (toldMs !== undefined && nowMs - toldMs < QUIET_MS) return false;
+    if (toldMs !== undefined && nowMs - toldMs < REPEAT_INTERVAL_MS) return false;
     if (this.told.size >= LIMITS.rememberedRefusals) this.told.clear();
     this.told.set(kind, nowMs);
     return true;

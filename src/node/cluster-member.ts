@@ -1,29 +1,37 @@
 import { randomInt } from 'node:crypto';
-import { type ActorId, FlotillaError, type GroupId, LIMITS, type Member, present, type Seat } from '../base/index.js';
-import { CLUSTER_GROUP, Replication, SetAsideWatch } from '../cluster/index.js';
+import {
+  type ActorId,
+  FlotillaError,
+  type GroupId,
+  LIMITS,
+  type Member,
+  type NodeInstance,
+  present,
+} from '../base/index.js';
+import { CLUSTER_GROUP, QuarantineMonitor, Replication } from '../cluster/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
 import { type CatalogueEntry, type ClusterState, isHeldBy, streamOf } from '../machine/cluster/index.js';
 import { ClusterBootstrap } from '../migrate/index.js';
 import { type Formation, type Founded, PeerDiscovery, PeerLinks } from '../peer/index.js';
 import type { HostedGroup } from '../raft-group/index.js';
-import { StreamElsewhere } from '../service/index.js';
-import { processBudget, setAsideFolders } from '../storage/index.js';
-import { DEFAULT_GROUP, type HostedStream, inTurns, ReadTurns, type Stream } from '../stream/index.js';
+import { NoLocalReplicaError } from '../service/index.js';
+import { listQuarantineDirectories, processBudget } from '../storage/index.js';
+import { DEFAULT_GROUP, type HostedStream, runSliced, type Stream, TimeSlicer } from '../stream/index.js';
 import { AddressGuard, WebhookSender } from '../webhook/index.js';
 import { checkingPackedBody, NodeKey } from '../wire/index.js';
 import { type DivergedReplica, describeDivergence, divergedReplicas } from './diverged-replicas.js';
-import { instancesBefore, KnownCluster, storedState } from './known-cluster.js';
+import { KnownCluster, removedInstances, storedState } from './known-cluster.js';
 import type { NodeParts } from './node-parts.js';
 import {
+  collectMemberMetrics,
   countedEvents,
   countedTransport,
-  mirror,
+  logIgnoredRetention,
   observeGroup,
   observeStream,
-  tellIgnoredRetention,
 } from './observers.js';
 import { QuarantinedReplicas } from './quarantined-replicas.js';
-import type { SpokenVersions } from './spoken-versions.js';
+import type { SupportedVersions } from './supported-versions.js';
 import { VERSION } from './version.js';
 
 /** Called when this node becomes the leader of a stream, or of group 0 if `stream` is undefined. */
@@ -37,7 +45,7 @@ export interface ClusterMemberOptions
   readonly data: Pick<NodeParts, 'directory' | 'storage' | 'space'>;
   readonly self: Member;
   readonly founded: Founded;
-  readonly versions: SpokenVersions;
+  readonly versions: SupportedVersions;
   /** Keeps reporting the cluster's members to starting nodes. */
   readonly formation: Formation;
   readonly onFatal: (error: unknown) => void;
@@ -55,7 +63,7 @@ export class ClusterMember {
   private readonly known: KnownCluster;
   private readonly discovery: PeerDiscovery;
   private readonly bootstrap: ClusterBootstrap;
-  setAside: SetAsideWatch | undefined;
+  setAside: QuarantineMonitor | undefined;
   private farewell: NodeJS.Timeout | undefined;
   private readonly electionListeners: OnElected[] = [];
 
@@ -66,14 +74,14 @@ export class ClusterMember {
     const { clusterId } = founded;
     const { recovered } = storage.group(CLUSTER_GROUP);
     const stored = storedState(recovered);
-    const known = new KnownCluster(self, toldOf(options));
+    const known = new KnownCluster(self, initialMembers(options));
     known.follow(stored);
     versions.follow(stored.activeVersion);
     const logger = logging.logger('peer');
-    const removed = instancesBefore(storage.group(DEFAULT_GROUP).recovered);
+    const removed = removedInstances(storage.group(DEFAULT_GROUP).recovered);
     const bootstrap = new ClusterBootstrap({ directory, clusterId, removed, recovered, logger, onFatal });
     const confirmed = (): Promise<unknown> => replication.cluster.group.confirmReadIndex();
-    const checks = new ReadTurns(options.environment.clock);
+    const checks = new TimeSlicer(options.environment.clock);
     const links: PeerLinks = new PeerLinks({
       self,
       clusterId,
@@ -82,7 +90,7 @@ export class ClusterMember {
       boots,
       memory: directory.known,
       members: known.members,
-      former: [...instancesBefore(recovered), ...bootstrap.former],
+      former: [...removedInstances(recovered), ...bootstrap.former],
       membership: {
         versions: () => versions.range,
         vouchers: () => known.vouchers,
@@ -90,7 +98,7 @@ export class ClusterMember {
         migratedKeys: bootstrap.keys,
       },
       events: countedEvents(metrics, () => replication),
-      checkBody: (body) => inTurns(checks, checkingPackedBody(body, { eventDataBytes: config.eventDataBytes })),
+      checkBody: (body) => runSliced(checks, checkingPackedBody(body, { eventDataBytes: config.eventDataBytes })),
       // A peer's hello may report a different address from the one in the cluster state.
       onCaller: () => {
         replication.peerCalled();
@@ -103,7 +111,7 @@ export class ClusterMember {
       logger,
       security: options.channel,
     });
-    const replication = replicationOver(links, options, bootstrap, (...elected) => {
+    const replication = createReplication(links, options, bootstrap, (...elected) => {
       for (const listener of this.electionListeners) listener(...elected);
     });
     this.options = options;
@@ -243,23 +251,23 @@ export class ClusterMember {
   }
 
   /** Returns the error that makes the service forward a call to other members, trying connected ones first. */
-  elsewhere(entry: CatalogueEntry): StreamElsewhere {
+  elsewhere(entry: CatalogueEntry): NoLocalReplicaError {
     const isAway = (member: Member): number => (this.links.isLinkedWith(member) ? 0 : 1);
     const others = this.members.filter(({ actor }) => actor !== this.options.self.actor);
-    return new StreamElsewhere(
+    return new NoLocalReplicaError(
       entry,
       others.sort((a, b) => isAway(a) - isAway(b)),
     );
   }
 
   /** `hasLetGo` queries another member. See `Replication.hasLetGo`. */
-  start(hasLetGo: (actor: ActorId, seat: Seat, group?: GroupId) => Promise<boolean>): void {
+  start(hasLetGo: (actor: ActorId, seat: NodeInstance, group?: GroupId) => Promise<boolean>): void {
     const { logging, metrics, config, founded, self } = this.options;
     const { storage, space, directory } = this.options.data;
     const { replication, links, members, stream } = this;
     const logger = logging.logger('node');
-    mirror(this, space, metrics, config.measuredStreams);
-    tellIgnoredRetention(stream, config.retention, logger);
+    collectMemberMetrics(this, space, metrics, config.measuredStreams);
+    logIgnoredRetention(stream, config.retention, logger);
     for (const warning of this.ignoredPeers) logger.warn({}, warning);
     const seat = members.find(({ instance }) => instance === self.instance);
     if (seat !== undefined && seat.address !== self.address) {
@@ -275,7 +283,7 @@ export class ClusterMember {
     const peerLogger = logging.logger('peer');
     storage.heal(links);
     const peers = {
-      isLinkedWith: (other: Seat) => links.isLinkedWith(other),
+      isLinkedWith: (other: NodeInstance) => links.isLinkedWith(other),
       callers: () => links.callers(),
       pins: () => this.bootstrap.keys.pins,
       hasLetGo,
@@ -287,9 +295,9 @@ export class ClusterMember {
       logger: peerLogger,
     });
     this.discovery.start();
-    this.setAside = new SetAsideWatch({
+    this.setAside = new QuarantineMonitor({
       cluster: replication.cluster,
-      folders: () => setAsideFolders(directory.path, directory.disk),
+      folders: () => listQuarantineDirectories(directory.path, directory.disk),
       hasMajority: (entry) => replication.hasMajority(entry, peers),
       clock: this.options.environment.clock,
       logger: logging.logger('storage'),
@@ -328,14 +336,14 @@ export class ClusterMember {
 }
 
 /** The members known at the last shutdown or, failing that, from cluster formation. */
-function toldOf({ self, founded, data }: ClusterMemberOptions): ConstructorParameters<typeof KnownCluster>[1] {
+function initialMembers({ self, founded, data }: ClusterMemberOptions): ConstructorParameters<typeof KnownCluster>[1] {
   const { cluster: noted } = data.directory.known;
   const told = noted?.clusterId === founded.clusterId ? { ...noted, members: [self, ...noted.others] } : founded;
   return told.members.length === 0 ? { ...told, members: [self] } : told;
 }
 
 /** Creates this node's replication layer, which stays idle until it is started. */
-function replicationOver(
+function createReplication(
   links: PeerLinks,
   options: ClusterMemberOptions,
   { noOpPayload }: ClusterBootstrap,

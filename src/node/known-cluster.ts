@@ -1,4 +1,4 @@
-import type { Member, Seat, Voucher } from '../base/index.js';
+import type { Member, NodeInstance, Voucher } from '../base/index.js';
 import { ClusterMachine, type ClusterState } from '../machine/cluster/index.js';
 import { isAdmitted, type RecoveredGroup } from '../raft-group/index.js';
 import type { IndexedMembership } from '../wire/index.js';
@@ -37,7 +37,7 @@ export class KnownCluster {
     return all;
   }
 
-  private isAmong(members: readonly Seat[]): boolean {
+  private isAmong(members: readonly NodeInstance[]): boolean {
     return members.some(({ instance }) => instance === this.self.instance);
   }
 }
@@ -46,7 +46,7 @@ export class KnownCluster {
  * The instances that were removed as of the last configuration known to be committed. Those that a later configuration
  * removes are excluded: only a leader knows whether it is committed, and one of them may be that leader.
  */
-export function instancesBefore({ memberships, commitIndex }: RecoveredGroup): string[] {
+export function removedInstances({ memberships, commitIndex }: RecoveredGroup): string[] {
   const instancesOf = ({ membership }: IndexedMembership): string[] =>
     membership.members.map(({ instance }) => instance);
   const committed = memberships.filter(({ index }) => index <= commitIndex);

@@ -18,6 +18,6 @@ export interface NodeParts {
   readonly security: NodeSecurity | undefined;
   /** How the node connects to other nodes. Undefined means plain TCP. */
   readonly channel: ChannelSecurity | undefined;
-  /** The supported cluster versions. Default: `SPOKEN_VERSIONS`; tests simulate older nodes. */
+  /** The supported cluster versions. Default: `SUPPORTED_VERSIONS`; tests simulate older nodes. */
   readonly versions?: VersionRange;
 }

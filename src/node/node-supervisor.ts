@@ -13,7 +13,7 @@ import { HOST } from './environment.js';
 import { FlotillaNode } from './node.js';
 import type { NodeParts } from './node-parts.js';
 import { nodeSecurityOf } from './node-security.js';
-import { observeHealing } from './observers.js';
+import { observeRepairs } from './observers.js';
 import { quarantinePolicy } from './quarantined-replicas.js';
 import type { Volume } from './volume.js';
 import { Watchdog } from './watchdog.js';
@@ -66,7 +66,7 @@ interface NodeRun {
   node?: FlotillaNode;
 }
 
-type LastingParts = Omit<NodeParts, keyof NodeRun>;
+type SharedParts = Omit<NodeParts, keyof NodeRun>;
 
 /**
  * Runs a node and restarts it within the process when needed. If peers report that its disk was rolled back, it
@@ -74,7 +74,7 @@ type LastingParts = Omit<NodeParts, keyof NodeRun>;
  */
 export class NodeSupervisor {
   readonly stopped: Promise<{ readonly error?: unknown }>;
-  private readonly parts: LastingParts;
+  private readonly parts: SharedParts;
   private readonly volume: Volume;
   private settle: (outcome: { readonly error?: unknown }) => void = () => undefined;
   private run: NodeRun = {};
@@ -82,7 +82,7 @@ export class NodeSupervisor {
   private stopping = false;
   private aborting: Promise<void> | undefined;
 
-  private constructor(parts: LastingParts, volume: Volume) {
+  private constructor(parts: SharedParts, volume: Volume) {
     this.parts = parts;
     this.volume = volume;
     this.stopped = new Promise((resolve) => {
@@ -91,12 +91,12 @@ export class NodeSupervisor {
   }
 
   /** Resolves once the node listens. */
-  static async start(parts: Omit<LastingParts, 'directory' | 'security' | 'channel'>): Promise<NodeSupervisor> {
+  static async start(parts: Omit<SharedParts, 'directory' | 'security' | 'channel'>): Promise<NodeSupervisor> {
     const { config, logging, environment } = parts;
     const volume = await environment.openVolume(config, logging);
     const { directory } = volume;
     const { predecessor } = directory.identity;
-    if (predecessor !== undefined) logNewBeginning(logging, predecessor.reason, undefined);
+    if (predecessor !== undefined) logResync(logging, predecessor.reason, undefined);
     try {
       const security = nodeSecurityOf(config);
       const channel = environment.channel ?? security?.channel;
@@ -252,10 +252,10 @@ export class NodeSupervisor {
     const { error } = outcome;
     const isRolledBack = error instanceof FlotillaError && error.code === 'ROLLED_BACK';
     if (this.stopping || !(isRolledBack || error instanceof ClusterReplicaLost)) this.settle(outcome);
-    else this.beginning = this.beginAnew(error).catch((failure: unknown) => this.settle({ error: failure }));
+    else this.beginning = this.resync(error).catch((failure: unknown) => this.settle({ error: failure }));
   }
 
-  private async beginAnew(why: FlotillaError): Promise<void> {
+  private async resync(why: FlotillaError): Promise<void> {
     await this.abandon();
     if (why.code === 'ROLLED_BACK') await this.setAside(why);
     await this.begin();
@@ -267,12 +267,12 @@ export class NodeSupervisor {
   ): Promise<LevelStorage> {
     const { directory, metrics, logging, environment } = this.parts;
     const { disk, segmentBytes } = this.volume;
-    const observer = observeHealing(metrics, logging.logger('storage'));
+    const observer = observeRepairs(metrics, logging.logger('storage'));
     const options = { ...hooks, directory, clock: environment.clock, machines: MACHINES, disk, segmentBytes, observer };
     try {
       return await openStorage(options);
     } catch (error) {
-      if (!(error instanceof FlotillaError) || !barsVoting(error, directory)) throw error;
+      if (!(error instanceof FlotillaError) || !requiresResync(error, directory)) throw error;
       await this.setAside(error);
       return await openStorage(options);
     }
@@ -280,18 +280,18 @@ export class NodeSupervisor {
 
   private async setAside(why: FlotillaError): Promise<void> {
     const { directory, metrics, logging } = this.parts;
-    const aside = await directory.beginAnew(why);
+    const aside = await directory.resync(why);
     metrics.newBeginnings.inc();
-    logNewBeginning(logging, why.message, aside);
+    logResync(logging, why.message, aside);
   }
 }
 
 /** Whether the node must not vote, because it lost acknowledged data or its identity predates its membership. */
-function barsVoting({ code }: FlotillaError, { identity }: NodeDirectory): boolean {
+function requiresResync({ code }: FlotillaError, { identity }: NodeDirectory): boolean {
   return code === 'DATA_LOSS' || (code === 'FOREIGN_NODE' && identity.clusterId === undefined);
 }
 
-function logNewBeginning(logging: Logging, reason: string, aside: string | undefined): void {
+function logResync(logging: Logging, reason: string, aside: string | undefined): void {
   const fields = { reason, ...(aside === undefined ? {} : { setAside: aside }) };
   const message =
     "this node's data is unreliable; quarantining it and rejoining the cluster. " +

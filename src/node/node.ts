@@ -2,28 +2,28 @@ import { DESCRIPTOR_LIMIT_MIN, FlotillaError, LIMITS, type Member, unrestricted 
 import { CLUSTER_GROUP, ClusterReplicaLost } from '../cluster/index.js';
 import type { Readiness } from '../http/index.js';
 import { Formation } from '../peer/index.js';
-import { type ClusterView, handOver, type Service } from '../service/index.js';
+import { type ClusterView, type Service, transferAndWait } from '../service/index.js';
 import { processBudget } from '../storage/index.js';
 import type { Stream, StreamHost } from '../stream/index.js';
-import { NodeKey, SPOKEN_VERSIONS, vouch } from '../wire/index.js';
+import { NodeKey, SUPPORTED_VERSIONS, vouch } from '../wire/index.js';
+import { ApiServers, type NodeBackend } from './api-servers.js';
 import { mirrorBudgets } from './budget-metrics.js';
 import { ClusterMember, REMOVED } from './cluster-member.js';
 import { formatAddress } from './config/index.js';
-import { Doors, type Inside } from './doors.js';
 import { joinCluster } from './join-cluster.js';
 import { KnownAccounts } from './known-accounts.js';
 import { MemberReadiness } from './member-readiness.js';
 import type { NodeParts } from './node-parts.js';
-import { SpokenVersions } from './spoken-versions.js';
 import { StatusLog } from './status-log.js';
+import { SupportedVersions } from './supported-versions.js';
 import { VERSION } from './version.js';
-import { within } from './within.js';
+import { withTimeout } from './with-timeout.js';
 
 /** A node's lifecycle. It is a cluster member while `serving`. Once `removed`, it only reports its removal. */
 type Phase = 'forming' | 'serving' | 'removed' | 'leaving' | 'stopping' | 'ended';
 
 /** One run of a node, from binding its ports to closing its files. It forms or joins a cluster and serves in it. */
-export class FlotillaNode implements Inside {
+export class FlotillaNode implements NodeBackend {
   /** Resolves after {@link stop}, or with the error that stopped the node. */
   readonly stopped: Promise<{ readonly error?: unknown }>;
   readonly accounts = new KnownAccounts();
@@ -31,9 +31,9 @@ export class FlotillaNode implements Inside {
   member: ClusterMember | undefined;
   private readonly parts: NodeParts;
   private joining: Promise<void> | undefined;
-  private readonly versions: SpokenVersions;
+  private readonly versions: SupportedVersions;
   private readonly status: StatusLog | undefined;
-  private readonly doors: Doors;
+  private readonly doors: ApiServers;
   private readonly forming = new AbortController();
   private phase: Phase = 'forming';
   private self: Member;
@@ -54,12 +54,12 @@ export class FlotillaNode implements Inside {
     this.stopped = new Promise((resolve) => {
       this.settle = resolve;
     });
-    this.versions = new SpokenVersions(parts.versions ?? SPOKEN_VERSIONS, logging.logger('node'));
+    this.versions = new SupportedVersions(parts.versions ?? SUPPORTED_VERSIONS, logging.logger('node'));
     if (directory.identity.clusterId !== undefined) this.versions.follow(directory.requiredVersion);
     const { statusLog: stream } = config;
     this.status =
       stream === undefined ? undefined : new StatusLog({ stream, actor: config.actor, logger: logging.logger('node') });
-    this.doors = new Doors(parts, this, this.status);
+    this.doors = new ApiServers(parts, this, this.status);
     mirrorBudgets(parts.metrics, this.doors.budgets());
   }
 
@@ -69,7 +69,7 @@ export class FlotillaNode implements Inside {
   }
 
   /** The gRPC services for callers in this process. */
-  get local(): Doors['local'] {
+  get local(): ApiServers['local'] {
     return this.doors.local;
   }
 
@@ -142,12 +142,12 @@ export class FlotillaNode implements Inside {
     const endMs = performance.now() + electionTimeoutMs;
     for (const group of groups) group.leave();
     const streams = groups.filter(({ id }) => id !== CLUSTER_GROUP);
-    const handedOver = await Promise.all(streams.map((group) => handOver(group, electionTimeoutMs)));
+    const handedOver = await Promise.all(streams.map((group) => transferAndWait(group, electionTimeoutMs)));
     // Give producers time to switch to the new leaders, of which they were just notified.
-    if (handedOver.includes(true)) await within(LIMITS.changeOverMs, this.service.intake.settled());
+    if (handedOver.includes(true)) await withTimeout(LIMITS.changeOverMs, this.service.intake.settled());
     // Shutdown has an overall time limit. If the streams have used it up, group 0 gets only a short extension.
     const leftMs = Math.max(LIMITS.changeOverMs, Math.ceil(endMs - performance.now()));
-    if (this.member !== undefined) await handOver(this.member.replication.cluster.group, leftMs);
+    if (this.member !== undefined) await transferAndWait(this.member.replication.cluster.group, leftMs);
   }
 
   /**
@@ -207,7 +207,7 @@ export class FlotillaNode implements Inside {
 
   /** Formation writes to the directory, which is about to be unlocked. It may also be waiting for a silent peer. */
   private async finishJoining(): Promise<void> {
-    if (this.joining !== undefined) await within(LIMITS.closeMs, this.joining);
+    if (this.joining !== undefined) await withTimeout(LIMITS.closeMs, this.joining);
   }
 
   private end(outcome: { readonly error?: unknown }): void {

@@ -5,7 +5,7 @@ import { forwardedBatchOf, type StreamSettings, settingsAreEqual } from '../mach
 import type { PeerLinks } from '../peer/index.js';
 import type { GroupObserver, Logger } from '../raft-group/index.js';
 import { roleOf } from '../service/index.js';
-import type { HealingObserver, SpaceGuard } from '../storage/index.js';
+import type { RepairObserver, SpaceGuard } from '../storage/index.js';
 import {
   DEFAULT_GROUP,
   type NodeTransport,
@@ -125,7 +125,7 @@ interface Mirrored {
 }
 
 /** Updates the gauges from the cluster member's state on every scrape. */
-export function mirror(
+export function collectMemberMetrics(
   { replication, links, quarantined }: Mirrored,
   space: SpaceGuard,
   metrics: Metrics,
@@ -214,7 +214,7 @@ function mirrorStream(name: string, stream: Stream, metrics: Metrics): void {
 }
 
 /** Counts and logs the corruption that storage detects and repairs. */
-export function observeHealing(metrics: Metrics, logger: Logger): HealingObserver {
+export function observeRepairs(metrics: Metrics, logger: Logger): RepairObserver {
   return {
     damaged: (group, segment, damage) => {
       metrics.damageFound.inc();
@@ -244,7 +244,7 @@ export function observeHealing(metrics: Metrics, logger: Logger): HealingObserve
 }
 
 /** Logs a notice if the retention options differ from the current settings, since they only apply to a new stream. */
-export function tellIgnoredRetention({ state }: Stream, given: StreamSettings, logger: Logger): void {
+export function logIgnoredRetention({ state }: Stream, given: StreamSettings, logger: Logger): void {
   const { settings } = state;
   if (settings === undefined || Object.keys(given).length === 0 || settingsAreEqual(settings, given)) return;
   logger.info(

@@ -13,7 +13,7 @@ export interface StatusLogOptions {
   readonly logger: Logger;
 }
 
-interface Waiting extends StatusEvent {
+interface PendingEvent extends StatusEvent {
   /** The number of identical events merged into this one. */
   times: number;
 }
@@ -29,7 +29,7 @@ const TEXT_LENGTH = 256;
  */
 export class StatusLog {
   private readonly options: StatusLogOptions;
-  private waiting = new Map<string, Waiting>();
+  private waiting = new Map<string, PendingEvent>();
   private leftOut = 0;
   private writer: Writer | undefined;
   private isWriting = false;
@@ -79,7 +79,7 @@ export class StatusLog {
     this.writeSoon();
   }
 
-  private add(event: Waiting): void {
+  private add(event: PendingEvent): void {
     const { topic, type, data, times } = event;
     const host = String(data['address']).replace(/:\d+$/, '');
     const key = JSON.stringify([topic, type, { ...data, time: undefined, address: host }]);
@@ -129,7 +129,7 @@ export class StatusLog {
   }
 
   /** Requeues events ahead of newer ones. */
-  private putBack(waiting: Map<string, Waiting>, leftOut: number): void {
+  private putBack(waiting: Map<string, PendingEvent>, leftOut: number): void {
     const since = this.waiting;
     this.waiting = waiting;
     this.leftOut += leftOut;

@@ -5,9 +5,9 @@ import { isatty } from 'node:tty';
 import { promisify } from 'node:util';
 import { workerData } from 'node:worker_threads';
 import { messageOf } from '../base/index.js';
-import { Standstill, type ThreadActivity } from './standstill.js';
-import { DEBUGGED, GREETINGS, type WatchdogData } from './watchdog.js';
-import { within } from './within.js';
+import { StallDetector, type ThreadActivity } from './stall-detector.js';
+import { DEBUGGED, HEARTBEATS, type WatchdogData } from './watchdog.js';
+import { withTimeout } from './with-timeout.js';
 
 /** The time to wait for the main thread to pause, which it does at its next function call or loop iteration. */
 const STACK_WAIT_MS = 2_000;
@@ -18,7 +18,7 @@ const STACK_FRAMES = 32;
 const CLOCK_TICK_MS = 10;
 
 const data = workerData as WatchdogData;
-const standstill = new Standstill(data.tickMs);
+const stallDetector = new StallDetector(data.tickMs);
 
 /** The main thread's id equals the process id. */
 const MAIN_THREAD = `/proc/self/task/${process.pid}`;
@@ -35,7 +35,7 @@ const exitProcess = process.pid === 1 ? (await import('koffi')).load(null).func(
 const ticking = setInterval(() => {
   // A debugger can pause the process at any time, so do not count that as a hang.
   if (Atomics.load(data.shared, DEBUGGED) !== 0) return;
-  const stoodMs = standstill.tick(Atomics.load(data.shared, GREETINGS), activityOfMainThread);
+  const stoodMs = stallDetector.tick(Atomics.load(data.shared, HEARTBEATS), activityOfMainThread);
   if (stoodMs < data.timeoutMs) return;
   clearInterval(ticking);
   void end(stoodMs);
@@ -45,13 +45,13 @@ const ticking = setInterval(() => {
 async function end(stoodMs: number): Promise<void> {
   try {
     // Read the thread state first, because the inspector pauses the thread.
-    const thread = data.watchesMainThread ? whereaboutsOfMainThread() : undefined;
+    const thread = data.watchesMainThread ? mainThreadState() : undefined;
     const stack = data.watchesMainThread && process.features.inspector ? await stackOfMainThread() : undefined;
-    await within(REPORT_WAIT_MS, report(stoodMs, { stack, thread, rssBytes: process.memoryUsage.rss() }));
+    await withTimeout(REPORT_WAIT_MS, report(stoodMs, { stack, thread, rssBytes: process.memoryUsage.rss() }));
   } catch (error) {
-    await within(
+    await withTimeout(
       REPORT_WAIT_MS,
-      tell(2, `error: the watchdog could not determine where the main thread hangs: ${messageOf(error)}\n`),
+      writeTo(2, `error: the watchdog could not determine where the main thread hangs: ${messageOf(error)}\n`),
     );
   } finally {
     endProcess();
@@ -66,14 +66,14 @@ function endProcess(): void {
   setTimeout(() => process.kill(process.pid, 'SIGKILL'), process.platform === 'win32' ? 0 : REPORT_WAIT_MS);
 }
 
-interface Place {
+interface HangReport {
   /** Innermost frame first. Undefined if the thread is not in JavaScript that can be paused. */
   readonly stack: readonly string[] | undefined;
-  readonly thread: Whereabouts | undefined;
+  readonly thread: ThreadState | undefined;
   readonly rssBytes: number;
 }
 
-async function report(stoodMs: number, place: Place): Promise<void> {
+async function report(stoodMs: number, place: HangReport): Promise<void> {
   const { stack, thread = {} } = place;
   const seconds = Math.round(stoodMs / 100) / 10;
   const message = `the main thread has hung for ${seconds} s; the watchdog is terminating the node`;
@@ -82,17 +82,17 @@ async function report(stoodMs: number, place: Place): Promise<void> {
   const { actor, logDestination } = data;
   const time = new Date().toISOString();
   const line = `${JSON.stringify({ level: 'fatal', time, actor, module: 'node', ...place, msg: message })}\n`;
-  const words = [tell(2, lastWords)];
+  const words = [writeTo(2, lastWords)];
   if (logDestination?.kind === 'file') words.push(appendFile(logDestination.path, line));
   // Skip stdout on a terminal, which would show the report twice.
-  else if (logDestination?.kind === 'stdout' && !isatty(1)) words.push(tell(1, line));
+  else if (logDestination?.kind === 'stdout' && !isatty(1)) words.push(writeTo(1, line));
   else if (logDestination?.kind === 'descriptor')
-    words.push(tell(logDestination.descriptor, logDestination.readable ? lastWords : line));
+    words.push(writeTo(logDestination.descriptor, logDestination.readable ? lastWords : line));
   await Promise.allSettled(words);
 }
 
 /** Writes through the libuv thread pool, so that a stalled reader cannot block this thread. */
-async function tell(descriptor: number, text: string): Promise<void> {
+async function writeTo(descriptor: number, text: string): Promise<void> {
   await promisify(write)(descriptor, text);
 }
 
@@ -111,7 +111,7 @@ async function stackOfMainThread(): Promise<string[] | undefined> {
   });
   session.post('Debugger.enable');
   session.post('Debugger.pause');
-  const frames = await within(STACK_WAIT_MS, paused);
+  const frames = await withTimeout(STACK_WAIT_MS, paused);
   return frames
     ?.slice(0, STACK_FRAMES)
     .map(({ functionName, location: { scriptId, lineNumber, columnNumber = 0 } }) => {
@@ -130,13 +130,13 @@ function activityOfMainThread(): ThreadActivity | undefined {
   return { state, cpuMs: (Number(userTicks) + Number(systemTicks)) * CLOCK_TICK_MS };
 }
 
-interface Whereabouts extends Partial<ThreadActivity> {
+interface ThreadState extends Partial<ThreadActivity> {
   readonly kernelFunction: string | undefined;
   readonly systemCall: string | undefined;
 }
 
 /** Reads from /proc whether the main thread is running or waiting, and what it is waiting for. */
-function whereaboutsOfMainThread(): Whereabouts {
+function mainThreadState(): ThreadState {
   return { ...activityOfMainThread(), kernelFunction: contentOf('wchan'), systemCall: contentOf('syscall') };
 }
 

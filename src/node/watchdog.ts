@@ -4,12 +4,12 @@ import type { Logger } from '../raft-group/index.js';
 import type { LogDestination } from '../telemetry/index.js';
 
 /** The number of heartbeats within one watchdog timeout. */
-const GREETINGS_PER_TIMEOUT = 10;
+const HEARTBEATS_PER_TIMEOUT = 10;
 /** The maximum heartbeat interval, however long the timeout is. Each heartbeat wakes an idle process twice. */
-const GREETING_PERIOD_MS_MAX = 1_000;
+const HEARTBEAT_PERIOD_MS_MAX = 1_000;
 
 /** Indexes into the memory that both threads share. */
-export const GREETINGS = 0;
+export const HEARTBEATS = 0;
 export const DEBUGGED = 1;
 
 export interface WatchdogOptions {
@@ -46,11 +46,11 @@ export class Watchdog {
 
   static async start(options: WatchdogOptions, logger: Logger): Promise<Watchdog> {
     const shared = new Int32Array(new SharedArrayBuffer(2 * Int32Array.BYTES_PER_ELEMENT));
-    const tickMs = Math.min(GREETING_PERIOD_MS_MAX, options.timeoutMs / GREETINGS_PER_TIMEOUT);
+    const tickMs = Math.min(HEARTBEAT_PERIOD_MS_MAX, options.timeoutMs / HEARTBEATS_PER_TIMEOUT);
     // Node.js builds without an inspector lack this module.
     const inspector = process.features.inspector ? await import('node:inspector') : undefined;
     const greet = (): void => {
-      Atomics.add(shared, GREETINGS, 1);
+      Atomics.add(shared, HEARTBEATS, 1);
       Atomics.store(shared, DEBUGGED, inspector?.url() === undefined ? 0 : 1);
     };
     greet();

@@ -2,14 +2,14 @@ import { join, resolve } from 'node:path';
 import { FlotillaError, toFlotillaError } from '../base/index.js';
 import type { CatalogueCopy, FlotillaClient, StreamSummary } from '../client/index.js';
 import { isUnknownMethod } from '../rpc/index.js';
-import { unlessDamaged } from '../storage/disk/index.js';
+import { unlessDataLoss } from '../storage/disk/index.js';
 import { type BackupRun, backUp } from './backup.js';
 import { BackupFolder } from './backup-folder.js';
 import {
   type BackupList,
   clustersByFolder,
-  holdClusterBackup,
   listingOf,
+  lockClusterBackup,
   nameOfListed,
   readBackupList,
   writeBackupList,
@@ -76,10 +76,10 @@ export async function listForBackup(
 export async function* backUpAll(options: BackupAllOptions): AsyncGenerator<StreamBackup, void, undefined> {
   const { streams, catalogue } = options;
   const directory = resolve(options.directory);
-  const release = await holdClusterBackup(directory);
+  const release = await lockClusterBackup(directory);
   try {
     // This run replaces a corrupt list. The manifests still identify the cluster.
-    const previous = await unlessDamaged(readBackupList(directory));
+    const previous = await unlessDataLoss(readBackupList(directory));
     const backup = new ClusterBackup({ ...options, directory }, previous, await clustersByFolder(directory));
     const atOnce = catalogue?.confirmed === false ? UNCONFIRMED_STREAMS_AT_ONCE : 1;
     for (let at = 0, dueMs = 0; at < streams.length; at += atOnce) {

@@ -112,7 +112,7 @@ export class BackupFolder {
   async removeLeftovers(): Promise<void> {
     const named = new Set([this.current?.checkpoint.name, ...(this.current?.files ?? []).map(({ name }) => name)]);
     for (const name of await this.disk.list(this.path)) {
-      if (name !== LOCK && isOurs(name) && !named.has(name)) await this.disk.remove(join(this.path, name));
+      if (name !== LOCK && isBackupFileName(name) && !named.has(name)) await this.disk.remove(join(this.path, name));
     }
   }
 
@@ -213,10 +213,10 @@ function* envelopesOf(content: Uint8Array): Generator<Uint8Array, void, undefine
  * Creates the directory if necessary, and locks it until the returned function is called. Throws INVALID_ARGUMENT if it
  * is in use, or if it is neither empty nor a backup.
  */
-export async function holdBackupFolder(path: string): Promise<() => Promise<void>> {
+export async function lockBackupFolder(path: string): Promise<() => Promise<void>> {
   await makeDirectories(path);
   const names = await nodeDisk.list(path);
-  const foreign = names.includes(MANIFEST) ? undefined : names.find((name) => !isOurs(name));
+  const foreign = names.includes(MANIFEST) ? undefined : names.find((name) => !isBackupFileName(name));
   if (foreign !== undefined)
     throw new FlotillaError(
       'INVALID_ARGUMENT',
@@ -228,6 +228,6 @@ export async function holdBackupFolder(path: string): Promise<() => Promise<void
 }
 
 /** Whether an interrupted first backup could have left a file with this name. */
-function isOurs(name: string): boolean {
+function isBackupFileName(name: string): boolean {
   return name === LOCK || name === CHECKPOINT || name.startsWith(RECORDS_PREFIX) || name.endsWith('.tmp');
 }

@@ -8,7 +8,7 @@ import {
   NEWEST_GUARD_FORMAT,
   readCheckedFile,
   replaceCheckedFile,
-  unlessDamaged,
+  unlessDataLoss,
 } from '../storage/disk/index.js';
 import { nodeDisk } from '../storage/level/index.js';
 import type { CatalogueCopy, CopiedStream } from '../wire/index.js';
@@ -102,14 +102,14 @@ export function summaryOfList({ accounts, confirmed = true, missing = [] }: Back
 export async function clustersByFolder(directory: string): Promise<Map<string, string>> {
   const found = new Map<string, string>();
   for (const name of (await nodeDisk.list(directory)).filter((each) => STREAM_FOLDER.test(each))) {
-    const manifest = (await unlessDamaged(BackupFolder.open(join(directory, name))))?.manifest;
+    const manifest = (await unlessDataLoss(BackupFolder.open(join(directory, name))))?.manifest;
     if (manifest !== undefined) found.set(name, manifest.clusterId);
   }
   return found;
 }
 
 /** Creates the directory if necessary, and locks it until the returned function is called. */
-export async function holdClusterBackup(path: string): Promise<() => Promise<void>> {
+export async function lockClusterBackup(path: string): Promise<() => Promise<void>> {
   await makeDirectories(path);
   if ((await BackupFolder.open(path)).manifest !== undefined)
     throw invalidArgument(`${path} is a single-stream backup; use another directory to back up all streams`);

@@ -14,7 +14,7 @@ import {
   BackupFolder,
   type BackupManifest,
   CHECKPOINT,
-  holdBackupFolder,
+  lockBackupFolder,
   type RecordsFile,
   recordsFileName,
   sha256Of,
@@ -63,7 +63,7 @@ export interface BackupRun {
  */
 export async function backUp({ client, stream, directory, onProgress }: BackupOptions): Promise<BackupRun> {
   const path = resolve(directory);
-  const release = await holdBackupFolder(path);
+  const release = await lockBackupFolder(path);
   let manifest: BackupManifest | undefined;
   try {
     const folder = await BackupFolder.open(path);
@@ -97,7 +97,7 @@ export async function backUp({ client, stream, directory, onProgress }: BackupOp
     if (run === undefined) throw new FlotillaError('INTERNAL', 'the log transfer ended before any data arrived');
     return { backup: summaryOf(path, await run.writer.finish(run.start.confirmed)), addedRecords, addedBytes };
   } catch (error) {
-    throw error instanceof FlotillaError ? explained(error, path, manifest) : unwritable(error, path);
+    throw error instanceof FlotillaError ? withAdvice(error, path, manifest) : unwritable(error, path);
   } finally {
     await release();
   }
@@ -155,7 +155,7 @@ export function summaryOf(directory: string, manifest: BackupManifest): BackupSu
 }
 
 /** Adds advice for the operator to a rejection from the server. `manifest` is undefined during the first backup. */
-function explained(error: FlotillaError, path: string, manifest: BackupManifest | undefined): FlotillaError {
+function withAdvice(error: FlotillaError, path: string, manifest: BackupManifest | undefined): FlotillaError {
   if (error.code === 'POSITION_REMOVED' && manifest === undefined) {
     const message = `retention removed records while the first backup into ${path} copied them: run it again`;
     return new FlotillaError(error.code, `${message} (${error.message})`, { cause: error });

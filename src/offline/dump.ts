@@ -9,11 +9,11 @@ import { needsMigration } from '../migrate/index.js';
 import { isOnlyVoter } from '../raft/index.js';
 import { groupsPathOf, newIdentity, readCurrentIdentity, readIdentity } from '../storage/directory/index.js';
 import { rethrowEnvironmentFailure } from '../storage/disk/index.js';
-import { isThere, nodeDisk, withMirror } from '../storage/level/index.js';
+import { nodeDisk, pathExists, withMirror } from '../storage/level/index.js';
 import { JOURNAL_NAMES, quarantineNotePath, readJournal } from '../storage/log/index.js';
 import { DEFAULT_GROUP, type StreamLog } from '../stream/index.js';
 import { batchesOf, type EventJson, eventsOf, eventToJson, type LogRecord } from '../wire/index.js';
-import { type HeldNode, type StoppedNodeAddress, withHeldNode } from './held-node.js';
+import { type LockedNode, type StoppedNodeAddress, withLockedNode } from './locked-node.js';
 import { clusterStateIn, openFolder, recordsBetween } from './new-cluster-membership.js';
 
 /** The last event of a dump: its counter and, optionally, its actor id. */
@@ -75,7 +75,7 @@ export async function withStoppedStream<Result>(
   { stream = DEFAULT_STREAM, ...node }: StoppedNodeAddress & { readonly stream?: string | GroupId },
   action: (log: StreamLog, commitIndex: LogIndex) => Promise<Result>,
 ): Promise<Result> {
-  return await withHeldNode(node, async (held) => {
+  return await withLockedNode(node, async (held) => {
     const group = typeof stream === 'number' ? stream : await groupNamed(stream, held);
     return await withStoppedGroup(group, held, async (log) => {
       const { memberships, tail, commitIndex } = log.recovered;
@@ -89,14 +89,14 @@ export async function withStoppedStream<Result>(
 
 async function withStoppedGroup<Result>(
   group: GroupId,
-  { path, actor, scratchPath }: HeldNode,
+  { path, actor, scratchPath }: LockedNode,
   action: (log: StreamLog) => Promise<Result>,
 ): Promise<Result> {
   // The log may be intact even if the identity is corrupt.
   const found = await readCurrentIdentity(path).catch(rethrowEnvironmentFailure);
   const identity = { ...(found ?? newIdentity(actor)), clusterId: '' };
   const [groupsPath, mirrorPath] = [groupsPathOf(path), groupsPathOf(scratchPath)];
-  if (await isThere(quarantineNotePath(groupsPath, group)))
+  if (await pathExists(quarantineNotePath(groupsPath, group)))
     throw new FlotillaError(
       'DATA_LOSS',
       `group ${group} in ${groupsPath} is quarantined; read it with "flotilla salvage"`,
@@ -105,7 +105,7 @@ async function withStoppedGroup<Result>(
   await readJournal(nodeDisk, groupsPath, found);
   return await withMirror(join(groupsPath, String(group)), join(mirrorPath, String(group)), async () => {
     for (const name of JOURNAL_NAMES)
-      if (await isThere(join(groupsPath, name))) await copyFile(join(groupsPath, name), join(mirrorPath, name));
+      if (await pathExists(join(groupsPath, name))) await copyFile(join(groupsPath, name), join(mirrorPath, name));
     const storage = await openFolder({ path: scratchPath, identity, disk: nodeDisk });
     try {
       return await action(storage.group(group));
@@ -116,16 +116,16 @@ async function withStoppedGroup<Result>(
 }
 
 /** Returns the cluster state stored on a stopped node. Rejects if its log of group 0 is corrupt. */
-export async function heldClusterState(held: HeldNode): Promise<ClusterState> {
+export async function storedClusterState(held: LockedNode): Promise<ClusterState> {
   const identity = await readIdentity(held.path).catch(rethrowEnvironmentFailure);
   if (identity !== undefined && needsMigration(identity)) return ClusterMachine.initial().state;
   return await withStoppedGroup(CLUSTER_GROUP, held, clusterStateIn);
 }
 
 /** Looks up a stream's Raft group in the node's catalogue. Throws NOT_FOUND if the node has no replica of it. */
-async function groupNamed(stream: string, held: HeldNode): Promise<GroupId> {
+async function groupNamed(stream: string, held: LockedNode): Promise<GroupId> {
   if (stream === DEFAULT_STREAM) return DEFAULT_GROUP;
-  const entry = streamNamed(await heldClusterState(held), stream);
+  const entry = streamNamed(await storedClusterState(held), stream);
   if (entry !== undefined && isHeldBy(entry, held.actor)) return entry.group;
   throw new FlotillaError('NOT_FOUND', `stream: this node has no stream ${JSON.stringify(stream)}`);
 }

@@ -5,10 +5,17 @@ import { isOnlyVoter } from '../raft/index.js';
 import { groupsPathOf, readPlan } from '../storage/directory/index.js';
 import { DEFAULT_GROUP, incarnationOf } from '../stream/index.js';
 import type { Membership } from '../wire/index.js';
-import { withHeldNode } from './held-node.js';
+import { withLockedNode } from './locked-node.js';
 import { isMember, latestOf, type StoppedFolder } from './new-cluster-membership.js';
 import { type Inventory, type LostStream, takeInventory } from './rebuild/inventory.js';
-import { completePlan, memberFolder, type NodeOnDisk, rebuild, refused, withLockedMember } from './rebuild/plan.js';
+import {
+  completePlan,
+  memberFolder,
+  type NodeOnDisk,
+  rebuild,
+  unchangedError,
+  withLockedMember,
+} from './rebuild/plan.js';
 import { openReplicaFolder, withSources } from './salvage/replica-folder.js';
 import type { StreamLoss } from './salvage/stream-loss.js';
 
@@ -62,7 +69,7 @@ export interface SurvivorOptions extends NodeOnDisk {
  */
 export async function inspectSurvivor(options: SurvivorOptions): Promise<Survivor> {
   await memberFolder(options);
-  return await withHeldNode(options, async () => {
+  return await withLockedNode(options, async () => {
     const node = await memberFolder(options);
     if ((await readPlan(node.disk, node.path)) !== undefined) return survivorOf(node, undefined);
     return await withSources(node.path, { from: options.from, includesSiblings: true }, async (sources) =>
@@ -88,7 +95,7 @@ export async function recoverSurvivor(
     const begun = await readPlan(disk, path);
     if (begun !== undefined) {
       if (needsMigration(identity))
-        throw refused(`release a8c31cb began the recovery of ${path}: finish it with that release`);
+        throw unchangedError(`release a8c31cb began the recovery of ${path}: finish it with that release`);
       await completePlan(found, begun);
       return await verifyRecovered(options);
     }
@@ -119,10 +126,11 @@ function requireRecoverable(
   others: readonly Membership[],
 ): void {
   if (!own.every((membership) => isMember(membership, identity)))
-    throw refused(`${path} is not a cluster member according to its log; recover another surviving node`);
-  if (own.length + others.length === 0) throw refused(`${path} has no readable replica; add survivors with --from`);
+    throw unchangedError(`${path} is not a cluster member according to its log; recover another surviving node`);
+  if (own.length + others.length === 0)
+    throw unchangedError(`${path} has no readable replica; add survivors with --from`);
   if ([...own, ...others].every((each) => isOnlyVoter(each, identity.actor) && isMember(each, identity)))
-    throw refused(
+    throw unchangedError(
       `${path} does not need recovery because it can run without other members; ` +
         'run "flotilla repair" if it is corrupt, or start it normally',
     );

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import type { GroupId, LogIndex } from '../base/index.js';
-import { hardStatePath, olderCopyOf } from '../storage/directory/index.js';
+import { describeOutdated, hardStatePath } from '../storage/directory/index.js';
 import {
   type Disk,
   listIfPresent,
@@ -9,10 +9,10 @@ import {
   type SlotsOnDisk,
 } from '../storage/disk/index.js';
 import {
+  describeOutdatedMarker,
   isStagedLogCurrent,
   type Marker,
   markerPath,
-  olderMarkerOf,
   type StoredHardState,
   segmentsPath,
   stagedPath,
@@ -76,8 +76,8 @@ export async function viewGroup(disk: Disk, path: string, group: GroupId, stampe
   const hardState = viewSlots(hardStatePath(path), await readSlots<StoredHardState>(disk, hardStatePath(path)));
   const stored = contentOf(hardState.newest);
   const markerSlots = await readSlots<Marker>(disk, markerPath(path));
-  const marker = viewSlots(markerPath(path), markerSlots, stored && olderMarkerOf(markerSlots, stored));
-  const older = olderCopyOf(stored?.boot ?? Number.POSITIVE_INFINITY, stampedBoot);
+  const marker = viewSlots(markerPath(path), markerSlots, stored && describeOutdatedMarker(markerSlots, stored));
+  const older = describeOutdated(stored?.boot ?? Number.POSITIVE_INFINITY, stampedBoot);
   const beginIndex = contentOf(marker.newest)?.beginIndex;
   return { group, path, hardState, older, marker, segments: await viewSegments(disk, path, group, beginIndex) };
 }
@@ -112,7 +112,7 @@ async function viewSegments(
   group: GroupId,
   beginIndex: LogIndex | undefined,
 ): Promise<FoundSegment[] | undefined> {
-  const segments = await segmentsInForce(disk, path, group, beginIndex);
+  const segments = await currentSegmentsPath(disk, path, group, beginIndex);
   const names = await listIfPresent(disk, segments);
   if (names === undefined) return undefined;
   const found: FoundSegment[] = [];
@@ -120,7 +120,7 @@ async function viewSegments(
     const sequence = segmentSequenceOf(name);
     if (sequence === undefined) continue;
     const directory = join(segments, name);
-    const header = await look(readHeader(disk, directory, group, sequence));
+    const header = await tryRead(readHeader(disk, directory, group, sequence));
     const before = contentOf(header)?.before;
     const isFirst = before !== undefined && before.index === beginIndex;
     const hasCheckpoint =
@@ -131,9 +131,9 @@ async function viewSegments(
       sequence,
       directory,
       header,
-      footer: await look(readFooter(disk, directory)),
+      footer: await tryRead(readFooter(disk, directory)),
       checkpoint: hasCheckpoint
-        ? await look(readCheckpoint(disk, { directory, before }).then(() => true as const))
+        ? await tryRead(readCheckpoint(disk, { directory, before }).then(() => true as const))
         : { kind: 'missing' },
       isFirst,
       isEmpty: await disk.databaseIsEmpty(databasePath(directory)),
@@ -143,7 +143,7 @@ async function viewSegments(
 }
 
 /** A crash during a snapshot installation leaves two logs. The marker determines which one the next startup uses. */
-async function segmentsInForce(
+async function currentSegmentsPath(
   disk: Disk,
   path: string,
   group: GroupId,
@@ -152,10 +152,10 @@ async function segmentsInForce(
   const current = segmentsPath(path);
   const staged = stagedPath(current);
   if (beginIndex === undefined || !(await disk.list(path)).includes('segments-staged')) return current;
-  return contentOf(await look(isStagedLogCurrent(current, group, beginIndex, disk))) ? staged : current;
+  return contentOf(await tryRead(isStagedLogCurrent(current, group, beginIndex, disk))) ? staged : current;
 }
 
-async function look<Content>(reading: Promise<Content | undefined>): Promise<Found<Content>> {
+async function tryRead<Content>(reading: Promise<Content | undefined>): Promise<Found<Content>> {
   try {
     const content = await reading;
     return content === undefined ? { kind: 'missing' } : { kind: 'sound', content };

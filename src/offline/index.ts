@@ -25,8 +25,8 @@ export {
   type SurvivingStream,
   type Survivor,
 } from './force-new-cluster.js';
-export type { StoppedNodeAddress } from './held-node.js';
 export { type InspectedGroup, type InspectedNode, type InspectedSegment, inspectNode } from './inspect-node.js';
+export type { StoppedNodeAddress } from './locked-node.js';
 export { type Repair, type RepairOptions, repairNode } from './repair-node.js';
 export { type Restored, type RestoredLog, restoreFrom } from './restore.js';
 export { restoreInto } from './restore-into.js';

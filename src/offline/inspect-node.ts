@@ -20,15 +20,15 @@ import {
   type Predecessor,
   readIdentity,
 } from '../storage/directory/index.js';
-import { listIfPresent, rethrowEnvironmentFailure, unlessDamaged } from '../storage/disk/index.js';
+import { listIfPresent, rethrowEnvironmentFailure, unlessDataLoss } from '../storage/disk/index.js';
 import { nodeDisk } from '../storage/level/index.js';
 import { hardStateOf, type Marker, readJournal } from '../storage/log/index.js';
 import { DEFAULT_GROUP } from '../stream/index.js';
 import type { LogTail, Membership } from '../wire/index.js';
 import { type InspectedMembership, withClusterFields } from './compat/deprecated-fields.js';
-import { heldClusterState } from './dump.js';
+import { storedClusterState } from './dump.js';
 import { contentOf, type Found, type FoundSegment, viewGroup } from './group-view.js';
-import { type StoppedNodeAddress, withHeldNode } from './held-node.js';
+import { type StoppedNodeAddress, withLockedNode } from './locked-node.js';
 import { SegmentScan } from './segment-scan.js';
 
 /** A summary of a stopped node's directory, based on its metadata files and open segments. */
@@ -88,14 +88,14 @@ export interface InspectedCheckpoint {
  * const { groups } = await inspectNode({ dataDir: './data', actor: 1 });
  */
 export async function inspectNode(node: StoppedNodeAddress): Promise<InspectedNode> {
-  return await withHeldNode(node, async (held) => {
+  return await withLockedNode(node, async (held) => {
     const { path, actor, scratchPath } = held;
     // If the catalogue is corrupt, the Raft groups are shown by id only.
-    const cluster = await heldClusterState(held).catch(rethrowEnvironmentFailure);
+    const cluster = await storedClusterState(held).catch(rethrowEnvironmentFailure);
     const streams = cluster?.streams ?? [];
     const names = (await listIfPresent(nodeDisk, groupsPathOf(path))) ?? [];
     // Reporting a corrupt journal is left to `verifyNode`.
-    const journaled = await unlessDamaged(readJournal(nodeDisk, groupsPathOf(path)));
+    const journaled = await unlessDataLoss(readJournal(nodeDisk, groupsPathOf(path)));
     const groups: InspectedGroup[] = [];
     for (const group of groupIdsAmong(names)) {
       const found = await inspectGroup(join(groupsPathOf(path), String(group)), group, scratchPath, cluster);

@@ -5,8 +5,8 @@ import {
   LIMITS,
   type LogIndex,
   logIndex,
-  type Seat,
-  sameSeat,
+  type NodeInstance,
+  sameInstance,
   type Term,
   term,
 } from '../base/index.js';
@@ -14,7 +14,7 @@ import { CLUSTER_GROUP, MACHINES } from '../cluster/index.js';
 import { ClusterMachine, type ClusterState, encodeContent, type Founding } from '../machine/cluster/index.js';
 import type { RecordKind } from '../machine/index.js';
 import { bootstrapCheckpoint } from '../migrate/index.js';
-import { isVoter, type ReplicaSeat, replicaSeat } from '../raft/index.js';
+import { isVoter, type ReplicaInstance, replicaInstance } from '../raft/index.js';
 import { type GroupLog, type RecoveredGroup, systemClock } from '../raft-group/index.js';
 import { groupsPathOf, type NodeIdentity } from '../storage/directory/index.js';
 import type { Disk } from '../storage/disk/index.js';
@@ -47,8 +47,8 @@ export async function openFolder(
 }
 
 /** Returns a configuration with this replica as its only member. */
-export function aloneWith(seat: ReplicaSeat): Membership {
-  return { voters: [seat.actor], outgoing: [], learners: [], members: [replicaSeat(seat, seat.replica)] };
+export function singleMemberConfiguration(seat: ReplicaInstance): Membership {
+  return { voters: [seat.actor], outgoing: [], learners: [], members: [replicaInstance(seat, seat.replica)] };
 }
 
 /** Identifies the new single-node cluster that a recovery, repair or restore creates. */
@@ -69,14 +69,14 @@ export async function beginNewCluster(folder: StoppedFolder, cluster: NewCluster
     for (const group of storage.groups()) {
       const log = storage.group(group);
       const { hardState, tail, memberships, replica } = log.recovered;
-      if (isOnlyMember(latestOf(memberships), replicaSeat(identity, replica))) {
+      if (isOnlyMember(latestOf(memberships), replicaInstance(identity, replica))) {
         log.noteCommitted(tail.index);
         continue;
       }
       if (group === CLUSTER_GROUP && identity.migration !== undefined && tail.index === 0) {
         // The majority was lost before the migration could fill group 0. The node announces its address at startup.
         const alone = {
-          ...aloneWith(identity),
+          ...singleMemberConfiguration(identity),
           members: [{ actor: identity.actor, instance: identity.instance, address: '' }],
         };
         const { incarnation } = storage.group(DEFAULT_GROUP).recovered;
@@ -86,7 +86,7 @@ export async function beginNewCluster(folder: StoppedFolder, cluster: NewCluster
       }
       const next = { term: term(hardState.term + 1), vote: identity.actor };
       const before = group === CLUSTER_GROUP ? await clusterStateIn(log) : undefined;
-      const records = recordsOf(before, tail, replicaSeat(identity, replica), cluster, next.term);
+      const records = recordsOf(before, tail, replicaInstance(identity, replica), cluster, next.term);
       await storage.persist([{ group, hardState: next, records }]);
       log.noteCommitted(tailAfterAll(tail, records).index);
     }
@@ -102,7 +102,7 @@ export async function beginNewCluster(folder: StoppedFolder, cluster: NewCluster
 function recordsOf(
   before: ClusterState | undefined,
   tail: LogTail,
-  seat: ReplicaSeat,
+  seat: ReplicaInstance,
   cluster: NewCluster,
   newTerm: Term,
 ): LogRecord[] {
@@ -114,7 +114,7 @@ function recordsOf(
   // If the cluster was never founded, there is nothing to replace. The node founds it at startup.
   if (before !== undefined && before.clusterId !== '')
     append('cluster', encodeContent(foundingOf(before, seat, cluster)));
-  append('configuration', encodeMembership(aloneWith(seat)));
+  append('configuration', encodeMembership(singleMemberConfiguration(seat)));
   return records;
 }
 
@@ -138,11 +138,11 @@ export async function* recordsBetween(log: GroupLog, after: LogIndex, to: LogInd
 /** Returns the content of the new cluster's founding record. Streams without a surviving replica are dropped. */
 export function foundingOf(
   state: ClusterState,
-  { actor, instance }: Seat,
+  { actor, instance }: NodeInstance,
   { clusterId, incarnations }: NewCluster,
 ): Founding {
   // Keep the old address. If the node starts with another one, it announces that.
-  const { address = '' } = state.members.find((each) => sameSeat(each, { actor, instance })) ?? {};
+  const { address = '' } = state.members.find((each) => sameInstance(each, { actor, instance })) ?? {};
   const streams = state.streams.flatMap((entry) => {
     const incarnation = incarnations.get(entry.group);
     // A stream that was still being restored may be incomplete.
@@ -174,7 +174,7 @@ export function isMember({ members }: Membership, { instance }: NodeIdentity): b
 }
 
 /** A rebuilt replica has a new replica id, so a configuration from before the rebuild does not include it. */
-function isOnlyMember(membership: Membership, seat: ReplicaSeat): boolean {
-  const isSelf = (member: ReplicaSeat): boolean => sameSeat(member, seat) && member.replica === seat.replica;
+function isOnlyMember(membership: Membership, seat: ReplicaInstance): boolean {
+  const isSelf = (member: ReplicaInstance): boolean => sameInstance(member, seat) && member.replica === seat.replica;
   return membership.members.length === 1 && membership.members.every(isSelf) && isVoter(membership, seat.actor);
 }

@@ -2,12 +2,19 @@ import { randomBytes } from 'node:crypto';
 import { CLUSTER_GROUP, CLUSTER_GROUP_NAME } from '../cluster/index.js';
 import { needsMigration } from '../migrate/index.js';
 import { readKnownMembers, readPlan } from '../storage/directory/index.js';
-import { unlessDamaged } from '../storage/disk/index.js';
+import { unlessDataLoss } from '../storage/disk/index.js';
 import { DEFAULT_GROUP, incarnationOf } from '../stream/index.js';
-import { withHeldNode } from './held-node.js';
+import { withLockedNode } from './locked-node.js';
 import type { NewCluster, StoppedFolder } from './new-cluster-membership.js';
 import { type Inventory, type InventoryStream, takeInventory } from './rebuild/inventory.js';
-import { completePlan, memberFolder, type NodeOnDisk, rebuild, refused, withLockedMember } from './rebuild/plan.js';
+import {
+  completePlan,
+  memberFolder,
+  type NodeOnDisk,
+  rebuild,
+  unchangedError,
+  withLockedMember,
+} from './rebuild/plan.js';
 import { withSources } from './salvage/replica-folder.js';
 import { isLossless, type StreamLoss } from './salvage/stream-loss.js';
 
@@ -40,14 +47,16 @@ export interface Repair {
  * const { streams } = await repairNode({ dataDir: './data', actor: 1, dryRun: true });
  */
 export function repairNode(options: RepairOptions): Promise<Repair> {
-  if (options.dryRun === true) return withHeldNode(options, async () => repair(await memberFolder(options), options));
+  if (options.dryRun === true) return withLockedNode(options, async () => repair(await memberFolder(options), options));
   return withLockedMember(options, (node) => repair(node, options));
 }
 
 async function repair(node: StoppedFolder, { from, dryRun = false }: RepairOptions): Promise<Repair> {
   const { path: directory, disk, identity } = node;
   if (needsMigration(identity))
-    throw refused(`${directory} has the format of release a8c31cb: run "flotilla salvage --backup" and restore that`);
+    throw unchangedError(
+      `${directory} has the format of release a8c31cb: run "flotilla salvage --backup" and restore that`,
+    );
   const begun = await readPlan(disk, directory);
   if (begun !== undefined) {
     if (!dryRun) await completePlan(node, begun);
@@ -94,14 +103,14 @@ async function requireSingleNode(
   { path, disk, identity }: StoppedFolder,
   { survey, streams }: Inventory,
 ): Promise<void> {
-  const known = await unlessDamaged(readKnownMembers(disk, path));
+  const known = await unlessDataLoss(readKnownMembers(disk, path));
   const seats = [
     ...(known !== undefined && known.clusterId === identity.clusterId ? known.others : []),
     ...(survey.log?.best.membership?.members ?? []),
     ...streams.flatMap(({ membership, isInPlace }) => (isInPlace ? (membership?.members ?? []) : [])),
   ];
   if (seats.every(({ instance }) => instance === identity.instance)) return;
-  throw refused(
+  throw unchangedError(
     `${path} belongs to a cluster with other members. Start it, and it repairs itself from them; ` +
       'if a majority is lost, run "flotilla cluster recover"',
   );

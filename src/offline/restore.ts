@@ -17,14 +17,20 @@ import {
 } from '../storage/directory/index.js';
 import { type Disk, NEWEST_GUARD_FORMAT } from '../storage/disk/index.js';
 import type { LevelStorage } from '../storage/index.js';
-import { isThere, nodeDisk } from '../storage/level/index.js';
+import { nodeDisk, pathExists } from '../storage/level/index.js';
 import { DEFAULT_GROUP, incarnationOf } from '../stream/index.js';
 import { EMPTY_LOG_TAIL, type LogRecord, type LogTail, sealRecord } from '../wire/index.js';
 import { type BackupSummary, summaryOf } from './backup.js';
 import { BackupFolder, tailOf } from './backup-folder.js';
 import { type BackupList, type ClusterBackupSummary, readBackupList, summaryOfList } from './backup-list.js';
 import { type DeprecatedRestoredFields, deprecatedRestoredFields } from './compat/deprecated-fields.js';
-import { aloneWith, beginNewCluster, openFolder, type StoppedFolder, tailAfterAll } from './new-cluster-membership.js';
+import {
+  beginNewCluster,
+  openFolder,
+  type StoppedFolder,
+  singleMemberConfiguration,
+  tailAfterAll,
+} from './new-cluster-membership.js';
 import { type RestorePoint, recordsThrough, requireWithin } from './restore-point.js';
 
 export interface RestoreOptions {
@@ -106,7 +112,7 @@ export async function restoreFrom(options: RestoreOptions): Promise<Restored> {
   const contents = { sources: await sourcesIn(options, list, clusterId), accounts: list?.accounts };
   const parent = resolve(dataDir);
   const directory = nodePathOf(parent, actor);
-  if (await isThere(directory))
+  if (await pathExists(directory))
     throw new FlotillaError(
       'INVALID_ARGUMENT',
       `${directory} already exists: restore into another --data-dir, or move the folder away`,
@@ -170,7 +176,7 @@ async function fill(folder: NewNode, contents: Contents, options: RestoreOptions
   const storage = await openFolder(folder, options.segmentBytes);
   const streams: RestoredLog[] = [];
   try {
-    await found(storage, identity, contents, options.address);
+    await createClusterGroup(storage, identity, contents, options.address);
     for (const source of contents.sources) streams.push(await restoreStream(storage, source, options));
   } finally {
     await storage.close();
@@ -182,7 +188,7 @@ async function fill(folder: NewNode, contents: Contents, options: RestoreOptions
 }
 
 /** Creates group 0 with the new cluster's member, streams and accounts. */
-async function found(
+async function createClusterGroup(
   storage: LevelStorage,
   identity: NewNode['identity'],
   { sources, accounts }: Contents,
@@ -191,7 +197,12 @@ async function found(
   const { clusterId, actor, instance } = identity;
   const group = CLUSTER_GROUP;
   const incarnation = incarnationOf(clusterId, CLUSTER_GROUP_NAME);
-  await storage.createGroup({ group, incarnation, machine: CLUSTER_KIND.name, membership: aloneWith(identity) });
+  await storage.createGroup({
+    group,
+    incarnation,
+    machine: CLUSTER_KIND.name,
+    membership: singleMemberConfiguration(identity),
+  });
   const alone = { replicas: [actor], leader: actor, founders: [], later: [] };
   const streams = sources
     .map(({ stream: name, group: id, incarnation: own, wanted, initialSettings }): CatalogueEntry => {

@@ -2,10 +2,10 @@ import { FlotillaError, LIMITS, type LogIndex, logIndex, messageOf } from '../ba
 import { type DatabaseEntry, rethrowEnvironmentFailure } from '../storage/disk/index.js';
 import { databasePath, SegmentContents } from '../storage/segment/index.js';
 import { follows, type LogRecord, type LogTail, openRecord, tailAfter } from '../wire/index.js';
-import { withDatabase } from './held-node.js';
+import { withDatabase } from './locked-node.js';
 
 /** A range of corrupt or missing records in a segment. */
-export interface RecordDamage {
+export interface CorruptRange {
   readonly from: LogIndex;
   readonly to: LogIndex;
   readonly what: string;
@@ -16,7 +16,7 @@ export interface RecordDamage {
  * Startup, in contrast, stops at the first error.
  */
 export class SegmentScan {
-  readonly damages: RecordDamage[] = [];
+  readonly damages: CorruptRange[] = [];
   records = 0;
   bytes = 0;
   /** The summary of the unbroken chain of records from the start of the segment. */

@@ -1,7 +1,12 @@
 import { join } from 'node:path';
 import { FlotillaError, type LogIndex, messageOf } from '../base/index.js';
 import { rethrowEnvironmentFailure } from '../storage/disk/index.js';
-import { type JournaledRecords, journaledAfter, type Marker, otherIncarnationOf } from '../storage/log/index.js';
+import {
+  describeIncarnationMismatch,
+  type JournaledRecords,
+  journaledAfter,
+  type Marker,
+} from '../storage/log/index.js';
 import {
   type ContentsSummary,
   checkpointPath,
@@ -155,7 +160,7 @@ export class GroupVerification {
     const [oldest] = (this.view.segments ?? []).flatMap(({ header }) => contentOf(header) ?? []);
     if (oldest !== undefined && oldest.incarnation !== incarnation)
       this.damaged(headerPath(directory), `segment ${sequence} of group ${group} belongs to another incarnation`);
-    const other = this.marker && otherIncarnationOf(this.marker, incarnation);
+    const other = this.marker && describeIncarnationMismatch(this.marker, incarnation);
     if (other !== undefined) this.damaged(headerPath(directory), other);
     if (tail === undefined) return;
     const continues =

@@ -6,11 +6,11 @@ import {
   groupIdsAmong,
   groupsPathOf,
   identityPath,
+  listQuarantineDirectories,
   type NodeIdentity,
   readCurrentIdentity,
   readKnownMembers,
   readPlan,
-  setAsideFolders,
 } from '../storage/directory/index.js';
 import { isRemoved, listIfPresent, rethrowEnvironmentFailure } from '../storage/disk/index.js';
 import { UncachedIndexReader } from '../storage/index-files/index.js';
@@ -26,7 +26,7 @@ import {
 } from '../storage/log/index.js';
 import { findIndexFault } from '../stream/event-index/index.js';
 import { contentOf, type GroupView, viewGroup } from './group-view.js';
-import { type StoppedNodeAddress, withHeldNode } from './held-node.js';
+import { type StoppedNodeAddress, withLockedNode } from './locked-node.js';
 import { type Damage, GroupVerification, type OnProgress, type Remedy, type VerifiedGroup } from './verify-group.js';
 
 /** The result of verifying a node's directory. */
@@ -51,11 +51,11 @@ export async function verifyNode(
   node: StoppedNodeAddress,
   onProgress: OnProgress = () => undefined,
 ): Promise<Verification> {
-  return await withHeldNode(node, async ({ path, actor, scratchPath }) => {
+  return await withLockedNode(node, async ({ path, actor, scratchPath }) => {
     const damages: Damage[] = [];
     const notes: string[] = [];
     const identity = await verifyNodeFiles(path, actor, damages, notes);
-    for (const folder of await setAsideFolders(path))
+    for (const folder of await listQuarantineDirectories(path))
       notes.push(`${folder.path} was quarantined; it may hold the only copy of a stream`);
     const names = (await listIfPresent(nodeDisk, groupsPathOf(path))) ?? [];
     for (const name of names)

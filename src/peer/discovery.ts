@@ -3,7 +3,7 @@ import type { Clock, Logger, Timer } from '../raft-group/index.js';
 import { type ChannelSecurity, RpcClient } from '../rpc/index.js';
 import { type NodeKey, proto } from '../wire/index.js';
 import type { Introduction } from './founding.js';
-import { askOnce, CallerHandshake } from './handshake.js';
+import { CallerHandshake, callAfterHandshake } from './handshake.js';
 import { type Hello, isAddress } from './hello.js';
 import type { MigratedKeys } from './migrated-keys.js';
 
@@ -16,7 +16,7 @@ const JOIN_TIMEOUT_MS = LIMITS.memberChangeMs + 1000;
 const NOTHING = new Uint8Array(0);
 
 /** The identity and keys with which a node requests to join. */
-export interface Application {
+export interface JoinCredentials {
   /** The hello, without the intended receiver. */
   readonly hello: Omit<Hello, 'wanted'>;
   readonly key: NodeKey;
@@ -48,12 +48,12 @@ export class RpcDiscoveryClient {
    * Asks `member` at `address` to add this node. Rejects with NOT_LEADER and the leader's address if it is not the
    * leader, and with UNREACHABLE if the responder does not prove that it is `member`.
    */
-  async join(address: string, member: Member, application: Application): Promise<proto.JoinResponse> {
+  async join(address: string, member: Member, application: JoinCredentials): Promise<proto.JoinResponse> {
     const { hello, key, predecessor, predecessorInstance, migratedKeys } = application;
     const handshake = new CallerHandshake({ ...hello, wanted: member }, key, 'Join', migratedKeys);
     const options = { metadata: handshake.metadata, timeoutMs: JOIN_TIMEOUT_MS };
     try {
-      return await askOnce(this.clientOf(address).duplex('join', options), handshake, () => ({
+      return await callAfterHandshake(this.clientOf(address).duplex('join', options), handshake, () => ({
         proof: handshake.proof(),
         predecessorInstance: predecessor === undefined ? '' : (predecessorInstance ?? predecessor.instance),
         predecessorKey: predecessor?.publicKey ?? NOTHING,
@@ -92,7 +92,7 @@ export async function requireReachable(
 ): Promise<void> {
   const discovery = new RpcDiscoveryClient(security);
   try {
-    const met = await meet(discovery, joiner.address, self);
+    const met = await fetchIntroduction(discovery, joiner.address, self);
     if (met.self.instance === joiner.instance) return;
     throw new FlotillaError('UNREACHABLE', 'another node listens there');
   } catch (cause) {
@@ -106,7 +106,7 @@ export async function requireReachable(
 }
 
 /** Calls `Introduce` on `address` and validates the response. Throws INVALID_ARGUMENT if it is malformed. */
-export async function meet(
+export async function fetchIntroduction(
   client: DiscoveryClient,
   address: string,
   self: Member,
@@ -207,7 +207,7 @@ export class PeerDiscovery {
   private async ask(address: string): Promise<void> {
     const { self, clusterId, onFound, logger } = this.options;
     try {
-      const answer = await meet(this.discovery, address, self, clusterId);
+      const answer = await fetchIntroduction(this.discovery, address, self, clusterId);
       if (this.stopped) return;
       if (answer.clusterId !== '' && answer.clusterId !== clusterId) {
         if (this.foreign.has(address)) return;

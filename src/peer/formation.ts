@@ -4,9 +4,9 @@ import type { Logger } from '../raft-group/index.js';
 import type { ChannelSecurity } from '../rpc/index.js';
 import { NodeKey, type proto, type VersionRange, voucherFromProto } from '../wire/index.js';
 import {
-  type Application,
   type DiscoveryClient,
-  meet,
+  fetchIntroduction,
+  type JoinCredentials,
   memberFromProto,
   memberToProto,
   RpcDiscoveryClient,
@@ -21,9 +21,9 @@ import {
   nextStep,
   type Predecessor,
   type Round,
-  refusalToForm,
-  type Silence,
   type Step,
+  type UnreachableAddress,
+  whyCannotForm,
 } from './founding.js';
 import { MigratedKeys } from './migrated-keys.js';
 
@@ -179,7 +179,7 @@ export class Formation {
       const names = silent.length === 0 ? 'no address' : silent.join(', ');
       throw invalidArgument(`without_addresses: not waiting for ${other}; nothing was changed. Waiting for ${names}`);
     }
-    const refusal = refusalToForm(round, addresses);
+    const refusal = whyCannotForm(round, addresses);
     if (refusal !== undefined) throw new FlotillaError('QUORUM_AT_RISK', `${refusal}. Nothing was changed`);
   }
 
@@ -269,7 +269,7 @@ export class Formation {
     return migratedKeys === undefined ? founded : { ...founded, migratedKeys: migratedKeys.pins };
   }
 
-  private applicationTo(clusterId: string): Application {
+  private applicationTo(clusterId: string): JoinCredentials {
     const { self, versions, store } = this.options;
     const { bootCounter, boots, secret, predecessor } = store.identity;
     return {
@@ -287,7 +287,7 @@ export class Formation {
     const { promised, predecessor } = store.identity;
     const asked = new Set<string>();
     const nodes = new Map<string, Introduction>();
-    const silent: Silence[] = [];
+    const silent: UnreachableAddress[] = [];
     let next = [
       ...this.options.peerAddresses,
       ...this.recentCallers(),
@@ -314,9 +314,9 @@ export class Formation {
     return { self, versions: versions(), promised, predecessor, told, nodes: [...nodes.values()], silent, without };
   }
 
-  private async ask(address: string): Promise<Introduction | Silence> {
+  private async ask(address: string): Promise<Introduction | UnreachableAddress> {
     try {
-      return await meet(this.discovery, address, this.options.self);
+      return await fetchIntroduction(this.discovery, address, this.options.self);
     } catch (error) {
       return { address, reason: `no answer from ${address}: ${messageOf(error).replace(`${address}: `, '')}` };
     }

@@ -22,7 +22,7 @@ export interface Introduction {
 }
 
 /** A known address that did not respond. */
-export interface Silence {
+export interface UnreachableAddress {
   readonly address: string;
   /** A human-readable explanation. */
   readonly reason: string;
@@ -60,7 +60,7 @@ export interface Round {
   readonly told: readonly Member[];
   /** The other nodes that responded, without duplicates. */
   readonly nodes: readonly Introduction[];
-  readonly silent: readonly Silence[];
+  readonly silent: readonly UnreachableAddress[];
   /** Addresses that an operator has marked as optional on this node. */
   readonly without: readonly string[];
 }
@@ -84,7 +84,7 @@ export type Step =
 export function nextStep(round: Round): Step {
   const { self, promised, nodes } = round;
   for (const { self: other, versions } of nodes) requireCommonVersion(other.address, versions, round.versions);
-  refuseImpostors(self, nodes);
+  requireUniqueActors(self, nodes);
   const own = ownCluster(round);
   if (own !== undefined) return own;
   if (round.predecessor !== undefined) {
@@ -119,7 +119,7 @@ export function foundersOf({ self, nodes }: Round): Member[] {
 }
 
 /** Returns the unreachable addresses that are not marked as optional. */
-function awaited({ without, nodes, silent }: Round): Silence[] {
+function awaited({ without, nodes, silent }: Round): UnreachableAddress[] {
   const given = new Set([...without, ...nodes.flatMap((node) => node.without)]);
   return silent.filter(({ address }) => !given.has(address));
 }
@@ -128,7 +128,7 @@ function awaited({ without, nodes, silent }: Round): Silence[] {
  * Returns why a cluster must not form without these unreachable nodes, or undefined if it may. The reachable nodes must
  * outnumber them. Otherwise both sides of a partition could form a cluster.
  */
-export function refusalToForm(round: Round, without: readonly string[]): string | undefined {
+export function whyCannotForm(round: Round, without: readonly string[]): string | undefined {
   const founders = foundersOf(round);
   if (without.length === 0 || founders.length > without.length) return undefined;
   return (
@@ -147,7 +147,7 @@ function stepToPromise(round: Round): Step {
   const { self, told, nodes } = round;
   const founders = foundersOf(round);
   const promises = nodes.filter((node) => node.promised.length > 0);
-  for (const node of promises) refuseReplaced(self, node);
+  for (const node of promises) requireNotReplaced(self, node);
   const without = promises.filter((node) => !includes(node.promised, self));
   if (without.length > 0)
     return waitBecause(without.map((node) => `${nameOf(node.self)} is forming a cluster without this node`));
@@ -160,7 +160,7 @@ function stepToPromise(round: Round): Step {
   }
   const silent = awaited(round);
   const unreached = round.silent.map(({ address }) => address);
-  const refusal = refusalToForm(round, unreached);
+  const refusal = whyCannotForm(round, unreached);
   if (silent.length > 0) {
     const options = silent.map(({ address }) => `--without ${address}`).join(' ');
     const wayOut = refusal ?? `to stop waiting, run: flotilla cluster form ${options}`;
@@ -175,7 +175,7 @@ function stepToPromise(round: Round): Step {
   ]);
 }
 
-function refuseImpostors(self: Member, nodes: readonly Introduction[]): void {
+function requireUniqueActors(self: Member, nodes: readonly Introduction[]): void {
   const byActor = new Map<ActorId, Member>([[self.actor, self]]);
   for (const { self: member } of nodes) {
     const other = byActor.get(member.actor);
@@ -189,7 +189,7 @@ function refuseImpostors(self: Member, nodes: readonly Introduction[]): void {
 }
 
 /** Throws if founders have promised a lost data directory of this actor, because their cluster can never form. */
-function refuseReplaced(self: Member, node: Introduction): void {
+function requireNotReplaced(self: Member, node: Introduction): void {
   const seat = node.promised.find(({ actor }) => actor === self.actor);
   if (seat === undefined || seat.instance === self.instance) return;
   throw foreign(

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { FlotillaError, LIMITS, type Seat } from '../base/index.js';
+import { FlotillaError, LIMITS, type NodeInstance } from '../base/index.js';
 import type { CallContext, ClientDuplex, ClientReadable, DuplexStream } from '../rpc/index.js';
 import { instanceOf, isSignedBy, type NodeKey, type proto } from '../wire/index.js';
 import { foreign, type Hello, helloMetadata } from './hello.js';
@@ -36,7 +36,7 @@ function signedText(role: Role, method: string, said: Readonly<Record<string, st
 export class CallerHandshake {
   /** The metadata with which to open the stream. */
   readonly metadata: Readonly<Record<string, string>>;
-  private readonly wanted: Seat;
+  private readonly wanted: NodeInstance;
   private readonly key: NodeKey;
   private readonly method: string;
   private readonly migratedKeys: MigratedKeys | undefined;
@@ -139,7 +139,7 @@ export class CalleeHandshake {
 }
 
 /** Sends one request, built after the callee has proved its identity, and resolves with the single response. */
-export async function askOnce<Request, Response>(
+export async function callAfterHandshake<Request, Response>(
   call: ClientDuplex<Request, Response>,
   handshake: CallerHandshake,
   request: () => Request,
@@ -163,7 +163,7 @@ export async function askOnce<Request, Response>(
 }
 
 /** Receives the single request of such a call. Rejects with FOREIGN_NODE if none arrives in time. */
-export async function firstOf<Request>(stream: DuplexStream<Request, unknown>): Promise<Request> {
+export async function firstRequestOf<Request>(stream: DuplexStream<Request, unknown>): Promise<Request> {
   return await new Promise((resolve, reject) => {
     const late = (): void => reject(foreign('the caller did not prove its identity in time'));
     setTimeout(late, LIMITS.peerDialTimeoutMs).unref();

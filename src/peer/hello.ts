@@ -1,4 +1,4 @@
-import { type ActorId, actorId, FlotillaError, LIMITS, type Seat } from '../base/index.js';
+import { type ActorId, actorId, FlotillaError, LIMITS, type NodeInstance } from '../base/index.js';
 import type { CallContext } from '../rpc/index.js';
 import { formatVersions, parseVersions, type VersionRange } from '../wire/index.js';
 
@@ -20,7 +20,7 @@ export interface Hello {
   readonly versions: VersionRange;
   readonly link: LinkKind;
   /** The intended receiver. An address may lead to another node, or even back to the caller. */
-  readonly wanted: Seat;
+  readonly wanted: NodeInstance;
 }
 
 export function helloMetadata(hello: Hello): Record<string, string> {

@@ -36,7 +36,7 @@ export class InboundStream {
     return this.state === 'let in';
   }
 
-  letIn(): void {
+  markAuthenticated(): void {
     if (this.state === 'greeted') this.state = 'let in';
   }
 
@@ -60,7 +60,7 @@ export class InboundStream {
 }
 
 /** Durably records the latest boot seen of each other node. */
-export interface BootMemory {
+export interface BootRegistry {
   /** Returns undefined if no boot of this instance has been seen. */
   lastBoot(instance: string): Boot | undefined;
   /** Resolves when the boot is durably recorded. */
@@ -83,7 +83,7 @@ export interface InboundStreamsOptions {
   readonly membership: MembershipView;
   /** The instances of former members, according to this node's log. */
   readonly former: Iterable<string>;
-  readonly memory: BootMemory;
+  readonly memory: BootRegistry;
 }
 
 /** A member that is not yet in this node's copy of the cluster state. */
@@ -170,7 +170,7 @@ export class InboundStreams {
     const { key } = stream;
     this.streams.get(key)?.end(new FlotillaError('CANCELLED', 'the same node has opened a newer stream'));
     this.streams.set(key, stream);
-    stream.letIn();
+    stream.markAuthenticated();
   }
 
   /** Unregisters a stream that has ended. */

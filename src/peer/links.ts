@@ -6,7 +6,7 @@ import {
   LIMITS,
   type LogIndex,
   type Member,
-  type Seat,
+  type NodeInstance,
 } from '../base/index.js';
 import type { Proposed } from '../machine/index.js';
 import type { Message } from '../raft/index.js';
@@ -23,11 +23,11 @@ import {
   proto,
   voucherToProto,
 } from '../wire/index.js';
-import { askOnce, CallerHandshake } from './handshake.js';
+import { CallerHandshake, callAfterHandshake } from './handshake.js';
 import type { Hello, LinkKind } from './hello.js';
 import { InboundStreams, type InboundStreamsOptions } from './inbound-streams.js';
-import { mayTell, Peer, PeerConnection } from './peer.js';
-import { type LogRefusal, PeerServer, type PeerServerOptions, refusalsTo } from './peer-server.js';
+import { maySend, Peer, PeerConnection } from './peer.js';
+import { type LogRejection, PeerServer, type PeerServerOptions, rejectionLogger } from './peer-server.js';
 import type { OutboundRelay, RelayedCall, RelayOptions } from './relay.js';
 
 export interface PeerLinksOptions extends InboundStreamsOptions, PeerServerOptions {
@@ -53,13 +53,13 @@ export class PeerLinks implements GroupsTransport, RecordSource {
   readonly server: PeerServer;
   private readonly streams: InboundStreams;
   private readonly peers = new Map<ActorId, Peer>();
-  private readonly logRefusal: LogRefusal;
+  private readonly logRefusal: LogRejection;
   private state: 'made' | 'started' | 'closed' = 'made';
 
   constructor(options: PeerLinksOptions) {
     this.options = options;
     this.streams = new InboundStreams(options);
-    this.logRefusal = refusalsTo(options.logger);
+    this.logRefusal = rejectionLogger(options.logger);
     this.server = new PeerServer({
       ...options,
       streams: this.streams,
@@ -112,7 +112,7 @@ export class PeerLinks implements GroupsTransport, RecordSource {
   }
 
   /** Returns the peer only if both its actor id and its instance match. */
-  private peerAt({ actor, instance }: Seat): Peer | undefined {
+  private peerAt({ actor, instance }: NodeInstance): Peer | undefined {
     const peer = this.peers.get(actor);
     return peer?.member.instance === instance ? peer : undefined;
   }
@@ -146,7 +146,7 @@ export class PeerLinks implements GroupsTransport, RecordSource {
   }
 
   /** Whether the control connection to this exact instance is open. */
-  isLinkedWith(seat: Seat): boolean {
+  isLinkedWith(seat: NodeInstance): boolean {
     return this.peerAt(seat)?.control.linkState === 'open';
   }
 
@@ -156,7 +156,7 @@ export class PeerLinks implements GroupsTransport, RecordSource {
 
   send(to: ActorId, group: GroupId, message: Message, records: readonly LogRecord[]): boolean {
     const peer = this.peers.get(to);
-    if (peer === undefined || !mayTell(message, peer.member, this.options.events.seatOf(group, to))) return false;
+    if (peer === undefined || !maySend(message, peer.member, this.options.events.seatOf(group, to))) return false;
     let bytes = MESSAGE_BYTES;
     for (const record of records) bytes += record.bytes.byteLength;
     if (message.type === 'snapshot') bytes += message.data.byteLength;
@@ -231,7 +231,10 @@ export class PeerLinks implements GroupsTransport, RecordSource {
       );
       const call = client.duplex('fetchRecords', { metadata: handshake.metadata, timeoutMs: LIMITS.repairFetchMs });
       const request = { group, fromIndex: range.from, toIndex: range.to };
-      const answer = await askOnce(call, handshake, () => ({ ...request, proof: handshake.proof(this.ownVouchers()) }));
+      const answer = await callAfterHandshake(call, handshake, () => ({
+        ...request,
+        proof: handshake.proof(this.ownVouchers()),
+      }));
       return answer.records.map(openRecord);
     } finally {
       client.close();

@@ -161,7 +161,9 @@ export class OutboundStreams {
     return new OutboundRelay(call, {
       ...options,
       to: this.hello.wanted.actor,
-      client: options.isLasting ? connectionTo(this.client.address, this.options, lastingBounds(options)) : this.client,
+      client: options.isLasting
+        ? connectionTo(this.client.address, this.options, streamingOptions(options))
+        : this.client,
       handshake: new CallerHandshake(this.hello, key, 'Relay', this.options.migratedKeys),
       vouchers,
     });
@@ -242,7 +244,7 @@ const PROBING: ConnectionOptions = {
   keepaliveTimeoutMs: LIMITS.clientReadKeepaliveTimeoutMs,
 };
 
-function lastingBounds({ probesOften = false }: RelayOptions): ConnectionOptions {
+function streamingOptions({ probesOften = false }: RelayOptions): ConnectionOptions {
   return { ...(probesOften ? PROBING : LINK), windowBytes: 2 * LIMITS.readResponseBytes };
 }
 

@@ -19,11 +19,11 @@ import {
 } from '../wire/index.js';
 import { memberToProto, requireReachable } from './discovery.js';
 import type { Founded } from './founding.js';
-import { type CalleeHandshake, firstOf } from './handshake.js';
+import { type CalleeHandshake, firstRequestOf } from './handshake.js';
 import { foreign, type Hello } from './hello.js';
 import type { InboundStream, InboundStreams } from './inbound-streams.js';
-import { mayHear } from './peer.js';
-import { type AnswerRelayed, answerRelayed } from './relay.js';
+import { mayReceive } from './peer.js';
+import { type RelayHandler, serveRelayed } from './relay.js';
 
 export interface PeerServerOptions {
   readonly clusterId: string;
@@ -48,7 +48,7 @@ type ForwardOutcome = NonNullable<proto.ForwardResponse['outcome']>;
 
 interface PeerServerParts extends PeerServerOptions {
   readonly streams: InboundStreams;
-  readonly logRefusal: LogRefusal;
+  readonly logRefusal: LogRejection;
   /** Returns undefined if the caller has accepted this node's hello, or a promise to await. See `Peer.acceptance`. */
   acceptanceBy(caller: Hello): Promise<void> | undefined;
   /** Called when a caller has been authenticated. */
@@ -79,7 +79,7 @@ export class PeerServer {
     const received = stream.receive((frame) => {
       if (!inbound.current) {
         const proof = frame.message?.$case === 'proof' ? frame.message.value : undefined;
-        return this.letIn(inbound, proof, () => stream.send({}));
+        return this.authenticatePeer(inbound, proof, () => stream.send({}));
       }
       const acceptance = this.options.acceptanceBy(inbound.caller);
       return acceptance === undefined ? this.take(inbound, frame) : acceptance.then(() => this.take(inbound, frame));
@@ -99,7 +99,7 @@ export class PeerServer {
         continue;
       }
       const { group, message, records } = this.read(request);
-      const isHeard = mayHear(message, caller, events.seatOf(group, caller.actor));
+      const isHeard = mayReceive(message, caller, events.seatOf(group, caller.actor));
       if (isHeard) events.onMessage(caller.actor, group, message, records);
     }
   }
@@ -119,7 +119,7 @@ export class PeerServer {
     let underWay = 0;
     const received = stream.receive((request) => {
       if (!inbound.current)
-        return this.letIn(inbound, request.proof, () => stream.send({ requestId: 0, outcome: undefined }));
+        return this.authenticatePeer(inbound, request.proof, () => stream.send({ requestId: 0, outcome: undefined }));
       if (underWay >= LIMITS.pendingProposals)
         throw new FlotillaError('TOO_MANY_REQUESTS', 'too many forwarded batches are in flight');
       underWay++;
@@ -169,14 +169,14 @@ export class PeerServer {
   async relay(
     stream: DuplexStream<proto.RelayRequest, proto.RelayResponse>,
     call: CallContext,
-    answer: AnswerRelayed,
+    answer: RelayHandler,
   ): Promise<void> {
     const inbound = await this.greet(call, 'Relay', true);
     try {
-      await answerRelayed(
+      await serveRelayed(
         stream,
         { inbound, sentAfterMs: call.sentAfterMs },
-        (proof) => this.letIn(inbound, proof, () => undefined),
+        (proof) => this.authenticatePeer(inbound, proof, () => undefined),
         answer,
       );
     } finally {
@@ -189,7 +189,7 @@ export class PeerServer {
     call: CallContext,
   ): Promise<void> {
     const inbound = await this.greet(call, 'FetchRecords');
-    const { group, fromIndex, toIndex, proof } = await firstOf(stream);
+    const { group, fromIndex, toIndex, proof } = await firstRequestOf(stream);
     await this.recognised(call.peer, () => this.options.streams.recognise(inbound, proof));
     const records = await this.options.events.onFetch(groupId(group), logIndex(fromIndex), logIndex(toIndex));
     await stream.send({ records: records.map(({ bytes }) => bytes) });
@@ -205,7 +205,7 @@ export class PeerServer {
     takeIn: (joiner: Member, predecessor: string | undefined) => Promise<Pick<Founded, 'members' | 'vouchers'>>,
   ): Promise<void> {
     const { handshake } = await this.greet(call, 'Join');
-    const request = await firstOf(stream);
+    const request = await firstRequestOf(stream);
     const { clusterId, self } = this.options;
     const { members, vouchers } = await this.recognised(call.peer, async () => {
       const { actor, instance, address } = handshake.hello;
@@ -232,7 +232,11 @@ export class PeerServer {
   }
 
   /** Authenticates a stream. `welcome` sends the first response, which tells the caller that the link is open. */
-  private async letIn(inbound: InboundStream, proof: proto.Proof | undefined, welcome: () => unknown): Promise<void> {
+  private async authenticatePeer(
+    inbound: InboundStream,
+    proof: proto.Proof | undefined,
+    welcome: () => unknown,
+  ): Promise<void> {
     await this.recognised(inbound.origin, () => this.options.streams.admit(inbound, proof));
     welcome();
     this.options.onAdmitted(inbound.caller);
@@ -270,19 +274,19 @@ function predecessorIn(request: proto.JoinRequest, handshake: CalleeHandshake): 
 }
 
 /** The error codes with which a handshake is rejected. */
-const REFUSALS: ReadonlySet<ErrorCode> = new Set(['FOREIGN_NODE', 'REMOVED', 'ROLLED_BACK', 'UPGRADE_NEEDED']);
+const REJECTION_CODES: ReadonlySet<ErrorCode> = new Set(['FOREIGN_NODE', 'REMOVED', 'ROLLED_BACK', 'UPGRADE_NEEDED']);
 
 /** The number of distinct rejections remembered to avoid duplicate log lines. */
 const REMEMBERED = 256;
 
 /** Logs `error` if it is a handshake rejection, and returns whether it is. */
-export type LogRefusal = (what: string, error: FlotillaError) => boolean;
+export type LogRejection = (what: string, error: FlotillaError) => boolean;
 
 /** Logs each rejection only once, because a rejected node retries several times per second. */
-export function refusalsTo(logger: Logger): LogRefusal {
+export function rejectionLogger(logger: Logger): LogRejection {
   const seen = new Set<string>();
   return (what, error) => {
-    if (!REFUSALS.has(error.code)) return false;
+    if (!REJECTION_CODES.has(error.code)) return false;
     if (!seen.has(error.message) && seen.size < REMEMBERED) {
       seen.add(error.message);
       logger.error({ error }, what);

@@ -1,11 +1,11 @@
-import { type FlotillaError, LIMITS, type Member, present, type Seat } from '../base/index.js';
+import { type FlotillaError, LIMITS, type Member, type NodeInstance, present } from '../base/index.js';
 import { isFromLeaderOrCandidate, type Message } from '../raft/index.js';
 import type { LinkState } from '../raft-group/index.js';
 import type { Hello, LinkKind } from './hello.js';
 import { type OutboundOptions, OutboundStreams } from './outbound-streams.js';
 
 /** The number of addresses kept per peer that only other nodes have reported. */
-const HEARSAY_MAX = 4;
+const REPORTED_ADDRESSES_MAX = 4;
 
 /**
  * The candidate addresses of a peer. A node is identified by its actor id and instance, and an address may be stale or
@@ -44,7 +44,7 @@ export class PeerAddresses {
   /** Records an address that another node reported. Returns true if it is new. */
   hearOf(address: string): boolean {
     if (this.all.includes(address)) return false;
-    this.hearsay = [address, ...this.hearsay].slice(0, HEARSAY_MAX);
+    this.hearsay = [address, ...this.hearsay].slice(0, REPORTED_ADDRESSES_MAX);
     return true;
   }
 }
@@ -236,15 +236,15 @@ export class Peer {
  */
 
 /** Whether a Raft group may send this to the peer. `seat` is the node that its log lists for the peer's actor id. */
-export function mayTell(message: Message, peer: Seat, seat: Seat | undefined): boolean {
-  return !isFromLeaderOrCandidate(message) || !isStandIn(peer, seat);
+export function maySend(message: Message, peer: NodeInstance, seat: NodeInstance | undefined): boolean {
+  return !isFromLeaderOrCandidate(message) || !isReplacement(peer, seat);
 }
 
-/** Whether a Raft group may accept this from the peer. See {@link mayTell} for `seat`. */
-export function mayHear(message: Message, peer: Seat, seat: Seat | undefined): boolean {
-  return isFromLeaderOrCandidate(message) || !isStandIn(peer, seat);
+/** Whether a Raft group may accept this from the peer. See {@link maySend} for `seat`. */
+export function mayReceive(message: Message, peer: NodeInstance, seat: NodeInstance | undefined): boolean {
+  return isFromLeaderOrCandidate(message) || !isReplacement(peer, seat);
 }
 
-function isStandIn({ instance }: Seat, seat: Seat | undefined): boolean {
+function isReplacement({ instance }: NodeInstance, seat: NodeInstance | undefined): boolean {
   return seat !== undefined && seat.instance !== instance;
 }

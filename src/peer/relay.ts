@@ -126,17 +126,17 @@ export interface InboundRelay extends Pick<CallContext, 'sentAfterMs'> {
 }
 
 /** Handles a relayed call. */
-export type AnswerRelayed = (relay: InboundRelay) => Promise<void>;
+export type RelayHandler = (relay: InboundRelay) => Promise<void>;
 
 /**
  * Serves a relayed call. `letIn` authenticates the first message, and `answer` then handles the call. Resolves when
  * that handler finishes.
  */
-export async function answerRelayed(
+export async function serveRelayed(
   stream: DuplexStream<proto.RelayRequest, proto.RelayResponse>,
   { inbound, sentAfterMs }: Pick<InboundRelay, 'sentAfterMs'> & { readonly inbound: InboundStream },
   letIn: (proof: proto.Proof | undefined) => Promise<void>,
-  answer: AnswerRelayed,
+  answer: RelayHandler,
 ): Promise<void> {
   let take: OnMessage<unknown> | undefined;
   const left = new AbortController();

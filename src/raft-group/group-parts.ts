@@ -4,7 +4,7 @@ import { type DiskPressure, RaftCore, type Settings } from '../raft/index.js';
 import type { Campaigns } from './host/campaigns.js';
 import { Inbox } from './inbox.js';
 import { AppliedState } from './log/applied-state.js';
-import { HotLog } from './log/hot-log.js';
+import { CachedLog } from './log/cached-log.js';
 import type { CacheBudget } from './log/record-cache.js';
 import type { Clock, CommandTransport, GroupLog, GroupObserver, PeerTransport, Storage } from './ports.js';
 import { ReplicaIds } from './replica-ids.js';
@@ -67,7 +67,7 @@ export interface GroupParts<C extends Command = never, M extends StateMachine = 
     Omit<OwnOptions, 'onFatal'>,
     MachineOptions<C, M> {
   readonly core: RaftCore;
-  readonly log: HotLog;
+  readonly log: CachedLog;
   readonly stored: GroupLog;
   readonly inbox: Inbox;
   readonly time: GroupTime;
@@ -93,7 +93,7 @@ export function partsOf<C extends Command, M extends StateMachine>({
     lastIndex: recovered.tail.index,
     configurations: recovered.memberships.map(({ index, membership }) => ({ index, configuration: membership })),
   });
-  const log = new HotLog(stored, options.cache, options.observer);
+  const log = new CachedLog(stored, options.cache, options.observer);
   const roles = new RoleWaiters();
   const { group, transport } = options;
   const ids = new ReplicaIds({ group, transport, core, own: recovered.replica, onWaiting: () => roles.wake() });

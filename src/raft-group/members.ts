@@ -1,6 +1,14 @@
-import { type ActorId, assert, FlotillaError, LIMITS, type LogIndex, logIndex, type Seat } from '../base/index.js';
 import {
-  type ChangeRefusal,
+  type ActorId,
+  assert,
+  FlotillaError,
+  LIMITS,
+  type LogIndex,
+  logIndex,
+  type NodeInstance,
+} from '../base/index.js';
+import {
+  type ChangeRejection,
   type Configuration,
   isJoint,
   type MemberChange,
@@ -65,7 +73,7 @@ export class Members {
    * Returns the candidates, in order, that could take over leadership immediately and would keep it. They must be
    * voters, have all committed entries, and have reported free disk space, unless this node has none either.
    */
-  successorsAmong(candidates: readonly ActorId[]): Seat[] {
+  successorsAmong(candidates: readonly ActorId[]): NodeInstance[] {
     const { core } = this.parts;
     const { members, voters } = this.latest;
     const isReady = (actor: ActorId): boolean => {
@@ -130,7 +138,7 @@ export class Members {
   }
 
   /** See `ReplicaIds.seatOf`. */
-  seatOf(actor: ActorId): Seat | undefined {
+  seatOf(actor: ActorId): NodeInstance | undefined {
     return this.parts.ids.seatOf(actor);
   }
 
@@ -168,13 +176,13 @@ export class Members {
    * INVALID_ARGUMENT if the change is invalid, with OUTCOME_UNKNOWN if it does not finish in time, and with other codes
    * if it had no effect.
    */
-  async change(changes: readonly MemberChange[], introduced: readonly Seat[] = []): Promise<Membership> {
+  async change(changes: readonly MemberChange[], introduced: readonly NodeInstance[] = []): Promise<Membership> {
     const { core, clock, inbox } = this.parts;
     const begun = await new Promise<TermStart>((resolve, reject) => {
       const isTaken = inbox.post(() => {
         try {
           const index = core.changeMembers(changes, clock.nowMs(), introduced);
-          if (typeof index === 'string') reject(refusedChange(index));
+          if (typeof index === 'string') reject(changeError(index));
           else resolve({ index, term: core.term });
         } catch (error) {
           // An invalid change fails only its caller, not the Raft group.
@@ -226,7 +234,7 @@ function isMembership(configuration: Configuration): configuration is Membership
   return configuration.members !== undefined;
 }
 
-function refusedChange(why: ChangeRefusal | 'not the leader'): FlotillaError {
+function changeError(why: ChangeRejection | 'not the leader'): FlotillaError {
   if (why === 'not the leader')
     return new FlotillaError('NOT_LEADER', 'this node is not the leader; the members were not changed');
   return new FlotillaError(

@@ -1,4 +1,4 @@
-import type { ActorId, Counter, FlotillaError, GroupId, LogIndex, Seat, TimeBound } from '../base/index.js';
+import type { ActorId, Counter, FlotillaError, GroupId, LogIndex, NodeInstance, TimeBound } from '../base/index.js';
 import type { Command, MachineKind, Proposed, StateMachine } from '../machine/index.js';
 import type { HardState, LastEntry, Message, TermStart } from '../raft/index.js';
 import type { Checkpoint, ClockMessage, IndexedMembership, LogRecord, LogTail, Membership } from '../wire/index.js';
@@ -52,7 +52,7 @@ export interface RecoveredGroup {
   readonly incarnation: string;
   /** The kind of state machine that the group runs. */
   readonly machine: string;
-  /** The last entry of an earlier replica's log on this node. See {@link GroupFolder.retireGroup}. */
+  /** The last entry of an earlier replica's log on this node. See {@link GroupDirectory.retireGroup}. */
   readonly deletedLog?: LastEntry | undefined;
   /** The replica id. Absent for this node's original replica. */
   readonly replica?: number | undefined;
@@ -119,7 +119,7 @@ export interface Storage {
 }
 
 /** Storage in which Raft groups can be created and deleted. */
-export interface GroupFolder {
+export interface GroupDirectory {
   /** Absent if this storage cannot detect corruption. */
   readonly quarantine?: ReplicaQuarantine;
   /** Returns the ids in ascending order. */
@@ -153,7 +153,7 @@ export interface QuarantineListener {
   gone(group: GroupId, damage: FlotillaError): void;
 }
 
-/** Storage that takes a corrupt replica out of service. `GroupFolder.createGroup` then creates its replacement. */
+/** Storage that takes a corrupt replica out of service. `GroupDirectory.createGroup` then creates its replacement. */
 export interface ReplicaQuarantine {
   readonly notes: ReadonlyMap<GroupId, QuarantineNote>;
   /** Quarantines a replica in the background if `error` reports corruption. Returns false if the node must stop. */
@@ -215,7 +215,7 @@ export interface GroupsEvents {
   onHeard(from: ActorId): void;
   onMessage(from: ActorId, group: GroupId, message: Message, records: readonly LogRecord[]): void;
   /** Returns the node that the Raft group's local log maps this actor id to, or undefined if there is none. */
-  seatOf(group: GroupId, actor: ActorId): Seat | undefined;
+  seatOf(group: GroupId, actor: ActorId): NodeInstance | undefined;
   onClock(from: ActorId, message: ClockMessage): void;
   onLink(peer: ActorId, state: LinkState): void;
   /**

@@ -1,12 +1,20 @@
-import { type ActorId, type GroupId, type LogIndex, type Seat, sameSeat, type Term, term } from '../base/index.js';
+import {
+  type ActorId,
+  type GroupId,
+  type LogIndex,
+  type NodeInstance,
+  sameInstance,
+  type Term,
+  term,
+} from '../base/index.js';
 import {
   type Configuration,
   isFromLeaderOrCandidate,
   type Message,
   type RaftCore,
+  type ReplicaInstance,
   type ReplicaNotice,
-  type ReplicaSeat,
-  replicaSeat,
+  replicaInstance,
 } from '../raft/index.js';
 import type { LogRecord } from '../wire/index.js';
 import type { PeerTransport, RecoveredGroup } from './ports.js';
@@ -30,7 +38,7 @@ export interface ReplicaIdsOptions {
 export class ReplicaIds implements PeerTransport {
   private readonly options: ReplicaIdsOptions;
   /** Replacements that rejected this leader's messages, and the term in which they did. */
-  private readonly replacements = new Map<ActorId, { readonly seat: ReplicaSeat; readonly term: Term }>();
+  private readonly replacements = new Map<ActorId, { readonly seat: ReplicaInstance; readonly term: Term }>();
   private readonly unlisted = new Set<ActorId>();
   private wasAdmitted: boolean;
 
@@ -56,7 +64,7 @@ export class ReplicaIds implements PeerTransport {
    * The replica in the latest configuration that lists this actor. Earlier configurations matter because a leader keeps
    * replicating to a removed member until the removal commits.
    */
-  seatOf(actor: ActorId): ReplicaSeat | undefined {
+  seatOf(actor: ActorId): ReplicaInstance | undefined {
     const { all } = this.options.core.configurations;
     for (let at = all.length - 1; at >= 0; at--) {
       const seat = all[at]?.configuration.members?.find((member) => member.actor === actor);
@@ -66,14 +74,14 @@ export class ReplicaIds implements PeerTransport {
   }
 
   /** The replica that a node has now, as far as this leader knows. If that is outdated, the node rejects it. */
-  currentOn(node: Seat): ReplicaSeat {
+  currentOn(node: NodeInstance): ReplicaInstance {
     const replacement = this.replacements.get(node.actor);
     const seat = replacement?.term === this.options.core.term ? replacement.seat : this.seatOf(node.actor);
-    return replicaSeat(node, seat !== undefined && sameSeat(seat, node) ? seat.replica : undefined);
+    return replicaInstance(node, seat !== undefined && sameInstance(seat, node) ? seat.replica : undefined);
   }
 
   /** The members of the configuration whose replica has been replaced. */
-  get replaced(): ReplicaSeat[] {
+  get replaced(): ReplicaInstance[] {
     const { members = [] } = this.options.core.configuration;
     return members.filter((seat) => this.currentOn(seat).replica !== seat.replica);
   }
@@ -120,7 +128,7 @@ export class ReplicaIds implements PeerTransport {
     } else {
       // A delayed notice rejects an older id, so it cannot displace a later replacement.
       if (rejected !== (seat.replica ?? ORIGINAL) || this.currentOn(seat).replica === fromReplica) return;
-      this.replacements.set(from, { seat: replicaSeat(seat, fromReplica), term: core.term });
+      this.replacements.set(from, { seat: replicaInstance(seat, fromReplica), term: core.term });
     }
     onWaiting();
   }

@@ -1,13 +1,13 @@
-import { type ActorId, assert, invalidArgument, type LogIndex, present, type Seat } from '../base/index.js';
+import { type ActorId, assert, invalidArgument, type LogIndex, type NodeInstance, present } from '../base/index.js';
 
 /** One replica of a Raft group, and the node that stores it. */
-export interface ReplicaSeat extends Seat {
+export interface ReplicaInstance extends NodeInstance {
   /** The replica id. Absent for a node's original replica; each replacement of a quarantined one has a new id. */
   readonly replica?: number;
 }
 
 /** Keeps only the fields that a configuration record stores. */
-export function replicaSeat({ actor, instance }: Seat, replica: number | undefined): ReplicaSeat {
+export function replicaInstance({ actor, instance }: NodeInstance, replica: number | undefined): ReplicaInstance {
   return replica === undefined ? { actor, instance } : { actor, instance, replica };
 }
 
@@ -21,7 +21,7 @@ export interface Configuration {
   readonly outgoing: readonly ActorId[];
   readonly learners: readonly ActorId[];
   /** The node identity of each member, sorted by actor id. Absent if the driver does not track identities. */
-  readonly members?: readonly ReplicaSeat[];
+  readonly members?: readonly ReplicaInstance[];
 }
 
 export function isVoter(configuration: Configuration, actor: ActorId): boolean {
@@ -155,15 +155,15 @@ export function leaveJoint({ voters, learners }: Configuration): Configuration {
 }
 
 /** Adds the members' node identities to `configuration`, taking them from `introduced` or else from `before`. */
-export function seated(
+export function withIdentities(
   configuration: Configuration,
   before: Configuration,
-  introduced: readonly ReplicaSeat[],
+  introduced: readonly ReplicaInstance[],
 ): Configuration {
   if (before.members === undefined) return configuration;
   // Strip extra keys such as the address, because the leader must hold exactly what its followers decode.
   const known = new Map(
-    [...before.members, ...introduced].map((seat) => [seat.actor, replicaSeat(seat, seat.replica)]),
+    [...before.members, ...introduced].map((seat) => [seat.actor, replicaInstance(seat, seat.replica)]),
   );
   const members = ascending(membersOf(configuration)).map((actor) =>
     present(known.get(actor), `the node identity of actor ${actor} is unknown`),

@@ -1,4 +1,4 @@
-import { type ActorId, assert, type LogIndex, logIndex, type Seat, type Term } from '../base/index.js';
+import { type ActorId, assert, type LogIndex, logIndex, type NodeInstance, type Term } from '../base/index.js';
 import {
   type Configuration,
   changeConfiguration,
@@ -7,7 +7,7 @@ import {
   isOnlyVoter,
   type MemberChange,
 } from './configuration.js';
-import { type EventRefusal, refusalOfEvents } from './disk-pressure.js';
+import { type EventRejection, eventRejection } from './disk-pressure.js';
 import { contradictedIndex } from './divergence.js';
 import type { PersistStep } from './durability.js';
 import { hardStatePersisted, startPreVote } from './election.js';
@@ -17,22 +17,22 @@ import {
   addRead,
   advanceCommit,
   appendConfiguration,
-  type ChangeRefusal,
+  type ChangeRejection,
+  changeRejection,
   fillAppend,
   matchIndexOf,
   planAppend,
-  refusalOfChange,
   type SnapshotPlan,
   sendCommitNotices,
   tickLeader,
 } from './leader.js';
-import type { TermStart } from './log-shape.js';
 import type { Append, DiskPressure, EntryInfo, Message } from './messages.js';
 import type { Progress } from './progress.js';
 import { expectLeader, isQuiesced, peerPresenceChanged, wakeFollower, wakeLeader, watchedPeers } from './quiescence.js';
 import { isQuorum } from './quorum.js';
 import { type CoreOptions, type LeaderRole, Output, type Role, ServerState } from './server-state.js';
 import { type LinkChange, linkChanged, requirePlausible, step } from './step.js';
+import type { TermStart } from './term-index.js';
 import { startTransfer } from './transfer.js';
 
 /**
@@ -219,13 +219,13 @@ export class RaftCore {
   changeMembers(
     changes: readonly MemberChange[],
     nowMs: number,
-    introduced: readonly Seat[] = [],
-  ): LogIndex | 'not the leader' | ChangeRefusal {
+    introduced: readonly NodeInstance[] = [],
+  ): LogIndex | 'not the leader' | ChangeRejection {
     this.observe(nowMs);
     const { server } = this;
     const { role } = server;
     if (role.name !== 'leader') return 'not the leader';
-    const refusal = refusalOfChange(server, role);
+    const refusal = changeRejection(server, role);
     if (refusal !== undefined) return refusal;
     const configuration = changeConfiguration(server.configuration, changes);
     wakeLeader(server, role);
@@ -294,8 +294,8 @@ export class RaftCore {
   }
 
   /** Returns why disk pressure prevents proposing events, or undefined if it does not. A rejection wakes the leader. */
-  refusalOfEvents(): EventRefusal | undefined {
-    return refusalOfEvents(this.server);
+  refusalOfEvents(): EventRejection | undefined {
+    return eventRejection(this.server);
   }
 
   /** Returns where the next append to a follower starts, or undefined if none may be sent now. */

@@ -4,7 +4,7 @@ import type { Progress } from './progress.js';
 import { wakeLeader } from './quiescence.js';
 import { isQuorum } from './quorum.js';
 import type { LeaderRole, ServerState } from './server-state.js';
-import { isAnswering } from './sparse-heartbeats.js';
+import { isResponsive } from './sparse-heartbeats.js';
 import { bestSuccessor, startTransfer } from './transfer.js';
 
 /*
@@ -32,7 +32,7 @@ export function reportedPressure({ diskPressure }: ServerState): Pick<HeartbeatR
  * Returns the entries of an append that this server accepts. If its disk is full, it stops at the first new entry that
  * contains events.
  */
-export function takenEntries(server: ServerState, leader: ActorId, message: Append): readonly EntryInfo[] {
+export function acceptedEntries(server: ServerState, leader: ActorId, message: Append): readonly EntryInfo[] {
   if (server.diskPressure !== 'full') return message.entries;
   const refused = message.entries.findIndex(
     ({ holdsEvents, index, term }) => holdsEvents === true && !server.log.matches(index, term),
@@ -67,7 +67,7 @@ export function yieldUnderPressure(server: ServerState, role: LeaderRole): boole
     server,
     role,
     ({ diskPressure, confirmedRound, state }, actor) =>
-      diskPressure === 'ok' && confirmedRound > 0 && state === 'replicate' && isAnswering(server, role, actor),
+      diskPressure === 'ok' && confirmedRound > 0 && state === 'replicate' && isResponsive(server, role, actor),
   );
   if (successor === undefined) return false;
   wakeLeader(server, role);
@@ -75,10 +75,10 @@ export function yieldUnderPressure(server: ServerState, role: LeaderRole): boole
 }
 
 /** Why a leader currently rejects events. `yielding` means that it is transferring leadership to another server. */
-export type EventRefusal = 'yielding' | 'own disk' | 'majority';
+export type EventRejection = 'yielding' | 'own disk' | 'majority';
 
 /** Returns undefined if disk pressure does not prevent proposing events. */
-export function refusalOfEvents(server: ServerState): EventRefusal | undefined {
+export function eventRejection(server: ServerState): EventRejection | undefined {
   const { role } = server;
   if (role.name !== 'leader') return undefined;
   const takes = (actor: ActorId): boolean => actor === server.self || role.progress.get(actor)?.diskPressure !== 'full';

@@ -1,10 +1,10 @@
 import { type ActorId, assert, type LogIndex, logIndex, term } from '../base/index.js';
 import type { IndexedConfiguration } from './configuration.js';
-import { reportedPressure, takenEntries } from './disk-pressure.js';
-import type { TermStart } from './log-shape.js';
+import { acceptedEntries, reportedPressure } from './disk-pressure.js';
 import type { Append, EntryInfo, Heartbeat, SnapshotChunk } from './messages.js';
 import { agreesToQuiesce, isQuiesced, reliesOnNode } from './quiescence.js';
 import type { ServerState } from './server-state.js';
+import type { TermStart } from './term-index.js';
 
 /** Handles AppendEntries (dissertation, figure 3.1). The message's term must equal this server's. */
 export function handleAppend(server: ServerState, from: ActorId, message: Append): void {
@@ -16,10 +16,10 @@ export function handleAppend(server: ServerState, from: ActorId, message: Append
     return;
   }
   if (!log.matches(message.previousIndex, message.previousTerm)) {
-    refuse(server, from, message);
+    rejectAppend(server, from, message);
     return;
   }
-  const entries = takenEntries(server, from, message);
+  const entries = acceptedEntries(server, from, message);
   appendMissing(server, entries);
   const lastMatched = logIndex(message.previousIndex + entries.length);
   if (lastMatched > server.matchedIndex) server.matchedIndex = lastMatched;
@@ -27,7 +27,7 @@ export function handleAppend(server: ServerState, from: ActorId, message: Append
   acknowledge(server, from, true);
 }
 
-function refuse(server: ServerState, leader: ActorId, message: Append): void {
+function rejectAppend(server: ServerState, leader: ActorId, message: Append): void {
   assert(
     message.previousIndex > server.commitIndex,
     `the leader's log differs at ${message.previousIndex}, which is committed here`,
@@ -102,7 +102,7 @@ export function handleHeartbeat(server: ServerState, from: ActorId, message: Hea
   // The heartbeat may have been delayed, so a quiesced leader must be notified that this server has woken.
   const wasQuiesced = isQuiesced(server);
   followLeader(server, from);
-  if (message.round > 0) notePace(server, message.sparse === true);
+  if (message.round > 0) noteHeartbeatMode(server, message.sparse === true);
   // A delayed heartbeat may refer to the log that this server has deleted.
   const commitIndex = server.isBehindDeletedLog(server.log)
     ? logIndex(Math.min(message.commitIndex, server.matchedIndex))
@@ -125,7 +125,7 @@ export function handleHeartbeat(server: ServerState, from: ActorId, message: Hea
     });
 }
 
-function notePace(server: ServerState, isSparse: boolean): void {
+function noteHeartbeatMode(server: ServerState, isSparse: boolean): void {
   const { role } = server;
   if (role.name !== 'follower' || (role.isSparse ?? false) === isSparse) return;
   role.isSparse = isSparse;

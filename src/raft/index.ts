@@ -2,10 +2,10 @@
 
 export * from './configuration.js';
 export * from './core.js';
-export type { EventRefusal } from './disk-pressure.js';
+export type { EventRejection } from './disk-pressure.js';
 export type { HardState, Outbound, PersistStep } from './durability.js';
-export type { AppendPlan, ChangeRefusal, SnapshotPlan } from './leader.js';
-export * from './log-shape.js';
+export type { AppendPlan, ChangeRejection, SnapshotPlan } from './leader.js';
 export * from './messages.js';
 export * from './quorum.js';
 export type { Output, OwnEntry, ReadResult, Role, Settings } from './server-state.js';
+export * from './term-index.js';

@@ -1,4 +1,4 @@
-import { type ActorId, assert, LIMITS, type LogIndex, logIndex, type Seat, type Term } from '../base/index.js';
+import { type ActorId, assert, LIMITS, type LogIndex, logIndex, type NodeInstance, type Term } from '../base/index.js';
 import {
   type Configuration,
   changeConfiguration,
@@ -8,7 +8,7 @@ import {
   isVoter,
   leaveJoint,
   membersOf,
-  seated,
+  withIdentities,
 } from './configuration.js';
 import { notePressure, yieldUnderPressure } from './disk-pressure.js';
 import type { Append, AppendResult, EntryInfo, HeartbeatResult, SnapshotResult } from './messages.js';
@@ -16,15 +16,15 @@ import { Progress } from './progress.js';
 import {
   asksToQuiesce,
   considerQuiescing,
-  followerAnswered,
+  handleQuiesceResponse,
   nextHeartbeatMs,
   quiesceOnceAgreed,
   wakeLeader,
 } from './quiescence.js';
 import { committedIndex, isQuorum } from './quorum.js';
 import type { LeaderRole, ServerState, WaitingRead } from './server-state.js';
-import { isAnswering, isSparse, trustsQuorum, wasSparse } from './sparse-heartbeats.js';
-import { handOverWhenCaughtUp, startTransfer } from './transfer.js';
+import { isResponsive, isSparse, trustsQuorum, wasSparse } from './sparse-heartbeats.js';
+import { startTransfer, transferIfCaughtUp } from './transfer.js';
 
 /** The start of the next append to a follower. The driver chooses how many entries to include. */
 export interface AppendPlan {
@@ -60,13 +60,13 @@ export function becomeLeader(server: ServerState): void {
   };
   server.role = role;
   server.leaderlessTerms = 0;
-  followMembers(server, role);
+  trackMembers(server, role);
   server.log.append(noopIndex, server.term);
   server.output.ownEntries.push({ index: noopIndex, configuration: undefined });
   startHeartbeatRound(server, role);
 }
 
-function followMembers(server: ServerState, role: LeaderRole): void {
+function trackMembers(server: ServerState, role: LeaderRole): void {
   for (const actor of membersOf(server.configuration)) {
     if (actor === server.self || role.progress.has(actor)) continue;
     role.progress.set(
@@ -85,7 +85,7 @@ function forgetFormerMembers(server: ServerState, role: LeaderRole): void {
 }
 
 /** The reason why a membership change cannot start now. */
-export type ChangeRefusal =
+export type ChangeRejection =
   | 'leadership transfer in progress'
   | 'no entry committed in this term yet'
   | 'another change is in progress';
@@ -94,7 +94,7 @@ export type ChangeRefusal =
  * A change may start only after the previous one is committed, which a leader knows only after committing an entry in
  * its own term (section 4.1, and Ongaro's correction, "bug in single-server membership changes", raft-dev 2015).
  */
-export function refusalOfChange(server: ServerState, role: LeaderRole): ChangeRefusal | undefined {
+export function changeRejection(server: ServerState, role: LeaderRole): ChangeRejection | undefined {
   if (role.transfer !== undefined) return 'leadership transfer in progress';
   if (server.commitIndex < role.noopIndex) return 'no entry committed in this term yet';
   const { index, configuration } = server.configurations.latest;
@@ -106,14 +106,14 @@ export function appendConfiguration(
   server: ServerState,
   role: LeaderRole,
   next: Configuration,
-  introduced: readonly Seat[] = [],
+  introduced: readonly NodeInstance[] = [],
 ): LogIndex {
-  const configuration = seated(next, server.configuration, introduced);
+  const configuration = withIdentities(next, server.configuration, introduced);
   const index = logIndex(server.log.lastIndex + 1);
   server.log.append(index, server.term);
   server.configurations.append({ index, configuration });
   server.output.ownEntries.push({ index, configuration });
-  followMembers(server, role);
+  trackMembers(server, role);
   return index;
 }
 
@@ -121,7 +121,7 @@ export function appendConfiguration(
  * Takes the next step once the latest configuration is committed: leaves a joint configuration, steps down if this
  * server was removed, or promotes learners that have caught up.
  */
-export function goOnWithChange(server: ServerState, role: LeaderRole): void {
+export function advanceMembershipChange(server: ServerState, role: LeaderRole): void {
   const { index, configuration } = server.configurations.latest;
   if (role.transfer !== undefined || server.commitIndex < role.noopIndex || index > server.commitIndex) return;
   if (isJoint(configuration)) {
@@ -130,7 +130,7 @@ export function goOnWithChange(server: ServerState, role: LeaderRole): void {
   }
   forgetFormerMembers(server, role);
   if (!isVoter(configuration, server.self)) {
-    leaveOffice(server, role);
+    stepDownAfterRemoval(server, role);
   } else {
     const ready = configuration.learners.filter((actor) => isReadyToVote(server, role.progress.get(actor)));
     if (ready.length === 0) return;
@@ -149,7 +149,7 @@ function isReadyToVote(server: ServerState, progress: Progress | undefined): boo
  * Steps down after this leader's removal has committed (section 4.2.2). It transfers leadership to a voter with the
  * whole log, because a voter that is behind might lose the election and cost a full timeout.
  */
-function leaveOffice(server: ServerState, role: LeaderRole): void {
+function stepDownAfterRemoval(server: ServerState, role: LeaderRole): void {
   sendCommitNotices(server, role);
   // Tell the followers to stop relying on this node's liveness.
   if (wasSparse(server, role)) startHeartbeatRound(server, role);
@@ -218,7 +218,7 @@ export function handleAppendResult(server: ServerState, role: LeaderRole, from: 
   progress.lastHeardMs = server.nowMs;
   if (!message.accepted) {
     if (!progress.isCurrentRefusal(message.index)) return;
-    progress.probeFrom(logIndex(placeToMeet(server, message) + 1));
+    progress.probeFrom(logIndex(possibleMatchIndex(server, message) + 1));
     return;
   }
   assert(
@@ -230,13 +230,13 @@ export function handleAppendResult(server: ServerState, role: LeaderRole, from: 
   if (server.role !== role) return;
   if (isLearner(server.configuration, from)) {
     progress.measureCatchUp(server.log.lastIndex, server.nowMs, server.settings.electionTimeoutMs);
-    goOnWithChange(server, role);
+    advanceMembershipChange(server, role);
   }
-  handOverWhenCaughtUp(server, role);
+  transferIfCaughtUp(server, role);
 }
 
 /** Returns the highest index that may match, given a rejection. If it is compacted, a snapshot is needed. */
-function placeToMeet({ log }: ServerState, { hintIndex, hintTerm }: AppendResult): LogIndex {
+function possibleMatchIndex({ log }: ServerState, { hintIndex, hintTerm }: AppendResult): LogIndex {
   if (hintIndex < log.beginIndex) return hintIndex;
   const index = log.lastIndexAtMost(hintIndex, hintTerm);
   return log.termOrZero(index) > hintTerm ? logIndex(index - 1) : index;
@@ -255,16 +255,16 @@ export function handleHeartbeatResult(
   progress.confirmedRound = Math.max(progress.confirmedRound, message.round);
   notePressure(progress, message);
   progress.giveUpSnapshot(server.nowMs - server.settings.electionTimeoutMs);
-  if (progress.takeOverdue(server.nowMs, server.settings)) askWhatArrived(server, from, progress);
+  if (progress.takeOverdue(server.nowMs, server.settings)) sendEmptyAppend(server, from, progress);
   confirmReads(server, role);
-  followerAnswered(server, role, from, message);
+  handleQuiesceResponse(server, role, from, message);
 }
 
 /**
  * Sends an empty append to detect a lost append or response, since a congested link drops messages. It follows the
  * earlier appends on the same link, so a follower that missed one rejects it, and a slow follower gets no duplicates.
  */
-function askWhatArrived(server: ServerState, to: ActorId, { nextIndex }: Progress): void {
+function sendEmptyAppend(server: ServerState, to: ActorId, { nextIndex }: Progress): void {
   const previousIndex = logIndex(nextIndex - 1);
   const previousTerm = server.log.termAt(previousIndex);
   // The log has been compacted past this index, so the follower will get a snapshot.
@@ -284,7 +284,7 @@ export function advanceCommit(server: ServerState, role: LeaderRole): void {
     for (const read of role.reads) read.index ??= index;
     confirmReads(server, role);
   }
-  goOnWithChange(server, role);
+  advanceMembershipChange(server, role);
 }
 
 /** Sends the commit index to followers that lack it. No response is needed, since the next heartbeat repeats it. */
@@ -300,7 +300,7 @@ export function sendCommitNotices(server: ServerState, role: LeaderRole): void {
 export function tickLeader(server: ServerState, role: LeaderRole): void {
   if (role.transfer !== undefined && server.nowMs >= role.transfer.untilMs) {
     role.transfer = undefined;
-    goOnWithChange(server, role);
+    advanceMembershipChange(server, role);
   }
   if (server.role !== role || server.nowMs < role.heartbeatDueMs) return;
   checkQuorum(server, role);
@@ -329,7 +329,7 @@ export function startHeartbeatRound(server: ServerState, role: LeaderRole): void
 
 /** Steps down if no quorum has responded in time, since the leader could not commit anything (section 6.2). */
 function checkQuorum(server: ServerState, role: LeaderRole): void {
-  if (isQuorum(server.configuration, (actor) => actor === server.self || isAnswering(server, role, actor))) return;
+  if (isQuorum(server.configuration, (actor) => actor === server.self || isResponsive(server, role, actor))) return;
   // If only the responses are being lost, this notice lets the followers campaign without waiting for a timeout.
   for (const peer of role.progress.keys())
     server.send(peer, { type: 'heartbeat-result', term: server.term, round: 0, quiesced: false });

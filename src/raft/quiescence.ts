@@ -4,7 +4,7 @@ import type { Heartbeat, HeartbeatResult, Message } from './messages.js';
 import type { Progress } from './progress.js';
 import { isQuorum } from './quorum.js';
 import type { FollowerRole, LeaderRole, ServerState } from './server-state.js';
-import { doubt, trustsQuorum, wasSparse } from './sparse-heartbeats.js';
+import { suspectFollower, trustsQuorum, wasSparse } from './sparse-heartbeats.js';
 
 /*
  * An idle Raft group quiesces: it stops its heartbeats and election timers. This follows CockroachDB's quiescence and
@@ -32,7 +32,7 @@ const QUIESCED = { name: 'quiesced' } as const;
 
 /** Called before a regular heartbeat round. If the Raft group is idle, that round asks the followers to quiesce. */
 export function considerQuiescing(server: ServerState, role: LeaderRole): void {
-  role.quiescence = hasNothingToDo(server, role) ? { name: 'asking', round: role.round + 1, agreed: new Set() } : AWAKE;
+  role.quiescence = isIdle(server, role) ? { name: 'asking', round: role.round + 1, agreed: new Set() } : AWAKE;
 }
 
 /** Whether the current round asks the followers to quiesce. Any other round wakes them. */
@@ -41,7 +41,12 @@ export function asksToQuiesce(role: LeaderRole): boolean {
 }
 
 /** Records a follower's agreement to quiesce. A later request for a heartbeat withdraws it. */
-export function followerAnswered(server: ServerState, role: LeaderRole, from: ActorId, answer: HeartbeatResult): void {
+export function handleQuiesceResponse(
+  server: ServerState,
+  role: LeaderRole,
+  from: ActorId,
+  answer: HeartbeatResult,
+): void {
   const { quiescence } = role;
   if (quiescence.name !== 'asking') return;
   if (!answer.quiesced && answer.round === 0) quiescence.agreed.delete(from);
@@ -57,7 +62,7 @@ export function quiesceOnceAgreed(server: ServerState, role: LeaderRole): void {
   const allAgreed = [...role.progress].every(
     ([follower, progress]) => quiescence.agreed.has(follower) || !isPresent(server, follower, progress),
   );
-  if (allAgreed && hasNothingToDo(server, role)) role.quiescence = QUIESCED;
+  if (allAgreed && isIdle(server, role)) role.quiescence = QUIESCED;
 }
 
 /** Whether the follower's link is open and its node is not silent. */
@@ -75,7 +80,7 @@ export function followerLost(server: ServerState, role: LeaderRole, lost: ActorI
     return actor === server.self || (actor !== lost && progress !== undefined && isPresent(server, actor, progress));
   };
   if (!isQuorum(server.configuration, remains)) wakeLeader(server, role);
-  doubt(server, role, lost);
+  suspectFollower(server, role, lost);
   if (!trustsQuorum(server, role)) role.heartbeatDueMs = Math.min(role.heartbeatDueMs, nextHeartbeatMs(server));
 }
 
@@ -100,7 +105,7 @@ export function nextHeartbeatMs({ nowMs, settings }: ServerState, isSparse = fal
   return (Math.floor(nowMs / intervalMs) + 1) * intervalMs;
 }
 
-function hasNothingToDo(server: ServerState, role: LeaderRole): boolean {
+function isIdle(server: ServerState, role: LeaderRole): boolean {
   const { settings, log, commitIndex, configuration, durability } = server;
   if (settings.quiescence !== true || role.transfer !== undefined || role.reads.length > 0) return false;
   // Stay awake, because heartbeat responses show when a follower has enough disk space to take over.
@@ -154,7 +159,7 @@ export function expectLeader(server: ServerState): void {
   const { role } = server;
   if (role.name !== 'follower' || role.quiescence !== 'quiesced') return;
   wakeFollower(server, role);
-  askLeaderToSpeak(server, role);
+  requestHeartbeat(server, role);
 }
 
 /**
@@ -167,11 +172,11 @@ export function wakeByCampaign(server: ServerState, role: FollowerRole, candidat
     return;
   }
   wakeFollower(server, role);
-  askLeaderToSpeak(server, role);
+  requestHeartbeat(server, role);
 }
 
 /** Sends a heartbeat result for round 0, which a quiesced leader treats as a request for a heartbeat. */
-export function askLeaderToSpeak(server: ServerState, role: FollowerRole): void {
+export function requestHeartbeat(server: ServerState, role: FollowerRole): void {
   if (role.quiescence !== 'waking' || role.leader === undefined) return;
   server.send(role.leader, { type: 'heartbeat-result', term: server.term, round: 0, quiesced: false });
 }
@@ -191,11 +196,11 @@ export function isQuiesced({ role }: ServerState): boolean {
 export function watchedPeers(server: ServerState): ActorId[] {
   const { role } = server;
   if (role.name === 'leader') return isQuiesced(server) || wasSparse(server, role) ? [...role.progress.keys()] : [];
-  return role.name === 'follower' && role.leader !== undefined && hearsSeldom(role) ? [role.leader] : [];
+  return role.name === 'follower' && role.leader !== undefined && expectsFewHeartbeats(role) ? [role.leader] : [];
 }
 
 /** Whether the follower's leader may be quiesced or sends sparse heartbeats. */
-export function hearsSeldom(role: FollowerRole): boolean {
+export function expectsFewHeartbeats(role: FollowerRole): boolean {
   return role.quiescence !== 'awake' || role.isSparse === true;
 }
 
@@ -213,7 +218,7 @@ export function peerPresenceChanged(server: ServerState, peer: ActorId, state: '
     if (progress === undefined) return;
     followerLost(server, role, peer);
     progress.lastHeardMs = Math.min(progress.lastHeardMs, nowMs - settings.electionTimeoutMs);
-  } else if (role.name === 'follower' && role.leader === peer && hearsSeldom(role)) {
+  } else if (role.name === 'follower' && role.leader === peer && expectsFewHeartbeats(role)) {
     const plannedMs = role.quiescence !== 'quiesced' ? server.electionDeadlineMs : Number.POSITIVE_INFINITY;
     role.quiescence = 'waking';
     // The driver has already waited one timeout. Add only jitter, so that the node's groups do not all campaign at
@@ -221,6 +226,6 @@ export function peerPresenceChanged(server: ServerState, peer: ActorId, state: '
     server.leaderHeardMs = nowMs - settings.electionTimeoutMs;
     server.resetElectionDeadline(0, settings.electionTimeoutMs);
     server.electionDeadlineMs = Math.min(server.electionDeadlineMs, plannedMs);
-    askLeaderToSpeak(server, role);
+    requestHeartbeat(server, role);
   }
 }

@@ -1,9 +1,9 @@
 import { type ActorId, LIMITS, type LogIndex, logIndex, type Random, type Term } from '../base/index.js';
 import { type Configuration, type IndexedConfiguration, IndexedHistory, isMember, isVoter } from './configuration.js';
 import { Durability, type HardState, type Outbound } from './durability.js';
-import { isBehind, type LastEntry, LogShape, type TermStart } from './log-shape.js';
 import type { DiskPressure, Message, SnapshotChunk } from './messages.js';
 import type { Progress, ReplicationWindow } from './progress.js';
+import { isBehind, type LastEntry, TermIndex, type TermStart } from './term-index.js';
 
 export interface Settings {
   /** A follower campaigns after this long without a leader, plus up to 25% jitter. */
@@ -128,7 +128,7 @@ export class ServerState {
   readonly self: ActorId;
   readonly settings: Settings;
   readonly random: Random;
-  readonly log: LogShape;
+  readonly log: TermIndex;
   /** A server uses the latest one in its log, committed or not (dissertation, section 4.1). */
   readonly configurations: IndexedHistory<IndexedConfiguration>;
   readonly durability: Durability;
@@ -169,7 +169,7 @@ export class ServerState {
     this.diskPressure = options.diskPressure ?? 'ok';
     this.hardState = options.hardState;
     this.deletedLog = options.deletedLog;
-    this.log = new LogShape(options.begin, options.termStarts, options.lastIndex);
+    this.log = new TermIndex(options.begin, options.termStarts, options.lastIndex);
     this.configurations = new IndexedHistory(options.configurations);
     this.durability = new Durability(options.lastIndex);
     this.commitIndex = options.commitIndex;

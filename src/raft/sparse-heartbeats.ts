@@ -26,17 +26,17 @@ export function wasSparse({ nowMs, settings }: ServerState, { sparseRoundMs }: L
 }
 
 /** Whether a follower has responded as recently as the heartbeat interval allows. */
-export function isAnswering(server: ServerState, role: LeaderRole, follower: ActorId): boolean {
+export function isResponsive(server: ServerState, role: LeaderRole, follower: ActorId): boolean {
   const timeouts = wasSparse(server, role) && isTrusted(server, role, follower) ? LIMITS.missedSparseHeartbeats : 1;
   const heardMs = role.progress.get(follower)?.lastHeardMs ?? Number.NEGATIVE_INFINITY;
   return heardMs > server.nowMs - timeouts * server.settings.electionTimeoutMs;
 }
 
 /** Suspects that a follower on a live node is missing heartbeats, and gives it one election timeout to respond. */
-export function doubt(server: ServerState, role: LeaderRole, follower: ActorId): void {
+export function suspectFollower(server: ServerState, role: LeaderRole, follower: ActorId): void {
   const progress = role.progress.get(follower);
   if (progress === undefined || !wasSparse(server, role) || !isTrusted(server, role, follower)) return;
-  if (isAnswering(server, role, follower)) progress.lastHeardMs = server.nowMs;
+  if (isResponsive(server, role, follower)) progress.lastHeardMs = server.nowMs;
   progress.isDoubted = true;
 }
 

@@ -11,16 +11,16 @@ import {
 } from './leader.js';
 import { isPreVote, leaderOf, type Message, type ReplicaNotice } from './messages.js';
 import {
-  askLeaderToSpeak,
+  expectsFewHeartbeats,
   followerLost,
-  hearsSeldom,
   isQuiesced,
+  requestHeartbeat,
   wakeByCampaign,
   wakeFollower,
   wakesLeader,
 } from './quiescence.js';
 import type { FollowerRole, ServerState } from './server-state.js';
-import { doubt, wasSparse } from './sparse-heartbeats.js';
+import { suspectFollower, wasSparse } from './sparse-heartbeats.js';
 
 /** Throws INVALID_ARGUMENT if no correct member could have sent the message. Such a message must not be stepped. */
 export function requirePlausible({ term, log, role }: ServerState, from: ActorId, message: Message): void {
@@ -46,7 +46,7 @@ export function step(server: ServerState, from: ActorId, message: Message): void
     return;
   }
   if (message.term > server.term && !isPreVote(message)) server.becomeFollower(message.term, leaderOf(from, message));
-  if (message.term < server.term) answerStale(server, from, message);
+  if (message.term < server.term) respondToStaleTerm(server, from, message);
   else dispatch(server, from, message);
 }
 
@@ -55,7 +55,7 @@ export function step(server: ServerState, from: ActorId, message: Message): void
  * rejoin. A stale append gets no rejection, because its sender may be the leader of this term by the time the response
  * arrives, and would apply it to a current append.
  */
-function answerStale(server: ServerState, from: ActorId, message: Message): void {
+function respondToStaleTerm(server: ServerState, from: ActorId, message: Message): void {
   if (message.type === 'append' || message.type === 'heartbeat' || message.type === 'snapshot') {
     server.send(from, { type: 'heartbeat-result', term: server.term, round: 0, quiesced: false });
   } else if (message.type === 'vote-request') {
@@ -119,12 +119,12 @@ function wakeByMessage(server: ServerState, from: ActorId, message: Message): vo
   // A server that has not learned of its removal campaigns forever, and must not wake the group.
   if (!isVoter(server.configuration, from)) return;
   const campaigns = message.type === 'vote-request' && message.term > server.term;
-  if (role.name === 'follower' && hearsSeldom(role) && campaigns) wakeByCampaign(server, role, from);
+  if (role.name === 'follower' && expectsFewHeartbeats(role) && campaigns) wakeByCampaign(server, role, from);
   if (role.name !== 'leader') return;
   if (isQuiesced(server)) {
     if (wakesLeader(message)) startHeartbeatRound(server, role);
   } else if (missesLeader(server, message) && wasSparse(server, role)) {
-    doubt(server, role, from);
+    suspectFollower(server, role, from);
     startHeartbeatRound(server, role);
   }
 }
@@ -168,6 +168,6 @@ function linkToLeaderChanged(server: ServerState, role: FollowerRole, state: Lin
   } else if (state === 'closed') {
     wakeFollower(server, role);
   } else {
-    askLeaderToSpeak(server, role);
+    requestHeartbeat(server, role);
   }
 }

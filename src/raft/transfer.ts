@@ -11,12 +11,12 @@ export function startTransfer(server: ServerState, role: LeaderRole, to: ActorId
   const target = to ?? bestSuccessor(server, role);
   if (target === undefined || !role.progress.has(target) || !server.configuration.voters.includes(target)) return false;
   role.transfer = { to: target, untilMs: server.nowMs + server.settings.electionTimeoutMs, sent: false };
-  handOverWhenCaughtUp(server, role);
+  transferIfCaughtUp(server, role);
   return true;
 }
 
 /** Sends TimeoutNow to the successor once it has the whole log. */
-export function handOverWhenCaughtUp(server: ServerState, role: LeaderRole): void {
+export function transferIfCaughtUp(server: ServerState, role: LeaderRole): void {
   const { transfer } = role;
   if (transfer === undefined || transfer.sent) return;
   if (role.progress.get(transfer.to)?.matchIndex !== server.log.lastIndex) return;

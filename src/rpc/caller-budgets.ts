@@ -1,4 +1,4 @@
-import { ByteBudget, type Caller, LIMITS, NOBODY } from '../base/index.js';
+import { ByteBudget, type Caller, LIMITS, UNAUTHENTICATED_CALLER } from '../base/index.js';
 import { UnsentResponses } from './flow-control.js';
 
 /** The memory budgets of a set of calls, for received requests and unsent responses. */
@@ -63,7 +63,7 @@ export class ConnectionBudgets {
    */
   begin(caller: Caller): (Budgets & { readonly ended: () => void }) | undefined {
     const { account, principal } = caller;
-    const hasNone = caller === NOBODY;
+    const hasNone = caller === UNAUTHENTICATED_CALLER;
     const { share, budgets } = this.partOf(hasNone || account !== undefined ? principal : this.address);
     const most = hasNone ? LIMITS.callsOfNobody : account && LIMITS.callsPerPrincipal;
     if (most !== undefined && share.calls >= most) return undefined;

@@ -16,7 +16,7 @@ import { errorFromStatus, textOf } from './status.js';
  * megabytes per second and ignores signals. See nodejs/node#52952. It happens almost every time a process resumes from
  * a pause with a ping due and an unread reset.
  */
-export function offTheStack(action: () => void): void {
+export function deferToNextTurn(action: () => void): void {
   setImmediate(action);
 }
 
@@ -184,7 +184,7 @@ export class ClientReadable<Response> implements AsyncIterable<Response> {
   /** Cancels the call and drops buffered responses. `failure` is the error to report to the caller. */
   cancel(failure?: FlotillaError): void {
     this.failed ??= failure;
-    offTheStack(() => this.surface.cancel());
+    deferToNextTurn(() => this.surface.cancel());
     this.stopReceiving?.(failure ?? new FlotillaError('CANCELLED', 'the call was cancelled locally'));
   }
 }

@@ -9,11 +9,11 @@ import { FlotillaError, LIMITS, present } from '../base/index.js';
 import { encodeMessage, proto } from '../wire/index.js';
 import { CallToken } from './call-token.js';
 import { type ChannelSecurity, channelPartsOf } from './channel-security.js';
-import { ClientDuplex, ClientReadable, callError, cancelWith, offTheStack, ReadAhead } from './client-call.js';
+import { ClientDuplex, ClientReadable, callError, cancelWith, deferToNextTurn, ReadAhead } from './client-call.js';
 import { CLIENT_VERSION, CLIENT_VERSION_HEADER } from './client-version.js';
 import { CLUSTER_HEADER, ClusterPin } from './cluster-pin.js';
-import { type ChannelBounds, clientOptions } from './connections.js';
-import { Dialling, requestMemory } from './grpc-internals/index.js';
+import { type ChannelLimits, clientOptions } from './connections.js';
+import { Dialer, requestMemory } from './grpc-internals/index.js';
 import { type MethodNames, type RequestOf, type ResponseOf, type RpcService, toServiceDefinition } from './service.js';
 import { metadataOf, textOf } from './status.js';
 import { RENEWS_HEADER } from './token-source.js';
@@ -27,7 +27,7 @@ export interface CallOptions {
   readonly metadata?: Readonly<Record<string, string>> | undefined;
 }
 
-export interface ConnectionOptions extends ChannelBounds {
+export interface ConnectionOptions extends ChannelLimits {
   /** Shared by connections that must all reach the same cluster. */
   readonly cluster?: ClusterPin | undefined;
   /** Default: `cluster.security`. */
@@ -43,7 +43,7 @@ export class RpcClient<Service extends RpcService> {
   readonly address: string;
   private readonly service: Service;
   private readonly client: Client;
-  private readonly dialling = new Dialling();
+  private readonly dialling = new Dialer();
   private readonly cluster: ClusterPin;
   private readonly security: ChannelSecurity;
   /** The number of calls in flight. */
@@ -117,7 +117,7 @@ export class RpcClient<Service extends RpcService> {
         token?.accepted();
         foreign = this.cluster.refusal(address, textOf(headers, CLUSTER_HEADER));
       });
-      const ignoreSignal = cancelWith(options.signal, () => offTheStack(() => surface.cancel()));
+      const ignoreSignal = cancelWith(options.signal, () => deferToNextTurn(() => surface.cancel()));
     });
   }
 
@@ -182,7 +182,7 @@ export class RpcClient<Service extends RpcService> {
     if (this.closed) return;
     this.closed = true;
     this.dialling.stop();
-    offTheStack(() => this.client.close());
+    deferToNextTurn(() => this.client.close());
     this.releaseWhenIdle();
   }
 

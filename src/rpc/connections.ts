@@ -10,7 +10,7 @@ export interface KeepaliveOptions {
   readonly keepaliveTimeoutMs?: number | undefined;
 }
 
-export interface ChannelBounds extends KeepaliveOptions {
+export interface ChannelLimits extends KeepaliveOptions {
   /** The flow-control window for responses, over the whole connection. */
   readonly windowBytes?: number | undefined;
   /** Whether to send keepalive pings while there is no call. Default: true. */
@@ -28,7 +28,7 @@ export const SERVER_OPTIONS: ChannelOptions = {
 };
 
 /** Options for a dedicated connection that reconnects within half a second and never retries a call. */
-export function clientOptions(options: ChannelBounds): ChannelOptions {
+export function clientOptions(options: ChannelLimits): ChannelOptions {
   return {
     ...bothSides(options),
     'grpc.use_local_subchannel_pool': 1,

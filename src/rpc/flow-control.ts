@@ -1,6 +1,6 @@
 import type { Readable } from 'node:stream';
 import { FlotillaError, LIMITS } from '../base/index.js';
-import { Allowance } from './allowance.js';
+import { WeightedSemaphore } from './weighted-semaphore.js';
 
 /** Called for each message in order. If it returns a promise, the next message waits until that settles. */
 export type OnMessage<Message> = (message: Message) => Promise<void> | undefined | void;
@@ -140,14 +140,14 @@ type Sender = Pick<ResponseSender<unknown>, 'endStalled'>;
 export class UnsentResponses {
   private readonly limitBytes: number;
   private readonly outer: UnsentResponses | undefined;
-  private readonly capacity: Allowance;
+  private readonly capacity: WeightedSemaphore;
   /** Calls with unsent responses and when they last made progress, least recent first. */
   private readonly senders = new Map<Sender, number>();
 
   constructor(limitBytes: number, outer?: UnsentResponses) {
     this.limitBytes = limitBytes;
     this.outer = outer;
-    this.capacity = new Allowance({
+    this.capacity = new WeightedSemaphore({
       amount: limitBytes,
       refusal:
         "this node's send buffers are full because of slow readers; " +

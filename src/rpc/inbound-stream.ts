@@ -8,14 +8,14 @@ import {
 } from 'node:http2';
 import { type ByteBudget, type Caller, type ErrorCode, type Evictable, FlotillaError, LIMITS } from '../base/index.js';
 import { type Compression, inflate } from '../wire/index.js';
-import type { CallPace } from './call-pace.js';
+import type { CallScheduler } from './call-scheduler.js';
 import type { Budgets } from './caller-budgets.js';
 import { CLUSTER_HEADER } from './cluster-pin.js';
 import { MESSAGE_BYTES_MAX } from './connections.js';
 import type { UnsentResponses } from './flow-control.js';
 import type { GrpcServerStream } from './grpc-internals/index.js';
 import type { Credentials } from './server-security.js';
-import { callerGone, refuseStream, resetStream, withCode } from './status.js';
+import { callerGone, rejectStream, resetStream, withCode } from './status.js';
 
 /** The gRPC message prefix: a compression flag and the length. */
 const PREFIX_BYTES = 5;
@@ -59,7 +59,7 @@ export interface InboundStreamOptions extends InboundMethod {
   /** The connection's memory budgets for this caller. */
   readonly budgets: Budgets;
   /** Schedules the call's messages and its end fairly with those of other connections. */
-  readonly pace: CallPace;
+  readonly pace: CallScheduler;
   readonly connection: object;
   /** A monotonic lower bound on when the caller started the stream. */
   readonly sentAfterMs: number;
@@ -336,7 +336,7 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
       this.emit('data', plain);
     } catch (error) {
       this.state = 'told';
-      refuseStream(this.stream, error);
+      rejectStream(this.stream, error);
     }
   }
 

@@ -13,12 +13,12 @@ import {
   FlotillaError,
   invalidArgument,
   LIMITS,
-  NOBODY,
   present,
+  UNAUTHENTICATED_CALLER,
 } from '../base/index.js';
 import { isCompression, proto } from '../wire/index.js';
 import { CallExpiries } from './call-expiries.js';
-import { CallPace } from './call-pace.js';
+import { CallScheduler } from './call-scheduler.js';
 import { CallerBudgets, type ConnectionBudgets } from './caller-budgets.js';
 import { CLUSTER_HEADER, foreignCluster } from './cluster-pin.js';
 import type { UnsentResponses } from './flow-control.js';
@@ -29,12 +29,12 @@ import type { PortConnection } from './port-connections.js';
 import {
   type Credentials,
   hasClusterKey,
-  type OnAnswered,
+  type OnCallCompleted,
   type OnConnected,
   type ServerSecurity,
   UNPROTECTED,
 } from './server-security.js';
-import { callerGone, refuseStream, resetStream } from './status.js';
+import { callerGone, rejectStream, resetStream } from './status.js';
 import { RENEWS_HEADER } from './token-source.js';
 
 const COMPRESSION_HEADER = 'grpc-encoding';
@@ -89,7 +89,7 @@ interface InboundOptions extends ConnectionBudgetOptions {
   /** See `RpcServerOptions`. */
   readonly metered?: ((caller: Caller) => Caller) | undefined;
   /** Notified of calls that are rejected before they reach a handler. */
-  readonly onAnswered?: OnAnswered | undefined;
+  readonly onAnswered?: OnCallCompleted | undefined;
   readonly onConnected?: OnConnected | undefined;
 }
 
@@ -100,7 +100,7 @@ export class Inbound {
   private readonly streams = new Map<string, InboundStream>();
   private readonly budgets = new CallerBudgets();
   private readonly connections = new WeakMap<ServerHttp2Session, Connection>();
-  private readonly pace = new CallPace();
+  private readonly pace = new CallScheduler();
   /** Separate limits, so that client calls never close a peer's connection or cause a health check to be rejected. */
   private readonly calls: Readonly<Record<CallKind, CallLimit<ServerHttp2Session>>> = {
     client: new CallLimit(LIMITS.calls),
@@ -110,7 +110,7 @@ export class Inbound {
   private readonly clusterId: () => string | undefined;
   private readonly security: Pick<ServerSecurity, 'authenticate'>;
   private readonly metered: (caller: Caller) => Caller;
-  private readonly onAnswered: OnAnswered | undefined;
+  private readonly onAnswered: OnCallCompleted | undefined;
   private readonly onConnected: OnConnected | undefined;
   private readonly expiries = new CallExpiries((stream) => this.reauthenticateCall(stream));
   private lastStream = 0;
@@ -237,13 +237,13 @@ export class Inbound {
     const encoding = String(headers[COMPRESSION_HEADER] ?? 'identity');
     const compression = isCompression(encoding) ? encoding : undefined;
     if (method === undefined || (compression === undefined && encoding !== 'identity')) {
-      refuseUnsupported(stream, path, method === undefined ? undefined : encoding);
+      rejectUnsupported(stream, path, method === undefined ? undefined : encoding);
       return;
     }
     const connection = present(this.connections.get(session), 'received a stream for an unknown HTTP/2 session');
     const credentials = { authorization: headers.authorization, hasClusterKey: connection.hasClusterKey };
     const peer = `${session.socket.remoteAddress}:${session.socket.remotePort}`;
-    let caller: Caller = NOBODY;
+    let caller: Caller = UNAUTHENTICATED_CALLER;
     try {
       caller = this.callerOf(credentials, method, peer);
       const kind = SPECIAL_SHARES.get(path) ?? this.kindOf(path, session);
@@ -251,19 +251,19 @@ export class Inbound {
     } catch (error) {
       const code = error instanceof FlotillaError ? error.code : 'INTERNAL';
       this.onAnswered?.(path, { caller, peer }, code);
-      refuseStream(stream, error);
+      rejectStream(stream, error);
       return;
     }
     const clusterId = this.clusterId();
     const wanted = headers[CLUSTER_HEADER];
     if (clusterId !== undefined && wanted !== undefined && wanted !== clusterId) {
-      refuseStream(stream, foreignCluster('this node belongs to', clusterId, String(wanted)));
+      rejectStream(stream, foreignCluster('this node belongs to', clusterId, String(wanted)));
       return;
     }
     if (method.admits !== 'nodes') this.tellOf(session, connection, caller);
     const budgets = connection.budgets.begin(caller);
     if (budgets === undefined) {
-      refuseStream(stream, tooManyCalls(caller.principal));
+      rejectStream(stream, tooManyCalls(caller.principal));
       return;
     }
     const { sentAfterMs } = connection;
@@ -283,7 +283,9 @@ export class Inbound {
     this.streams.set(id, inbound);
     this.expiries.watch(inbound, headers[RENEWS_HEADER]);
     const late =
-      caller === NOBODY ? setTimeout(() => inbound.close(constants.NGHTTP2_CANCEL), LIMITS.logInMs) : undefined;
+      caller === UNAUTHENTICATED_CALLER
+        ? setTimeout(() => inbound.close(constants.NGHTTP2_CANCEL), LIMITS.logInMs)
+        : undefined;
     stream.once('close', () => {
       this.streams.delete(id);
       budgets.ended();
@@ -297,7 +299,7 @@ export class Inbound {
   }
 
   private tellOf(session: ServerHttp2Session, connection: Connection, caller: Caller): void {
-    if (connection.isTold || caller === NOBODY) return;
+    if (connection.isTold || caller === UNAUTHENTICATED_CALLER) return;
     connection.isTold = true;
     const onClosed = this.onConnected?.(caller);
     if (onClosed !== undefined) session.once('close', onClosed);
@@ -311,7 +313,8 @@ export class Inbound {
   private callerOf(credentials: Credentials, { admits }: InboundMethod, address: string): Caller {
     const { authorization, hasClusterKey } = credentials;
     const isProtected = this.security !== UNPROTECTED;
-    if (isProtected && admits === 'everybody' && authorization === undefined && !hasClusterKey) return NOBODY;
+    if (isProtected && admits === 'everybody' && authorization === undefined && !hasClusterKey)
+      return UNAUTHENTICATED_CALLER;
     const caller = this.metered({ address, ...this.security.authenticate(credentials) });
     if (admits !== 'nodes' || hasClusterKey || !isProtected) return caller;
     throw new FlotillaError('PERMISSION_DENIED', 'this method is restricted to nodes that have the cluster key');
@@ -331,13 +334,13 @@ export class Inbound {
 }
 
 /** Rejects an unsupported encoding, or an unknown method if `encoding` is undefined. */
-function refuseUnsupported(stream: ServerHttp2Stream, path: string, encoding: string | undefined): void {
+function rejectUnsupported(stream: ServerHttp2Stream, path: string, encoding: string | undefined): void {
   const error =
     encoding === undefined
       ? new FlotillaError('FOREIGN_NODE', `${path}: this node does not support this call; check its Flotilla version`)
       : invalidArgument(`grpc-encoding: ${encoding} is not supported; use identity, gzip or deflate`);
   const accepted = { 'grpc-accept-encoding': 'identity,deflate,gzip' };
-  refuseStream(stream, error, { 'grpc-status': GrpcStatus.UNIMPLEMENTED, ...accepted });
+  rejectStream(stream, error, { 'grpc-status': GrpcStatus.UNIMPLEMENTED, ...accepted });
 }
 
 function tooManyCalls(who: string): FlotillaError {

@@ -6,7 +6,7 @@ import {
   ConnectionLimit,
   FlotillaError,
   type LimitedConnection,
-  NOBODY,
+  UNAUTHENTICATED_CALLER,
 } from '../base/index.js';
 
 /** Limits the connections that are busy with one kind of work. */
@@ -29,7 +29,7 @@ export class ConnectionShare implements BudgetUse {
 
   /** The part that one caller may hold. Callers without an account cannot be told apart. */
   limitFor(caller: Caller): number {
-    if (caller === NOBODY) return Math.ceil((2 * this.limit) / 3);
+    if (caller === UNAUTHENTICATED_CALLER) return Math.ceil((2 * this.limit) / 3);
     return caller.account === undefined ? this.limit : Math.ceil((3 * this.limit) / 4);
   }
 

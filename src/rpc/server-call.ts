@@ -10,12 +10,12 @@ import type {
   StatusObject,
   UntypedHandleCall,
 } from '@grpc/grpc-js';
-import { assert, type Caller, type ErrorCode, FlotillaError, NOBODY, present } from '../base/index.js';
+import { assert, type Caller, type ErrorCode, FlotillaError, present, UNAUTHENTICATED_CALLER } from '../base/index.js';
 import { type OnMessage, Outgoing, ResponseSender, receiveAll } from './flow-control.js';
 import type { Inbound, Nesting } from './inbound.js';
 import { CALLER_GONE, type InboundStream } from './inbound-stream.js';
 import { allowSilence } from './keepalive.js';
-import type { OnAnswered } from './server-security.js';
+import type { OnCallCompleted } from './server-security.js';
 import type { RequestDecoder, RequestOf, ResponseOf, RpcMethod, RpcService } from './service.js';
 import { callerGone, metadataOf, publicError, statusFromError, textOf } from './status.js';
 
@@ -122,7 +122,7 @@ class Call implements CallContext {
     this.surface = surface;
     this.inbound = inbound;
     this.support = support;
-    this.caller = inbound.streamOf(surface.metadata)?.caller ?? NOBODY;
+    this.caller = inbound.streamOf(surface.metadata)?.caller ?? UNAUTHENTICATED_CALLER;
     // grpc-js also emits this after a normal end.
     surface.once('cancelled', () => this.leave());
     if (surface.cancelled) this.leave();
@@ -201,7 +201,7 @@ export interface CallSupport {
   /** The decoders of all methods, by path. */
   readonly decoders: ReadonlyMap<string, RequestDecoder>;
   readonly onInternalError: OnInternalError;
-  readonly onAnswered: OnAnswered | undefined;
+  readonly onAnswered: OnCallCompleted | undefined;
   /** Encodes a response of a server-streaming method. */
   readonly encode: (response: unknown) => Uint8Array;
 }
@@ -211,7 +211,7 @@ export type AnyHandler = UnaryHandler<unknown, unknown> &
   DuplexHandler<unknown, unknown>;
 
 /** Wraps a handler for grpc-js. The {@link Handlers} type guarantees that it matches the method's kind. */
-export function answerWith(handler: unknown, method: RpcMethod, support: CallSupport): UntypedHandleCall {
+export function toGrpcHandler(handler: unknown, method: RpcMethod, support: CallSupport): UntypedHandleCall {
   const { name, requestStream, responseStream } = method;
   assert(typeof handler === 'function', `${name} has no handler`);
   assert(responseStream || !requestStream, `${name}: client-streaming methods are not supported`);

@@ -16,7 +16,7 @@ export interface Credentials {
  * Notified of each call's outcome. `method` is the method's path, and `peer` is the caller's IP:PORT. `request` is
  * absent for calls with a request stream.
  */
-export type OnAnswered = (
+export type OnCallCompleted = (
   method: string,
   call: { readonly caller: Caller; readonly peer: string },
   code: ErrorCode | 'OK',
@@ -34,9 +34,9 @@ export interface ServerSecurity {
 }
 
 /** The caller on a node without authentication, which listens on loopback or was configured to be insecure. */
-const ANYBODY = unrestricted('anybody');
+const ANONYMOUS_CALLER = unrestricted('anybody');
 
-export const UNPROTECTED = { authenticate: () => ANYBODY } satisfies Pick<ServerSecurity, 'authenticate'>;
+export const UNPROTECTED = { authenticate: () => ANONYMOUS_CALLER } satisfies Pick<ServerSecurity, 'authenticate'>;
 
 /** Calls `run` when the caller's credential expires, if ever. Returns a function to cancel. */
 export function whenExpired({ expiresMs }: Pick<Caller, 'expiresMs'>, run: () => void): () => void {

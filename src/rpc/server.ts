@@ -25,11 +25,11 @@ import { keepAlive } from './keepalive.js';
 import { LocalServer } from './local/local-server.js';
 import { packageFile } from './package-file.js';
 import type { PortConnections } from './port-connections.js';
-import { answerWith, type Handlers, type OnInternalError } from './server-call.js';
+import { type Handlers, type OnInternalError, toGrpcHandler } from './server-call.js';
 import {
   type Credentials,
   listenerOf,
-  type OnAnswered,
+  type OnCallCompleted,
   type OnConnected,
   type ServerSecurity,
   UNPROTECTED,
@@ -53,7 +53,7 @@ export {
   type ConnectionBudgetOptions,
   type Credentials,
   type LocalServer,
-  type OnAnswered,
+  type OnCallCompleted,
   type OnConnected,
   type ServerSecurity,
   UNPROTECTED,
@@ -70,7 +70,7 @@ export interface RpcServerOptions extends ConnectionBudgetOptions {
   readonly largeRequests?: LargeRequests;
   /** Notified of every handler failure that is not a FlotillaError. It must end the process on an AssertionFailure. */
   readonly onInternalError: OnInternalError;
-  readonly onAnswered?: OnAnswered;
+  readonly onAnswered?: OnCallCompleted;
   /** Called for client connections only, not for peers. */
   readonly onConnected?: OnConnected | undefined;
 }
@@ -122,7 +122,7 @@ export class RpcServer {
       decoders.set(path, decoder);
       const encode = (response: unknown): Buffer => serialise(method.responseType, response);
       const support = { inbound, decoder, decoders, onInternalError, onAnswered, encode };
-      implementation[key] = answerWith(handlers[key], method, support);
+      implementation[key] = toGrpcHandler(handlers[key], method, support);
       this.local.add({ path, definition: method, handler: handlers[key], ...support });
       const { requestStream, responseStream } = method;
       const admits = forNodes ? 'nodes' : open.includes(key) ? 'everybody' : 'callers';
@@ -247,10 +247,10 @@ class Listener {
         unavailable = error;
         if (hasCode(error, 'EADDRNOTAVAIL') || hasCode(error, 'EAFNOSUPPORT')) continue;
         this.stop();
-        throw refusal(host, port, error);
+        throw listenError(host, port, error);
       }
     }
-    if (bound === undefined) throw refusal(host, port, unavailable);
+    if (bound === undefined) throw listenError(host, port, unavailable);
     return bound;
   }
 
@@ -292,7 +292,7 @@ class Listener {
   }
 }
 
-function refusal(host: string, port: number, cause: unknown): FlotillaError {
+function listenError(host: string, port: number, cause: unknown): FlotillaError {
   let why = messageOf(cause);
   if (hasCode(cause, 'EADDRINUSE')) why = 'another process is using the port; stop it or choose another --port';
   if (hasCode(cause, 'EACCES')) why = 'not permitted; choose a --port above 1023';

@@ -1,7 +1,13 @@
 import { constants, type OutgoingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import { status as GrpcStatus, Metadata, type StatusObject } from '@grpc/grpc-js';
 import { ERRORS, type ErrorCode, errorFromRecord, FlotillaError, isErrorCode } from '../base/index.js';
-import { isAmbiguous, isEncodingFailure, mayHaveBeenSent, plainWords, whyUnconnected } from './grpc-internals/index.js';
+import {
+  cleanDetails,
+  connectionFailureReason,
+  isAmbiguous,
+  isEncodingFailure,
+  mayHaveBeenSent,
+} from './grpc-internals/index.js';
 
 /** Trailers of a failed call: the stable error code, and the leader's HOST:PORT if known. */
 const CODE_TRAILER = 'flotilla-code';
@@ -48,7 +54,7 @@ export function resetStream(stream: ServerHttp2Stream, code: number): void {
 }
 
 /** Fails a stream directly, bypassing grpc-js. `headers` override those derived from the error. */
-export function refuseStream(stream: ServerHttp2Stream, error: unknown, headers: OutgoingHttpHeaders = {}): void {
+export function rejectStream(stream: ServerHttp2Stream, error: unknown, headers: OutgoingHttpHeaders = {}): void {
   stream.on('error', () => undefined);
   // Discard the rest of the request.
   stream.resume();
@@ -125,12 +131,12 @@ export function errorFromStatus(failed: StatusObject, { address }: { readonly ad
       failed.code === GrpcStatus.UNIMPLEMENTED ? failed : undefined,
     );
   if (!mayHaveBeenSent(failed))
-    return new FlotillaError('UNREACHABLE', `${address}: can't be reached: ${whyUnconnected(details)}`, {
+    return new FlotillaError('UNREACHABLE', `${address}: can't be reached: ${connectionFailureReason(details)}`, {
       cause: failed,
     });
   const code = codeOfTransport(failed);
   const hint = HINTS[code];
-  const words = plainWords(details);
+  const words = cleanDetails(details);
   const why = hint === undefined ? words : `${hint}: ${words}`;
   return new FlotillaError(code, `${address}: ${why}`, { cause: failed });
 }

@@ -66,7 +66,7 @@ export class Subschemas {
   }
 
   private readKeyword({ assertions, applied }: Subschema, keyword: string, content: Located): void {
-    refuseUnsupported(keyword, content);
+    rejectUnsupported(keyword, content);
     const apply = (name: string, target: Located): number => applied.push({ keyword, name, schema: this.read(target) });
     if (ASSERTIONS.has(keyword)) {
       this.count();
@@ -112,7 +112,7 @@ function namesIn(keyword: string, { value, place }: Located): string[] {
   throw new SchemaError(place, 'must be object');
 }
 
-function refuseUnsupported(keyword: string, { value, place }: Located): void {
+function rejectUnsupported(keyword: string, { value, place }: Located): void {
   if (keyword === '$async' && value === true) throw new SchemaError(place, 'not a standard keyword');
   // Ignoring this keyword of OpenAPI 3.0 would reject values that its author meant to allow.
   if (keyword === 'nullable' && value === true)

@@ -46,7 +46,7 @@ function isPlain(root: unknown): boolean {
     if (typeof value !== 'object' || value === null) return true;
     return Object.entries(value).every(
       ([key, each]) =>
-        !isRefused(key, each, value === root) &&
+        !isRejected(key, each, value === root) &&
         visit(each) &&
         (key !== '$ref' || typeof each !== 'string' || visit(targetOf(each, root))),
     );
@@ -54,7 +54,7 @@ function isPlain(root: unknown): boolean {
   return visit(root);
 }
 
-function isRefused(key: string, value: unknown, isRoot: boolean): boolean {
+function isRejected(key: string, value: unknown, isRoot: boolean): boolean {
   if (typeof value === 'boolean') return key === 'nullable' || (key === '$async' && value);
   if (typeof value !== 'string') return false;
   if (key === '$schema') return value.replace(/#$/, '') !== DIALECT;

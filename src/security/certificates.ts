@@ -9,7 +9,7 @@ const COMMON_NAME = '2.5.4.3';
 const ECDSA_WITH_SHA256 = '1.2.840.10045.4.3.2';
 const DAY_MS = 24 * 60 * 60 * 1000;
 /** Certificates are backdated by this much, so that they are valid immediately despite clock skew. */
-const AHEAD_MS = 2 * DAY_MS;
+const BACKDATE_MS = 2 * DAY_MS;
 /** Strict clients reject certificates that are valid for more than 825 days. */
 const NODE_DAYS = 820;
 const AUTHORITY_BEGIN = new Date('2026-01-01T00:00:00Z');
@@ -56,7 +56,7 @@ export class CertificateAuthority {
       publicKey,
       name,
       serialNumber: randomBytes(16),
-      notBefore: new Date(now.getTime() - AHEAD_MS),
+      notBefore: new Date(now.getTime() - BACKDATE_MS),
       notAfter: new Date(now.getTime() + NODE_DAYS * DAY_MS),
       extensions: [
         extension(x509.id_ce_basicConstraints, new x509.BasicConstraints({ cA: false }), true),

@@ -1,6 +1,6 @@
 import { randomBytes, type ScryptOptions, scrypt, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
-import { Allowance } from '../rpc/index.js';
+import { WeightedSemaphore } from '../rpc/index.js';
 
 const derive = promisify<string, Buffer, number, ScryptOptions, Buffer>(scrypt);
 
@@ -10,14 +10,14 @@ const SALT_BYTES = 16;
 const HASH_BYTES = 32;
 
 /** A dummy hash for unknown users, so that rejecting them takes as long as rejecting a wrong password. */
-const OF_NOBODY = textOf(COSTS, Buffer.alloc(SALT_BYTES), Buffer.alloc(HASH_BYTES));
+const DUMMY_HASH = textOf(COSTS, Buffer.alloc(SALT_BYTES), Buffer.alloc(HASH_BYTES));
 
 /**
  * Hashes passwords with scrypt (RFC 7914). It runs one hash at a time, because scrypt is deliberately slow and shares
  * its thread pool with disk writes.
  */
 export class Passwords {
-  private readonly turn = new Allowance({
+  private readonly turn = new WeightedSemaphore({
     amount: 1,
     refusal: 'too many concurrent logins; try again or use another node',
   });
@@ -30,7 +30,7 @@ export class Passwords {
 
   /** Checks a password against a hash, which is undefined for an unknown user. May reject with TOO_MANY_REQUESTS. */
   async matches(password: string, hash: string | undefined): Promise<boolean> {
-    const [, costs = '', salt = '', expected = ''] = (hash ?? OF_NOBODY).split('$');
+    const [, costs = '', salt = '', expected = ''] = (hash ?? DUMMY_HASH).split('$');
     const [N, r, p] = costs.split(',').map(Number);
     const derived = await this.derive(password, Buffer.from(salt, 'base64url'), { N, r, p });
     return timingSafeEqual(derived, Buffer.from(expected, 'base64url')) && hash !== undefined;

@@ -17,7 +17,7 @@ export {
   type NodeStatus,
   roleOf,
 } from './cluster/cluster.js';
-export { handOver, type MembersView, takeInMember } from './cluster/members.js';
+export { addMember, type MembersView, transferAndWait } from './cluster/members.js';
 export type { StatusEvent } from './cluster/status-events.js';
 export type { GroupInfo, GroupStart, NewGroupSettings } from './consumers/group-info.js';
 export { backlogOf } from './consumers/group-info.js';
@@ -37,11 +37,11 @@ export {
   firstSentAfter,
   type NewBatch,
   type Receipt,
-} from './produce/intake.js';
+} from './produce/append-admission.js';
 export type * from './produce/produce-messages.js';
 export type { ChannelUseCases, NewChannel } from './read/channels.js';
 export type { Consistency, ReadPart, ReadRequest, ReadSink, ReadStarted, Sink } from './read/read-request.js';
-export { type Allowance, type NewAllowance, Reading, type ScanThreads } from './read/reading.js';
+export { type Allowance, type NewAllowance, ReadResources, type ScanThreads } from './read/read-resources.js';
 export type { Subscribed } from './read/subscriptions.js';
 export type { TracedEvent, TracePart, TraceRequest, TraceUseCases } from './read/traces.js';
 export type { Relay } from './routing/relayed-calls.js';
@@ -55,4 +55,4 @@ export type {
   StreamInfo,
   StreamUseCases,
 } from './streams/stream-use-cases.js';
-export { StreamElsewhere, type Streams } from './streams/streams.js';
+export { NoLocalReplicaError, type Streams } from './streams/streams.js';

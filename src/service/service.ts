@@ -18,10 +18,10 @@ import { WebhookUseCases } from './consumers/webhooks.js';
 import { AggregateUseCases } from './derived/aggregates.js';
 import { ProjectionUseCases } from './derived/projections.js';
 import { DiagnosticsUseCases, type NodeReports } from './diagnostics/diagnostics.js';
-import { Intake } from './produce/intake.js';
+import { AppendAdmission } from './produce/append-admission.js';
 import type { OnBatchFailed } from './produce/produce-session.js';
 import { ChannelUseCases } from './read/channels.js';
-import type { Reading } from './read/reading.js';
+import type { ReadResources } from './read/read-resources.js';
 import type { OnSubscribed } from './read/subscriptions.js';
 import { TraceUseCases } from './read/traces.js';
 import { callsOver } from './routing/calls.js';
@@ -41,7 +41,7 @@ export interface ServiceOptions {
   readonly view: () => ClusterView;
   readonly askNode: AskNode;
   readonly reports: NodeReports;
-  readonly reading: Reading;
+  readonly reading: ReadResources;
   readonly relay: Relay;
   readonly tokens: Omit<TokenOptions, 'logIn'>;
   readonly observer?: ServiceObserver;
@@ -79,11 +79,11 @@ export class Service {
   readonly activity: ActivityUseCases;
   readonly diagnostics: DiagnosticsUseCases;
   /** Accepts batches from producers until it is drained. */
-  readonly intake: Intake;
+  readonly intake: AppendAdmission;
 
   constructor(options: ServiceOptions) {
     const { streams, limits, metrics, storage, view, askNode, reading, observer } = options;
-    this.intake = new Intake({ limits, metrics });
+    this.intake = new AppendAdmission({ limits, metrics });
     const calls = callsOver(options.relay, streams);
     this.relayedCalls = calls.relayed;
     this.events = new EventUseCases({ streams, metrics, reading, calls, view, intake: this.intake, ...observer });

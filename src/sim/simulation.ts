@@ -3,8 +3,8 @@ import { membersOf } from '../raft/index.js';
 import { DEFAULT_GROUP, type Stream } from '../stream/index.js';
 import type { LogRecord } from '../wire/index.js';
 import { Violation } from './checks/violation.js';
-import { Disasters } from './faults/disasters.js';
 import { Outsiders } from './faults/outsiders.js';
+import { RandomFaults } from './faults/random-faults.js';
 import { ReplicaLosses } from './faults/replica-losses.js';
 import { SlowDisks } from './faults/slow-disks.js';
 import { StaleFiles } from './faults/stale-files.js';
@@ -15,8 +15,8 @@ import type { SimulatedHost } from './runtime/simulated-host.js';
 import { ChannelChanges } from './workloads/channel-changes.js';
 import { Clients } from './workloads/clients.js';
 import { ConditionalClients } from './workloads/conditional-clients.js';
+import { Consumers } from './workloads/consumers.js';
 import { GlobTails } from './workloads/glob-tails.js';
-import { GroupMembers } from './workloads/group-members.js';
 import { Operators } from './workloads/operators.js';
 import { SnapshotSaves } from './workloads/snapshot-saves.js';
 
@@ -53,7 +53,7 @@ export class Simulation {
   private readonly quiescence: boolean;
   private readonly clients: Clients;
   private readonly globTails: GlobTails;
-  private readonly groupMembers: GroupMembers;
+  private readonly groupMembers: Consumers;
   private readonly losses: ReplicaLosses | undefined;
 
   constructor({ seed, bug }: SimulationOptions) {
@@ -92,7 +92,7 @@ export class Simulation {
     };
     this.clients.begin();
     operators.begin();
-    new Disasters(faults).begin();
+    new RandomFaults(faults).begin();
     if (!faults.damages && (bug === undefined || bug.concernsQuarantine === true))
       this.losses = new ReplicaLosses(cluster, operators, seededRandom(seed ^ LOSSES));
     this.losses?.begin();
@@ -101,7 +101,7 @@ export class Simulation {
     this.globTails.begin();
     new SlowDisks(cluster, seededRandom(seed ^ SLOW_DISKS)).begin();
     new Outsiders(cluster, seededRandom(seed ^ OUTSIDERS), bug).begin();
-    this.groupMembers = new GroupMembers(cluster, seededRandom(seed ^ GROUPS));
+    this.groupMembers = new Consumers(cluster, seededRandom(seed ^ GROUPS));
     if (bug === undefined || bug.concernsClients === true) {
       new ConditionalClients(cluster, seededRandom(seed ^ CONDITIONS)).begin();
       this.groupMembers.begin();

@@ -3,14 +3,14 @@
 export {
   actorsIn,
   DirectoryGuard,
+  listQuarantineDirectories,
   type NodeDirectory,
   type NodeDirectoryOptions,
   type NodeIdentity,
   nodePathOf,
   openNodeDirectory,
   openPrivateDirectory,
-  setAsideFolders,
-  startedAgain,
+  withNextBoot,
   withStamps,
 } from './directory/index.js';
 export {
@@ -31,6 +31,6 @@ export {
 } from './disk/index.js';
 export { nodeDisk } from './level/index.js';
 export type { QuarantinePolicy } from './quarantine.js';
-export type { HealingObserver } from './segment/index.js';
+export type { RepairObserver } from './segment/index.js';
 
 export { type LevelStorage, openStorage, type StorageOptions } from './storage.js';

@@ -8,7 +8,7 @@ import {
 } from '../raft-group/index.js';
 import type { LogRecord } from '../wire/index.js';
 import { groupIdsAmong } from './directory/index.js';
-import { isDamage } from './disk/index.js';
+import { isDataLoss } from './disk/index.js';
 import {
   type GroupSettings,
   type GroupStore,
@@ -17,7 +17,7 @@ import {
   moveToQuarantine,
   OutdatedReplica,
   quarantineNotePath,
-  type ReplicaNotes,
+  type ReplicaMarkers,
   readQuarantineNotes,
   type Writer,
 } from './log/index.js';
@@ -39,7 +39,7 @@ export interface QuarantineOptions {
   readonly stores: ReadonlyMap<GroupId, GroupStore>;
   /** Replicas that are being removed and accept no more writes. */
   readonly going: Set<GroupId>;
-  readonly held: ReplicaNotes;
+  readonly held: ReplicaMarkers;
   readonly writer: Writer;
 }
 
@@ -102,11 +102,11 @@ export class Quarantine implements ReplicaQuarantine {
     const { stores, going, settings } = this.options;
     const store = stores.get(group);
     if (this.isCondemned(group)) return true;
-    if (store === undefined || this.isClosed || !isDamage(error)) return false;
+    if (store === undefined || this.isClosed || !isDataLoss(error)) return false;
     if (!this.allows([group], [...stores.keys()])) return false;
     // The writer runs this step, so the journal cannot drop the replica's records before it has been moved.
-    store.condemn(error, async (journaled) => {
-      await store.close(false).catch((failure: unknown) => (isDamage(failure) ? undefined : Promise.reject(failure)));
+    store.markCorrupt(error, async (journaled) => {
+      await store.close(false).catch((failure: unknown) => (isDataLoss(failure) ? undefined : Promise.reject(failure)));
       await this.move(group, error, journaled);
     });
     for (const listener of this.listeners) listener.stop?.(group);

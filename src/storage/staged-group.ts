@@ -1,6 +1,6 @@
 import { dirname, join } from 'node:path';
 import { FlotillaError, logIndex } from '../base/index.js';
-import type { GroupFolder, NewGroup, Storage, UnfinishedGroup } from '../raft-group/index.js';
+import type { GroupDirectory, NewGroup, Storage, UnfinishedGroup } from '../raft-group/index.js';
 import { type Disk, removeDirectories } from './disk/index.js';
 import { unfinishedPathOf } from './log/index.js';
 
@@ -9,7 +9,7 @@ export interface StagingOptions {
   readonly isDiskOk: () => boolean;
   /** The replica's final directory. */
   readonly path: string;
-  readonly open: (groupsPath: string) => Promise<Storage & GroupFolder>;
+  readonly open: (groupsPath: string) => Promise<Storage & GroupDirectory>;
   /** Runs `move`, and then adds the replica to the node's storage. */
   readonly publish: (move: () => Promise<void>) => Promise<void>;
 }

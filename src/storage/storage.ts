@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { defaultSegmentBytes, FlotillaError, type GroupId, LIMITS, messageOf } from '../base/index.js';
 import {
   type Clock,
-  type GroupFolder,
+  type GroupDirectory,
   type GroupRestoring,
   type MachineKinds,
   type NewGroup,
@@ -13,25 +13,25 @@ import {
 } from '../raft-group/index.js';
 import { DEFAULT_GROUP, type StreamLog, type StreamStorage } from '../stream/index.js';
 import { groupIdsAmong, type NodeDirectory } from './directory/index.js';
-import { type Disk, isDamage, removeDirectories, systemCodeOf } from './disk/index.js';
+import { type Disk, isDataLoss, removeDirectories, systemCodeOf } from './disk/index.js';
 import { mergeInThread, OpenFiles } from './index-files/index.js';
 import { nodeDisk } from './level/index.js';
 import {
+  cleanGroupsDirectory,
   createGroupFiles,
   type GroupSettings,
   type GroupStore,
   type JournaledRecords,
   notStored,
   openGroup,
-  ReplicaNotes,
+  ReplicaMarkers,
   Scrubber,
   scrubRound,
   Tombstones,
-  tidyGroupsFolder,
   Writer,
 } from './log/index.js';
 import { Quarantine, type QuarantinePolicy } from './quarantine.js';
-import { type Healing, type HealingObserver, OpenDatabaseCache, UNOBSERVED } from './segment/index.js';
+import { OpenDatabaseCache, type RepairContext, type RepairObserver, UNOBSERVED } from './segment/index.js';
 import { stageGroup } from './staged-group.js';
 
 export interface StorageOptions {
@@ -53,7 +53,7 @@ export interface StorageOptions {
   /** Default: no replica is quarantined, and corruption fails the whole storage. */
   readonly quarantine?: QuarantinePolicy | undefined;
   /** Receives reports of corruption and repairs. */
-  readonly observer?: HealingObserver;
+  readonly observer?: RepairObserver;
   /** Called once, with the first failure. The process must stop, and verify its data on the next start. */
   readonly onFailure?: (error: unknown) => void;
 }
@@ -74,7 +74,7 @@ export async function openStorage(options: StorageOptions): Promise<LevelStorage
 }
 
 /** Implements {@link Storage} with files and one database per segment. */
-export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring {
+export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestoring {
   readonly quarantine: Quarantine;
   private readonly directory: StorageOptions['directory'];
   private readonly settings: GroupSettings;
@@ -86,10 +86,10 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
   private readonly going = new Set<GroupId>();
   /** Replicas whose creation has not completed. They have not participated in consensus. */
   private readonly unopened = new Set<GroupId>();
-  private readonly notes: ReplicaNotes;
+  private readonly notes: ReplicaMarkers;
   private readonly writer: Writer;
   private readonly opening = new Semaphore(LIMITS.groupsOpenedAtOnce);
-  private readonly healing: Healing;
+  private readonly healing: RepairContext;
   private readonly scrubber: Scrubber;
   /** In-flight creations and removals of Raft groups. */
   private readonly changes = new Set<Promise<unknown>>();
@@ -117,7 +117,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     this.isDiskOk = isDiskOk;
     this.hasSpaceFor = hasSpaceFor;
     this.onFailure = onFailure;
-    this.notes = new ReplicaNotes(disk, directory.groupsPath);
+    this.notes = new ReplicaMarkers(disk, directory.groupsPath);
     this.healing = { source: undefined, observer, disk: { hasSpaceFor } };
     this.settings = {
       disk,
@@ -160,11 +160,11 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
 
   /** @internal */
   async openGroups(): Promise<void> {
-    const names = await tidyGroupsFolder(this.settings, this.directory.groupsPath);
+    const names = await cleanGroupsDirectory(this.settings, this.directory.groupsPath);
     const corrupt = await this.quarantine.load(names);
     await this.writer.journal.recover(names, this.directory.identity, async (journaled) => {
       const open = (id: GroupId): Promise<unknown> =>
-        this.open(id, journaled).catch((error) => (isDamage(error) ? corrupt.set(id, error) : Promise.reject(error)));
+        this.open(id, journaled).catch((error) => (isDataLoss(error) ? corrupt.set(id, error) : Promise.reject(error)));
       const opening = groupIdsAmong(names).map((id) => corrupt.has(id) || this.opening.run(() => open(id)));
       for (const outcome of await Promise.allSettled(opening)) if (outcome.status === 'rejected') throw outcome.reason;
       await this.quarantine.moveAll(corrupt, journaled);
@@ -219,7 +219,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     return this.storeOf(id);
   }
 
-  /** See `GroupFolder`. Replaces an unused Raft group that an interrupted cluster formation left behind. */
+  /** See `GroupDirectory`. Replaces an unused Raft group that an interrupted cluster formation left behind. */
   createGroup(created: NewGroup): Promise<StreamLog> {
     return this.untilDone(this.opening.run(() => this.create(created)));
   }
@@ -293,7 +293,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     });
   }
 
-  /** See `GroupFolder`. */
+  /** See `GroupDirectory`. */
   async retireGroup(id: GroupId): Promise<void> {
     await this.lastWriteTo(id);
     const written = this.settings.tombstones.write(id, this.storeOf(id).tombstone);
@@ -305,7 +305,7 @@ export class LevelStorage implements StreamStorage, GroupFolder, GroupRestoring 
     return this.settings.tombstones.groups();
   }
 
-  /** See `GroupFolder`. Readers of the Raft group fail with SHUTTING_DOWN. */
+  /** See `GroupDirectory`. Readers of the Raft group fail with SHUTTING_DOWN. */
   async removeGroup(id: GroupId): Promise<void> {
     if (this.stores.has(id)) {
       await this.lastWriteTo(id);

@@ -9,10 +9,10 @@ import {
   snapshotCommand,
 } from '../machine/stream/index.js';
 import { type EventIndex, newestSnapshot } from './event-index/index.js';
-import { type Turns, UNDIVIDED } from './ports.js';
-import { firstOf, notOvertaken, type StreamOptions } from './stream-group.js';
+import { type TimeSlices, UNSLICED } from './ports.js';
+import { firstOf, retryIfOvertaken, type StreamOptions } from './stream-group.js';
 
-export interface SaveTerms {
+export interface SnapshotSaveOptions {
   /** {@link AggregateSnapshots.generation} when the state was loaded, or 0 if that is unknown. */
   readonly generation?: number | undefined;
   /** Whether loads would use a stored snapshot. An untrusted snapshot is always replaced. */
@@ -48,11 +48,11 @@ export class AggregateSnapshots {
    * Returns the newest snapshot up to a committed record. Returns undefined if it was discarded or retention removed
    * one of its events.
    */
-  async find(key: Uint8Array, through: LogIndex, turns: Turns = UNDIVIDED): Promise<AggregateSnapshot | undefined> {
+  async find(key: Uint8Array, through: LogIndex, turns: TimeSlices = UNSLICED): Promise<AggregateSnapshot | undefined> {
     const { group } = this.options;
     // A read that includes events after a discard must also observe that discard.
     await group.state.reached(through);
-    const snapshot = await notOvertaken(group, async () => {
+    const snapshot = await retryIfOvertaken(group, async () => {
       const found = await this.index.query(through, async (tree) => {
         const { index, firstCounter } = firstOf(group);
         const from = Math.max(index + 1, this.generation);
@@ -68,7 +68,7 @@ export class AggregateSnapshots {
   }
 
   /** Appends a snapshot on the leader. Until cluster version 5 is active, its account is left out. */
-  async save(snapshot: AggregateSnapshot, { generation, isTrusted }: SaveTerms = {}): Promise<SaveOutcome> {
+  async save(snapshot: AggregateSnapshot, { generation, isTrusted }: SnapshotSaveOptions = {}): Promise<SaveOutcome> {
     const { group, activeVersion } = this.options;
     const stored = await this.find(snapshot.key, group.commitIndex);
     if (stored !== undefined && isTrusted?.(stored) !== false) {

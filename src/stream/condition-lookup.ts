@@ -5,8 +5,8 @@ import { batchesOf, lastEventsOf, openBody, openingBody, openingStoredBatch, typ
 import { type EventIndex, Search } from './event-index/index.js';
 import type { EventLookup } from './event-lookup.js';
 import type { LogMatches } from './ports.js';
-import { inTurns, type ReadTurns } from './read-turns.js';
-import { firstOf, notOvertaken, type StreamGroup } from './stream-group.js';
+import { firstOf, retryIfOvertaken, type StreamGroup } from './stream-group.js';
+import { runSliced, type TimeSlicer } from './time-slicer.js';
 
 /** After this many records without a conditional append, appends skip the bookkeeping for conditions. */
 const UNUSED_RECORDS = 65_536;
@@ -18,13 +18,13 @@ export interface ConditionLookupOptions {
   readonly group: StreamGroup;
   readonly index: EventIndex;
   readonly events: EventLookup;
-  readonly turns: ReadTurns;
+  readonly turns: TimeSlicer;
 }
 
 /** Checks conditions against the applied records of a stream. `GuardAdmission` checks the later ones. */
 export class ConditionLookup {
   private readonly options: ConditionLookupOptions;
-  private readonly turns: ReadTurns;
+  private readonly turns: TimeSlicer;
   private lookedAt = Number.NEGATIVE_INFINITY;
 
   constructor(options: ConditionLookupOptions) {
@@ -53,7 +53,7 @@ export class ConditionLookup {
 
   /** Collects the last events of a large batch, in time slices. */
   async lastEventsInTurns({ body }: PackedBody): Promise<UnplacedEvents> {
-    return await inTurns(this.turns, sortingIn(body));
+    return await runSliced(this.turns, collectLastEvents(body));
   }
 
   /**
@@ -61,7 +61,7 @@ export class ConditionLookup {
    * previous lookup. A follower skips the lookup, because it forwards the append.
    */
   look(conditions: readonly AppendCondition[], before?: Guard): Promise<Guard> {
-    return notOvertaken(this.options.group, () => this.search(conditions, before));
+    return retryIfOvertaken(this.options.group, () => this.search(conditions, before));
   }
 
   private async search(conditions: readonly AppendCondition[], before?: Guard): Promise<Guard> {
@@ -102,7 +102,7 @@ export class ConditionLookup {
     const search = new Search(index, namespaces, { backwards: true, afterCounter, limit: 1, turns });
     for (let to = through; to >= from; ) {
       const found = await search.next(from, to);
-      const event = await inTurns(turns, newestIn(found, condition));
+      const event = await runSliced(turns, newestIn(found, condition));
       if (event !== undefined && event.id.counter > afterCounter)
         return { namespace: event.namespace, counter: event.id.counter, actor: event.id.actor, index: to };
       to = logIndex(found.through - 1);
@@ -145,7 +145,7 @@ function isSmall({ count, body }: PackedBody): boolean {
   return count <= SMALL_BATCH.events && body.byteLength <= SMALL_BATCH.bytes;
 }
 
-function* sortingIn(body: Uint8Array): Work<UnplacedEvents> {
+function* collectLastEvents(body: Uint8Array): Work<UnplacedEvents> {
   const events = new UnplacedEvents();
   for (const slice of lastEventsOf(yield* openingBody(body))) {
     events.add(slice);

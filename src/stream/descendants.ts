@@ -1,10 +1,10 @@
 import { advanced, counter, LIMITS, type LogIndex, logIndex, present, type Work } from '../base/index.js';
 import type { EventId, NamespaceFilter } from '../event/index.js';
 import { batchesOf, type LogRecord, openingStoredBatch } from '../wire/index.js';
-import { type Descendant, Descent } from './descent.js';
+import { type Descendant, DescendantSearch } from './descendant-search.js';
 import { childPostings, type EventIndex, type IndexTree, type Span } from './event-index/index.js';
-import type { CommittedLog, Turns } from './ports.js';
-import { inTurns } from './read-turns.js';
+import type { CommittedLog, TimeSlices } from './ports.js';
+import { runSliced } from './time-slicer.js';
 
 /** The root and the limits of a search for descendants. */
 export interface Ancestor {
@@ -25,10 +25,10 @@ export async function* descendantsOf(
   { id, index: first, maxDepth, within }: Ancestor,
   through: LogIndex,
   index: EventIndex,
-  turns: Turns,
+  turns: TimeSlices,
 ): AsyncGenerator<readonly Descendant[], void, undefined> {
   const { log } = index;
-  const descent = new Descent(id, maxDepth, within);
+  const descent = new DescendantSearch(id, maxDepth, within);
   for (let next = first; next <= through; ) {
     const span = { from: next, to: through };
     const indexed = await index.query(through, async (tree) =>
@@ -47,10 +47,10 @@ export async function* descendantsOf(
 
 /** Adds the children in the part of the index that covers the start of a span, and returns the last record covered. */
 async function addIndexed(
-  descent: Descent,
+  descent: DescendantSearch,
   { from, to }: Span,
   { tree, log }: { readonly tree: IndexTree; readonly log: CommittedLog },
-  turns: Turns,
+  turns: TimeSlices,
 ): Promise<number | undefined> {
   // This may be the second attempt.
   descent.rollBack();
@@ -75,16 +75,21 @@ async function addIndexed(
 }
 
 /** Adds the children in the first records of a span, and returns the last record that was read. */
-async function addRead(descent: Descent, { from, to }: Span, log: CommittedLog, turns: Turns): Promise<number> {
+async function addRead(
+  descent: DescendantSearch,
+  { from, to }: Span,
+  log: CommittedLog,
+  turns: TimeSlices,
+): Promise<number> {
   const records = await log.read(logIndex(from), logIndex(to), LIMITS.readChunkBytes);
-  await inTurns(turns, addingChildren(descent, records));
+  await runSliced(turns, addingChildren(descent, records));
   return present(records.at(-1), 'a log read returned no records').index;
 }
 
 /** The number of events to process between yields. */
 const EVENTS_AT_ONCE = 1024;
 
-function* addingChildren(descent: Descent, records: readonly LogRecord[]): Work<void> {
+function* addingChildren(descent: DescendantSearch, records: readonly LogRecord[]): Work<void> {
   for (const record of records) {
     const { kind, firstCounter, eventCount } = record;
     if (kind !== 'events' || firstCounter + eventCount <= descent.begin || firstCounter >= descent.end) continue;

@@ -11,15 +11,15 @@ import { JsonSchema, loadingOnVersion3, SchemaError } from '../schema/index.js';
 import {
   type BodyReader,
   decodePayload,
+  hasEmptyNamespace,
   isJsonType,
-  isNameless,
   openingBody,
   type PackedBody,
   packBody,
 } from '../wire/index.js';
-import { inTurns, type ReadTurns } from './read-turns.js';
 import type { StreamGroup } from './stream-group.js';
 import { shortReason, systemCopy } from './system-copy.js';
+import { runSliced, type TimeSlicer } from './time-slicer.js';
 
 interface CompiledSchema {
   readonly glob: Glob;
@@ -34,7 +34,7 @@ export interface CheckedBatch extends BatchCheck {
 
 export interface EventChecksOptions {
   readonly group: StreamGroup;
-  readonly turns: ReadTurns;
+  readonly turns: TimeSlicer;
 }
 
 /**
@@ -43,7 +43,7 @@ export interface EventChecksOptions {
  */
 export class EventChecks {
   private readonly group: StreamGroup;
-  private readonly turns: ReadTurns;
+  private readonly turns: TimeSlicer;
   /** The settings that {@link compiled} was built from. */
   private validation: Validation | undefined;
   private compiled: readonly CompiledSchema[] = [];
@@ -56,12 +56,12 @@ export class EventChecks {
   /** Whether a batch needs validation. */
   areNeededFor({ body }: PackedBody): boolean {
     const { role, state } = this.group;
-    return (role === 'leader' && state.machine.validation !== undefined) || isNameless(body);
+    return (role === 'leader' && state.machine.validation !== undefined) || hasEmptyNamespace(body);
   }
 
   /** Throws INVALID_ARGUMENT if a schema is invalid or its cost is unbounded. */
   async checkSchemas({ schemas = [] }: ValidationChanges, field: string): Promise<void> {
-    await inTurns(this.turns, compilingNew(schemas, field));
+    await runSliced(this.turns, compilingNew(schemas, field));
   }
 
   /** Whether one of these schemas needs cluster version 4. Throws INVALID_ARGUMENT if no version accepts it. */
@@ -69,28 +69,28 @@ export class EventChecks {
     checkValidationChanges(changes, 'schemas');
     await this.checkSchemas(changes, 'schemas');
     for (const { schema } of changes.schemas ?? [])
-      if (schema !== '' && !(await inTurns(this.turns, loadingOnVersion3(schema)))) return true;
+      if (schema !== '' && !(await runSliced(this.turns, loadingOnVersion3(schema)))) return true;
     return false;
   }
 
   /** Validates a batch. If `isStored` is false, invalid events are rejected instead of becoming dead letters. */
   async check(body: PackedBody, isStored = true): Promise<CheckedBatch> {
-    if (this.group.role !== 'leader') return { validation: ELSEWHERE, body };
+    if (this.group.role !== 'leader') return { validation: NOT_VALIDATED, body };
     const { validation } = this.group.state.machine;
     if (validation !== this.validation) {
-      this.compiled = await inTurns(this.turns, compiling(validation?.schemas ?? [], this.compiled));
+      this.compiled = await runSliced(this.turns, compiling(validation?.schemas ?? [], this.compiled));
       this.validation = validation;
     }
-    if (this.compiled.length === 0 && !isNameless(body.body)) return { validation, body };
+    if (this.compiled.length === 0 && !hasEmptyNamespace(body.body)) return { validation, body };
     const keepsDeadLetters = isStored && validation?.deadLetters === true;
-    return { validation, ...(await inTurns(this.turns, checking(body, this.compiled, keepsDeadLetters))) };
+    return { validation, ...(await runSliced(this.turns, checking(body, this.compiled, keepsDeadLetters))) };
   }
 }
 
 /**
  * A sentinel that never equals the current settings, so a node that has just become leader validates the batch again.
  */
-const ELSEWHERE: Validation = { schemas: [], deadLetters: false };
+const NOT_VALIDATED: Validation = { schemas: [], deadLetters: false };
 
 function* compilingNew(schemas: readonly EventSchema[], field: string): Work<void> {
   for (const [position, { schema }] of schemas.entries()) {
@@ -133,7 +133,7 @@ const DEAD_LETTERS = '/$dead';
 const NO_ID: EventId = { counter: counter(1), actor: actorId(1) };
 
 /** An event that violates a schema or has no namespace. */
-interface Broken {
+interface InvalidEvent {
   readonly position: number;
   /** Such as `data at "/total" must be >= 0 (schema for "/orders/**")`. */
   readonly reason: string;
@@ -147,8 +147,8 @@ function* checking(
   keepsDeadLetters: boolean,
 ): Work<Omit<CheckedBatch, 'validation'>> {
   const reader = yield* openingBody(sent.body);
-  const broken: Broken[] = [];
-  for (const each of breaking(reader, schemas)) {
+  const broken: InvalidEvent[] = [];
+  for (const each of invalidEvents(reader, schemas)) {
     if (each === undefined) {
       yield;
       continue;
@@ -167,7 +167,10 @@ function* checking(
 }
 
 /** Yields the invalid events, and undefined at points where the caller may pause. */
-function* breaking(body: BodyReader, schemas: readonly CompiledSchema[]): Generator<Broken | undefined, void, void> {
+function* invalidEvents(
+  body: BodyReader,
+  schemas: readonly CompiledSchema[],
+): Generator<InvalidEvent | undefined, void, void> {
   /** The schemas of each namespace, or undefined for the empty namespace. */
   const ofNamespaces: (CompiledSchema[] | undefined)[] = [];
   for (const namespace of body.namespaces) {
@@ -178,12 +181,12 @@ function* breaking(body: BodyReader, schemas: readonly CompiledSchema[]): Genera
   for (let position = 0; position < body.count; position++) {
     const asked = ofNamespaces[body.namespaceIndexOf(position)];
     if (asked?.length === 0) continue;
-    const reason = asked === undefined ? NAMELESS : reasonAgainst(body, position, asked);
+    const reason = asked === undefined ? NAMELESS : firstViolation(body, position, asked);
     yield reason === undefined ? undefined : { position, reason };
   }
 }
 
-function reasonAgainst(body: BodyReader, position: number, schemas: readonly CompiledSchema[]): string | undefined {
+function firstViolation(body: BodyReader, position: number, schemas: readonly CompiledSchema[]): string | undefined {
   const value = jsonOf(body, position);
   for (const { glob, schema } of schemas) {
     const why = 'problem' in value ? value.problem : violationOf(schema, value.json);
@@ -198,7 +201,7 @@ function violationOf(schema: JsonSchema, json: unknown): string | undefined {
 }
 
 /** Repacks a batch, replacing each invalid event with a dead letter at the same position. */
-function withDeadLetters(body: BodyReader, broken: readonly Broken[]): PackedBody {
+function withDeadLetters(body: BodyReader, broken: readonly InvalidEvent[]): PackedBody {
   const reasons = new Map(broken.map(({ position, reason }) => [position, reason]));
   const events = Array.from({ length: body.count }, (_, position) => {
     const event = body.eventAt(position, NO_ID, 0);

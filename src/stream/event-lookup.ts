@@ -2,9 +2,9 @@ import { actorId, type Counter, type LogIndex, logIndex } from '../base/index.js
 import type { Event, EventId, StoredBatch } from '../event/index.js';
 import { type BodyReader, batchesOf, eventIn, type LogRecord, openingStoredBatch } from '../wire/index.js';
 import { actorIn, copyOf, type EventIndex, recordOf } from './event-index/index.js';
-import type { Turns } from './ports.js';
-import { inTurns } from './read-turns.js';
+import type { TimeSlices } from './ports.js';
 import { firstOf, type StreamGroup } from './stream-group.js';
+import { runSliced } from './time-slicer.js';
 
 export interface LocatedEvent {
   readonly id: EventId;
@@ -40,7 +40,7 @@ export class EventLookup {
     return found;
   }
 
-  async get(sought: Counter, turns: Turns, last: LastBatch = {}): Promise<Event | undefined> {
+  async get(sought: Counter, turns: TimeSlices, last: LastBatch = {}): Promise<Event | undefined> {
     if (this.isRemoved(sought)) return undefined;
     const known = eventOf(last, sought);
     if (known !== undefined) return known;
@@ -50,7 +50,7 @@ export class EventLookup {
     if (typeof indexed === 'object') return indexed;
     if (cached === undefined || cached.eventCount > DECODED_EVENTS) await turns.reserve?.();
     const batch = batchIn(cached ?? (await this.read(sought, indexed)), sought);
-    if (batch !== undefined) last.opened = { batch, body: await inTurns(turns, openingStoredBatch(batch)) };
+    if (batch !== undefined) last.opened = { batch, body: await runSliced(turns, openingStoredBatch(batch)) };
     return eventOf(last, sought);
   }
 

@@ -8,10 +8,10 @@ import {
   positionsOf,
   selectingEvents,
 } from '../wire/index.js';
-import { BatchLine } from './batch-line.js';
-import { inTurns } from './read-turns.js';
+import type { BufferedBatch } from './listener-buffer.js';
 import type { StreamsBudget } from './stream-group.js';
-import type { Unheard } from './unheard-batches.js';
+import { runSliced } from './time-slicer.js';
+import { ValidationQueue } from './validation-queue.js';
 
 /** Non-durable events, which the stream's leader delivers to current listeners without storing them. */
 export interface NonDurableBatch {
@@ -21,7 +21,7 @@ export interface NonDurableBatch {
 }
 
 /** One delivery to a listener. */
-export interface Heard {
+export interface ListenerDelivery {
   readonly events: readonly NonDurableEvent[];
   /** The number of preceding events that were dropped because the listener was too slow. */
   readonly dropped: number;
@@ -34,7 +34,7 @@ export class Listener {
   private readonly budget: Budget;
   private readonly filter: Filter;
   /** Pending batches, each with its number of matching events. */
-  private readonly waiting = new Map<Unheard, number>();
+  private readonly waiting = new Map<BufferedBatch, number>();
   private dropped = 0;
   private wake: () => void = () => undefined;
 
@@ -47,7 +47,7 @@ export class Listener {
   async *until(
     stored: Promise<unknown>,
     whenOpen: () => Promise<void> | undefined,
-  ): AsyncGenerator<Heard, void, undefined> {
+  ): AsyncGenerator<ListenerDelivery, void, undefined> {
     let isOver = false;
     const end = (): void => {
       isOver = true;
@@ -67,8 +67,8 @@ export class Listener {
   }
 
   /** Queues a batch if any of its events match the filter, and returns whether it did. */
-  async hear(unheard: Unheard): Promise<boolean> {
-    const selection = await inTurns(this.budget.turns, selecting(unheard.batch, this.filter));
+  async hear(unheard: BufferedBatch): Promise<boolean> {
+    const selection = await runSliced(this.budget.turns, selecting(unheard.batch, this.filter));
     if (selection === 'none') return false;
     this.waiting.set(unheard, positionsOf(selection, unheard.batch.header.count).length);
     unheard.listeners.add(this);
@@ -76,7 +76,7 @@ export class Listener {
     return true;
   }
 
-  miss(unheard: Unheard): void {
+  miss(unheard: BufferedBatch): void {
     this.dropped += this.waiting.get(unheard) ?? 0;
     this.waiting.delete(unheard);
   }
@@ -85,16 +85,16 @@ export class Listener {
     for (const unheard of this.waiting.keys()) this.release(unheard);
   }
 
-  private async take(): Promise<Heard> {
+  private async take(): Promise<ListenerDelivery> {
     const { dropped } = this;
     this.dropped = 0;
     const [unheard] = this.waiting.keys();
     if (unheard === undefined) return { events: [], dropped };
     this.release(unheard);
-    return { events: await inTurns(this.budget.turns, selected(unheard.batch, this.filter)), dropped };
+    return { events: await runSliced(this.budget.turns, selected(unheard.batch, this.filter)), dropped };
   }
 
-  private release(unheard: Unheard): void {
+  private release(unheard: BufferedBatch): void {
     this.waiting.delete(unheard);
     unheard.listeners.delete(this);
     if (unheard.listeners.size === 0) this.budget.unheard.remove(unheard);
@@ -105,7 +105,7 @@ export class Listener {
 export class Listeners {
   private readonly budget: Budget;
   private readonly listening = new Set<Listener>();
-  private readonly line = new BatchLine();
+  private readonly line = new ValidationQueue();
 
   constructor(budget: Budget) {
     this.budget = budget;
@@ -129,11 +129,11 @@ export class Listeners {
    */
   async hand(batch: NonDurableBatch): Promise<boolean> {
     if (this.listening.size === 0) return false;
-    return await this.line.run(batch.body.body.byteLength, () => this.handNext(batchLike(batch)));
+    return await this.line.run(batch.body.body.byteLength, () => this.handNext(asStoredBatch(batch)));
   }
 
   private async handNext(batch: StoredBatch): Promise<boolean> {
-    const unheard: Unheard = { batch, listeners: new Set() };
+    const unheard: BufferedBatch = { batch, listeners: new Set() };
     let isWanted = false;
     for (const listener of this.listening) if (await listener.hear(unheard)) isWanted = true;
     if (unheard.listeners.size > 0) this.budget.unheard.add(unheard);
@@ -156,7 +156,7 @@ function* selected(batch: StoredBatch, filter: Filter): Work<NonDurableEvent[]> 
 }
 
 /** Wraps a non-durable batch as a stored one, so that the same filter code applies. */
-function batchLike({ body: { body, count, checksum }, timestampMs }: NonDurableBatch): StoredBatch {
+function asStoredBatch({ body: { body, count, checksum }, timestampMs }: NonDurableBatch): StoredBatch {
   const header = { ...NO_PRODUCER, flags: 0, actor: actorId(1), count, baseCounter: counter(1), timestampMs };
   return { header: { ...header, bodyLength: body.byteLength, bodyChecksum: checksum }, body, bytes: body };
 }

@@ -3,7 +3,7 @@ import type { NamespaceFilter } from '../event/index.js';
 import type { LogBegin } from '../machine/stream/index.js';
 import { countNamespaces, type EventIndex, type Span } from './event-index/index.js';
 import { RecordTally } from './namespace-tally.js';
-import type { NamespaceCount, NamespaceCursor, Turns } from './ports.js';
+import type { NamespaceCount, NamespaceCursor, TimeSlices } from './ports.js';
 
 export interface ListedLog {
   /** The start of the stream as readers see it. */
@@ -26,7 +26,7 @@ export interface NamespaceListing {
 export async function* listNamespaces(
   { first, index }: ListedLog,
   { namespaces, after, range }: NamespaceListing,
-  turns: Turns,
+  turns: TimeSlices,
 ): AsyncGenerator<NamespaceCount> {
   const { log } = index;
   const { last: to = log.commitIndex, beforeCounter = Number.POSITIVE_INFINITY } = range ?? {};
@@ -90,7 +90,7 @@ interface Place {
 }
 
 /** Merges the cursors into one row per namespace. The cursors may cover parts of the log in any order. */
-async function* merged(cursors: readonly NamespaceCursor[], turns: Turns): AsyncGenerator<NamespaceCount> {
+async function* merged(cursors: readonly NamespaceCursor[], turns: TimeSlices): AsyncGenerator<NamespaceCount> {
   const places = new MinHeap<Place>((left, right) => Buffer.compare(left.row.name, right.row.name));
   const advance = async (cursor: NamespaceCursor, rows: readonly NamespaceCount[], at: number): Promise<void> => {
     const [current, position] = at < rows.length ? [rows, at] : [await cursor.next(), 0];

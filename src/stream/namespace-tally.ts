@@ -2,8 +2,8 @@ import { advanced, type Counter, counter, LIMITS, logIndex, MinHeap, type Work }
 import type { EventId, NamespaceFilter, StoredBatch } from '../event/index.js';
 import { batchesOf, openingStoredBatch } from '../wire/index.js';
 import type { Span } from './event-index/index.js';
-import { type CommittedLog, type NamespaceCount, type NamespaceCursor, type Turns, UNDIVIDED } from './ports.js';
-import { inTurns } from './read-turns.js';
+import { type CommittedLog, type NamespaceCount, type NamespaceCursor, type TimeSlices, UNSLICED } from './ports.js';
+import { runSliced } from './time-slicer.js';
 
 interface TallyOptions {
   readonly namespaces: NamespaceFilter;
@@ -12,7 +12,7 @@ interface TallyOptions {
   readonly beforeCounter: number;
   /** The maximum number of names in memory. Default: `LIMITS.talliedNamespaces`. */
   readonly most?: number;
-  readonly turns?: Turns;
+  readonly turns?: TimeSlices;
 }
 
 /**
@@ -35,7 +35,7 @@ export class RecordTally implements NamespaceCursor {
 
   async next(): Promise<readonly NamespaceCount[]> {
     if (this.ended) return [];
-    const { most = LIMITS.talliedNamespaces, turns = UNDIVIDED } = this.options;
+    const { most = LIMITS.talliedNamespaces, turns = UNSLICED } = this.options;
     const window = new Window(this.after, most);
     for (const { from, to } of this.ranges) {
       for (let next = logIndex(from); next <= to; ) {
@@ -43,7 +43,7 @@ export class RecordTally implements NamespaceCursor {
         for (const record of records) {
           if (record.kind !== 'events') continue;
           for (const batch of batchesOf(record)) {
-            await inTurns(turns, this.counting(batch, window));
+            await runSliced(turns, this.counting(batch, window));
             if (turns.isDue) await turns.next();
           }
         }
@@ -51,7 +51,7 @@ export class RecordTally implements NamespaceCursor {
       }
     }
     this.ended = window.isWhole;
-    const counted = await inTurns(turns, window.ascending());
+    const counted = await runSliced(turns, window.ascending());
     this.after = Buffer.from(counted.at(-1)?.name ?? this.after);
     return counted;
   }

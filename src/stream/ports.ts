@@ -56,7 +56,7 @@ export type LogMatches =
   | { readonly kind: 'events'; readonly events: readonly Event[]; readonly bytes: number; readonly through: LogIndex };
 
 /** The options that accompany a batch. */
-export interface BatchTerms {
+export interface BatchOptions {
   /** If absent, the batch is not deduplicated. */
   readonly stamp?: ProducerStamp;
   /** All conditions must hold at the batch's position in the log. */
@@ -64,7 +64,7 @@ export interface BatchTerms {
 }
 
 /** A batch that a node has received and validated. */
-export interface SubmittedBatch extends BatchTerms {
+export interface SubmittedBatch extends BatchOptions {
   readonly body: PackedBody;
   /** The node that received the batch. Default: this node. */
   readonly takenInBy?: ActorId | undefined;
@@ -84,7 +84,7 @@ export interface PeerEvents extends GroupsEvents {
 }
 
 /** Cooperative time slicing, which limits the share of the event loop that reads can use. */
-export interface Turns {
+export interface TimeSlices {
   /** Whether the time slice is used up. If so, await {@link next} before continuing. */
   readonly isDue: boolean;
   /** Resolves when the next time slice starts. */
@@ -94,10 +94,10 @@ export interface Turns {
 }
 
 /** Disables time slicing, for work that has the process to itself. */
-export const UNDIVIDED: Turns = { isDue: false, next: () => Promise.resolve() };
+export const UNSLICED: TimeSlices = { isDue: false, next: () => Promise.resolve() };
 
 /** A target's response to a webhook request. */
-export interface WebhookAnswer extends Pick<WebhookAttempt, 'status' | 'error' | 'answer'> {
+export interface WebhookResponse extends Pick<WebhookAttempt, 'status' | 'error' | 'answer'> {
   /** The delay that the target requested before the next attempt. */
   readonly retryAfterMs?: number | undefined;
 }
@@ -113,5 +113,5 @@ export interface WebhookRequest {
 /** Sends the requests of webhooks. */
 export interface WebhookTransport {
   /** Never rejects. Aborting `signal` cancels the request. */
-  post(request: WebhookRequest, signal: AbortSignal): Promise<WebhookAnswer>;
+  post(request: WebhookRequest, signal: AbortSignal): Promise<WebhookResponse>;
 }

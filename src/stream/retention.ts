@@ -87,7 +87,7 @@ export class Retention {
 
   private async bringAbout(): Promise<void> {
     const { group, initialSettings } = this.options;
-    if (!group.leadsWithCertainty) return;
+    if (!group.isEstablishedLeader) return;
     const { appliedIndex, nextCounter, settings } = this.state;
     if (settings === undefined) {
       if (initialSettings === undefined) return;

@@ -1,18 +1,18 @@
 import { createHash } from 'node:crypto';
 import { counter, FlotillaError, groupId, type LogIndex, logIndex, type Random } from '../base/index.js';
 import type { InitialSettings, LogBegin, StreamCommand, StreamMachine } from '../machine/stream/index.js';
-import type { ActiveVersion, Clock, Deadlines, Group, Semaphore } from '../raft-group/index.js';
+import type { ActiveVersion, Clock, Deadlines, RaftGroup, Semaphore } from '../raft-group/index.js';
 import type { GroupMemory } from './consumers/group-memory.js';
 import type { IndexBudget, IndexObserver } from './event-index/index.js';
+import type { ListenerBuffer } from './listener-buffer.js';
 import type { StreamLog, WebhookTransport } from './ports.js';
-import type { ReadTurns } from './read-turns.js';
-import type { UnheardBatches } from './unheard-batches.js';
+import type { TimeSlicer } from './time-slicer.js';
 
 /** The Raft group of the stream `default`. Group 0 is reserved for the cluster state. */
 export const DEFAULT_GROUP = groupId(1);
 
 /** A Raft group on which a stream runs. */
-export type StreamGroup = Group<StreamCommand, StreamMachine>;
+export type StreamGroup = RaftGroup<StreamCommand, StreamMachine>;
 
 /** Receives notifications from a stream, for telemetry. */
 export interface StreamObserver {
@@ -35,13 +35,13 @@ export interface ScheduleObserver {
 /** The resources that all streams of a node share. */
 export interface StreamsBudget {
   /** Event loop time for consumer groups, conditions and schemas, whose cost depends on the data. */
-  readonly turns: ReadTurns;
+  readonly turns: TimeSlicer;
   readonly index: IndexBudget;
   readonly groupMemory: GroupMemory;
   readonly webhookMemory: GroupMemory;
   /** Limits concurrent log reads for backlog counts. */
   readonly countingReads: Semaphore;
-  readonly unheard: UnheardBatches;
+  readonly unheard: ListenerBuffer;
 }
 
 export interface StreamOptions {
@@ -95,7 +95,7 @@ export function isOvertaken(error: unknown, group: StreamGroup, firstCounter: nu
 }
 
 /** Runs a search, and restarts it if retention removes the records that it is reading. */
-export async function notOvertaken<Result>(group: StreamGroup, search: () => Promise<Result>): Promise<Result> {
+export async function retryIfOvertaken<Result>(group: StreamGroup, search: () => Promise<Result>): Promise<Result> {
   for (;;) {
     const { firstCounter } = firstOf(group);
     try {

@@ -12,11 +12,11 @@ import {
 } from '../raft-group/index.js';
 import { GroupMemory } from './consumers/group-memory.js';
 import { IndexBudget } from './event-index/index.js';
+import { ListenerBuffer } from './listener-buffer.js';
 import type { StreamStorage, SubmittedBatch } from './ports.js';
-import { ReadTurns } from './read-turns.js';
 import { Stream } from './stream.js';
 import type { StreamOptions, StreamsBudget } from './stream-group.js';
-import { UnheardBatches } from './unheard-batches.js';
+import { TimeSlicer } from './time-slicer.js';
 
 export interface StreamHostOptions {
   readonly groups: GroupHost;
@@ -44,12 +44,12 @@ export class StreamHost {
   constructor(options: StreamHostOptions) {
     this.options = options;
     this.budget = {
-      turns: new ReadTurns(options.clock),
+      turns: new TimeSlicer(options.clock),
       index: new IndexBudget(options.clock),
       groupMemory: new GroupMemory(),
       webhookMemory: new GroupMemory(),
       countingReads: new Semaphore(LIMITS.backlogReads),
-      unheard: new UnheardBatches(),
+      unheard: new ListenerBuffer(),
     };
   }
 

@@ -28,32 +28,32 @@ import {
   type UnplacedEvents,
   type ValidationChanges,
 } from '../machine/stream/index.js';
-import { Arrivals } from '../raft-group/index.js';
+import { CommitWaiters } from '../raft-group/index.js';
 import { batchesOf, decompressBody, openingStoredBatch, type PackedBody, packBody } from '../wire/index.js';
 import { AggregateSnapshots } from './aggregate-snapshots.js';
-import { BatchLine } from './batch-line.js';
 import { type NamespaceReads, namespaceReadsOf } from './compat/namespace-reads.js';
 import { ConditionLookup } from './condition-lookup.js';
 import { Consumers } from './consumers/consumers.js';
 import { parkedCopies } from './consumers/parked-copies.js';
 import { Webhooks } from './consumers/webhooks.js';
+import type { Descendant } from './descendant-search.js';
 import { type Ancestor, descendantsOf } from './descendants.js';
-import type { Descendant } from './descent.js';
 import { type CheckedBatch, deadLettersIn, EventChecks } from './event-checks.js';
 import { EventIndex, Search, type SearchOptions } from './event-index/index.js';
 import { EventLookup } from './event-lookup.js';
 import { Listeners, type NonDurableBatch } from './listeners.js';
 import { arrivalMs, LogPositions } from './log-positions.js';
-import { LogTimeKeeper } from './log-time-keeper.js';
+import { LogTimeCorrector } from './log-time-corrector.js';
 import { listNamespaces, type NamespaceListing } from './namespace-list.js';
-import { type BatchTerms, type NamespaceCount, type SubmittedBatch, type Turns, UNDIVIDED } from './ports.js';
+import { type BatchOptions, type NamespaceCount, type SubmittedBatch, type TimeSlices, UNSLICED } from './ports.js';
 import { Projections } from './projections.js';
-import { inTurns } from './read-turns.js';
 import { Retention } from './retention.js';
-import { refusalByAge, requireScheduling } from './schedule/schedule-checks.js';
+import { maxAgeRejection, requireScheduling } from './schedule/schedule-checks.js';
 import { Scheduler } from './schedule/scheduler.js';
-import { firstOf, isOvertaken, notOvertaken, type StreamGroup, type StreamOptions } from './stream-group.js';
+import { firstOf, isOvertaken, retryIfOvertaken, type StreamGroup, type StreamOptions } from './stream-group.js';
 import { Subscribers } from './subscribers.js';
+import { runSliced } from './time-slicer.js';
+import { ValidationQueue } from './validation-queue.js';
 
 /** The identity that a named producer stamps on its batches. */
 export interface OpenedProducer {
@@ -67,7 +67,7 @@ export interface OpenedProducer {
 export class Stream {
   readonly group: StreamGroup;
   /** Lets tails wait for new commits. */
-  readonly arrivals: Arrivals;
+  readonly arrivals: CommitWaiters;
   readonly index: EventIndex;
   readonly events: EventLookup;
   readonly aggregateSnapshots: AggregateSnapshots;
@@ -77,7 +77,7 @@ export class Stream {
   private readonly positions: LogPositions;
   private readonly conditions: ConditionLookup;
   readonly checks: EventChecks;
-  private readonly line = new BatchLine();
+  private readonly line = new ValidationQueue();
   readonly consumers: Consumers;
   readonly webhooks: Pick<Webhooks, 'try'>;
   readonly schedule: Pick<Scheduler, 'list' | 'cancel'>;
@@ -111,7 +111,7 @@ export class Stream {
     const subscribers = new Subscribers(group);
     this.subscribers = subscribers;
     this.listeners = new Listeners(budget);
-    this.arrivals = new Arrivals(options);
+    this.arrivals = new CommitWaiters(options);
     const scheduler = new Scheduler(options, this, (schedule, body) =>
       this.append(group.self, { body, schedule, isOwn: true }, (command) => group.propose(command)),
     );
@@ -119,7 +119,7 @@ export class Stream {
     const retention = new Retention(options, (begin) =>
       consumers.removing(begin.firstCounter, () => scheduler.removeBefore(begin)),
     );
-    const logTime = new LogTimeKeeper(options);
+    const logTime = new LogTimeCorrector(options);
     let { firstCounter } = this.state.begin;
     group.listen({
       turned: () => {
@@ -164,7 +164,7 @@ export class Stream {
    * Appends a batch that this node received, forwarding it to the leader if necessary. Resolves when it is committed
    * and this node can serve it. Rejects like `RaftGroup.submit`, or with CONDITION_FAILED.
    */
-  submit(body: PackedBody, terms?: BatchTerms): Promise<Proposed> {
+  submit(body: PackedBody, terms?: BatchOptions): Promise<Proposed> {
     const { group } = this;
     return this.append(group.self, { ...terms, body }, (command) => group.submit(command));
   }
@@ -193,14 +193,14 @@ export class Stream {
   async deadLettersOf({ index, firstCounter }: Proposed): Promise<readonly number[]> {
     if (this.state.validation?.deadLetters !== true) return [];
     const read = async () => (index <= this.first.index ? [] : await this.group.read(index, index, 1));
-    const [record] = await notOvertaken(this.group, read);
+    const [record] = await retryIfOvertaken(this.group, read);
     const batch = record && batchesOf(record).find(({ header }) => header.baseCounter === firstCounter);
     if (batch?.header.flags !== DEAD_LETTERS_FLAG) return [];
-    return deadLettersIn(await inTurns(this.options.budget.turns, openingStoredBatch(batch)));
+    return deadLettersIn(await runSliced(this.options.budget.turns, openingStoredBatch(batch)));
   }
 
   /** Appends a batch that another node forwarded. It is not forwarded again. */
-  proposeFor(actor: ActorId, body: PackedBody, terms?: BatchTerms): Promise<Proposed> {
+  proposeFor(actor: ActorId, body: PackedBody, terms?: BatchOptions): Promise<Proposed> {
     return this.append(actor, { ...terms, body }, (command) => this.group.propose(command));
   }
 
@@ -260,7 +260,7 @@ export class Stream {
       const isScheduled = hasSchedules(sent.body);
       if (isScheduled) await requireScheduling(this.options, this.startedMs, arrivedMs);
       const checked = await checks.check(sent);
-      const refusal = isScheduled ? refusalByAge(this.options, sent) : undefined;
+      const refusal = isScheduled ? maxAgeRejection(this.options, sent) : undefined;
       const check = refusal === undefined ? checked : { ...checked, refusal };
       const { body } = check;
       return { check, unplaced: conditions.takesTurns(body) ? await conditions.lastEventsInTurns(body) : undefined };
@@ -296,7 +296,7 @@ export class Stream {
   }
 
   /** @deprecated Use {@link search} and {@link namespaces}. */
-  byNamespace(turns: Turns = UNDIVIDED): NamespaceReads {
+  byNamespace(turns: TimeSlices = UNSLICED): NamespaceReads {
     return namespaceReadsOf(this, turns);
   }
 
@@ -306,7 +306,7 @@ export class Stream {
   }
 
   /** Lists namespaces in byte order. If retention overtakes the listing, it continues after the last name. */
-  async *namespaces(listing: NamespaceListing, turns: Turns = UNDIVIDED): AsyncGenerator<NamespaceCount> {
+  async *namespaces(listing: NamespaceListing, turns: TimeSlices = UNSLICED): AsyncGenerator<NamespaceCount> {
     for (let last = listing.after; ; ) {
       const { firstCounter } = this.first;
       try {
@@ -325,13 +325,17 @@ export class Stream {
   descendants(
     ancestor: Ancestor,
     through: LogIndex,
-    turns: Turns = UNDIVIDED,
+    turns: TimeSlices = UNSLICED,
   ): AsyncGenerator<readonly Descendant[], void, undefined> {
     return descendantsOf(ancestor, through, this.index, turns);
   }
 
   /** The copies of a consumer group's parked events that have counters in a range, in order. */
-  parkedCopies(group: string, range: CounterRange, turns: Turns): AsyncGenerator<readonly Event[], void, undefined> {
+  parkedCopies(
+    group: string,
+    range: CounterRange,
+    turns: TimeSlices,
+  ): AsyncGenerator<readonly Event[], void, undefined> {
     return parkedCopies({ group: this.group, index: this.index, turns }, group, range);
   }
 

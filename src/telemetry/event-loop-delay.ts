@@ -4,11 +4,11 @@ import { createHistogram } from 'node:perf_hooks';
 const WINDOW_MS = 10_000;
 
 /** The sampling interval. Shorter stalls may be missed. */
-const LOOK_MS = 100;
+const SAMPLE_MS = 100;
 
 /** Each sample wakes the process, so it is sampled less often while it uses less than this share of a CPU. */
 const IDLE_SHARE = 0.05;
-const IDLE_LOOK_MS = 500;
+const IDLE_SAMPLE_MS = 500;
 
 /** Measures event loop delay. A node whose heartbeats are late loses its leadership. */
 export class EventLoopMonitor {
@@ -20,7 +20,7 @@ export class EventLoopMonitor {
   private processorMs = processorMs();
 
   constructor() {
-    this.timer = this.lookAfter(LOOK_MS);
+    this.timer = this.lookAfter(SAMPLE_MS);
   }
 
   /** Returns the delays in the current window, and the longest stall since the process started. */
@@ -60,7 +60,7 @@ export class EventLoopMonitor {
     this.longestStallMs = Math.max(this.longestStallMs, Math.min(lateMs, workedMs));
     this.lookedMs = nowMs;
     this.processorMs += workedMs;
-    this.timer = this.lookAfter(workedMs < IDLE_SHARE * pauseMs ? IDLE_LOOK_MS : LOOK_MS);
+    this.timer = this.lookAfter(workedMs < IDLE_SHARE * pauseMs ? IDLE_SAMPLE_MS : SAMPLE_MS);
   }
 }
 

@@ -4,7 +4,7 @@ import type { MemoryNetwork } from './memory-network.js';
 
 type Replica = Pick<
   Stream['group'],
-  'id' | 'role' | 'term' | 'tail' | 'leader' | 'leadsWithCertainty' | 'membership'
+  'id' | 'role' | 'term' | 'tail' | 'leader' | 'isEstablishedLeader' | 'membership'
 > & { readonly members: { readonly isOut: boolean } };
 
 /** Whether all elections and catch-ups that the current partitions allow are complete. */
@@ -36,7 +36,7 @@ function isReplicaStable(group: Replica, side: readonly MemoryHost[]): boolean {
   if (group.members.isOut) return true;
   if (!hasMajority(group, side)) return group.role !== 'leader';
   const leader = replicasOn(side.find(({ actor }) => actor === group.leader)).find(({ id }) => id === group.id);
-  return leader?.leadsWithCertainty === true && leader.term === group.tail.term;
+  return leader?.isEstablishedLeader === true && leader.term === group.tail.term;
 }
 
 function replicasOn(host: MemoryHost | undefined): Replica[] {

@@ -4,7 +4,7 @@ import https from 'node:https';
 import { isIP } from 'node:net';
 import { LIMITS, messageOf } from '../base/index.js';
 import { excerpt, shorten } from '../event/index.js';
-import type { WebhookAnswer, WebhookRequest, WebhookTransport } from '../stream/index.js';
+import type { WebhookRequest, WebhookResponse, WebhookTransport } from '../stream/index.js';
 import { cloudEventToJson } from '../wire/index.js';
 import type { AddressGuard } from './address-guard.js';
 import { redact } from './custom-headers.js';
@@ -25,7 +25,7 @@ interface Post {
   readonly text: string;
 }
 
-interface Answer extends WebhookAnswer {
+interface HttpResponse extends WebhookResponse {
   /** The `Location` header of a redirect. */
   readonly location?: string | undefined;
 }
@@ -49,7 +49,7 @@ export class WebhookSender implements WebhookTransport {
     this.connections = new WebhookConnections(options.connections);
   }
 
-  post(request: WebhookRequest, signal: AbortSignal): Promise<WebhookAnswer> {
+  post(request: WebhookRequest, signal: AbortSignal): Promise<WebhookResponse> {
     return this.connections.run(request.webhook, async () => {
       const { timeoutMs } = request.webhook;
       const ending = new AbortController();
@@ -70,7 +70,7 @@ export class WebhookSender implements WebhookTransport {
     });
   }
 
-  private async follow(request: WebhookRequest, signal: AbortSignal): Promise<WebhookAnswer> {
+  private async follow(request: WebhookRequest, signal: AbortSignal): Promise<WebhookResponse> {
     const { webhook } = request;
     const post = this.signed(request);
     let url = new URL(webhook.url);
@@ -116,7 +116,7 @@ export class WebhookSender implements WebhookTransport {
     return { headers, text };
   }
 
-  private async send(url: URL, post: Post, signal: AbortSignal): Promise<Answer> {
+  private async send(url: URL, post: Post, signal: AbortSignal): Promise<HttpResponse> {
     const host = url.hostname.replace(/^\[|\]$/g, '');
     // A literal IP address bypasses the DNS lookup, so check it here.
     const refusal = isIP(host) === 0 ? undefined : this.options.guard.refusalOf(host);
@@ -127,7 +127,7 @@ export class WebhookSender implements WebhookTransport {
     return {
       status,
       error: '',
-      answer: await beginOf(exchange),
+      answer: await readBodyPrefix(exchange),
       retryAfterMs: retryAfterMs(said['retry-after']),
       location: isRedirect ? said.location : undefined,
     };
@@ -139,7 +139,7 @@ export class WebhookSender implements WebhookTransport {
     const { lookup } = this.options.guard;
     const { headers, text } = post;
     const sent = request(url, { method: 'POST', headers, agent: isNew ? false : agent, lookup, signal });
-    const answered = answerTo(sent);
+    const answered = responseTo(sent);
     sent.end(text);
     try {
       return { request: sent, response: await answered };
@@ -151,7 +151,7 @@ export class WebhookSender implements WebhookTransport {
   }
 }
 
-function answerTo(request: ClientRequest): Promise<IncomingMessage> {
+function responseTo(request: ClientRequest): Promise<IncomingMessage> {
   return new Promise((resolve, reject) => {
     request.once('response', resolve);
     // Keep listening after the response, because the target may close before it has read the whole request.
@@ -161,7 +161,7 @@ function answerTo(request: ClientRequest): Promise<IncomingMessage> {
 }
 
 /** Reads the start of the response body. Errors are ignored, because only the status decides the outcome. */
-async function beginOf({ request, response }: Exchange): Promise<string> {
+async function readBodyPrefix({ request, response }: Exchange): Promise<string> {
   const chunks: Buffer[] = [];
   let bytes = 0;
   const timer = setTimeout(() => response.destroy(), LIMITS.webhookAnswerMs);

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { Bursts } from '../../cli/server/heap.js';
+import { BurstDetector } from '../../cli/server/heap.js';
 import { programArguments } from '../support/processes/program.js';
 
 const FIXTURE = fileURLToPath(new URL('../support/processes/young-generation-fixture.ts', import.meta.url));
@@ -35,7 +35,7 @@ for (const halfMiB of [4, 16]) {
 
 it('collects garbage twice after a burst even under steady load, and never for steady load alone', () => {
   const collectionsAt = (shares: readonly number[]): number[] => {
-    const bursts = new Bursts();
+    const bursts = new BurstDetector();
     return shares.flatMap((share, at) => (bursts.look(share, 0) ? [at] : []));
   };
   const steady = Array.from({ length: 20 }, (_, at) => (at % 2 === 0 ? 0.15 : 0.2));

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { findSubcommand } from '../../cli/aliases.js';
 import { COMMANDS } from '../../cli/command-line.js';
 import { addFlagChecks } from '../../cli/flag-checks.js';
 import { Settings, variableName } from '../../cli/io/options.js';
-import { findSubcommand } from '../../cli/vocabulary.js';
 
 /** Parses a command line without running the command. */
 async function parse(context: TestContext, name: string, args: string) {

@@ -65,7 +65,7 @@ async function ended(stream: Readable | null): Promise<void> {
 }
 
 /** Starts the fixture, waits for the log message, calls `act`, and returns the exit code and output. */
-async function endOf(behaviour: string, act: (child: ChildProcess) => void, message = 'up') {
+async function runUntilExit(behaviour: string, act: (child: ChildProcess) => void, message = 'up') {
   const { child, closed, saw } = serve([behaviour]);
   await saw(message);
   act(child);
@@ -75,7 +75,7 @@ async function endOf(behaviour: string, act: (child: ChildProcess) => void, mess
 describe('a server process', { concurrency: 4 }, () => {
   for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP'] as const) {
     it(`stops its node on ${signal} and exits 0`, async () => {
-      const { code, out, err } = await endOf('runs', (child) => child.kill(signal));
+      const { code, out, err } = await runUntilExit('runs', (child) => child.kill(signal));
       assert.equal(code, 0, err);
       assert.match(out, new RegExp(`"reason":"${signal}","msg":"stop"`));
       assert.equal(err, '');
@@ -132,7 +132,7 @@ describe('a server process', { concurrency: 4 }, () => {
   });
 
   it('exits on SIGTERM even if the node never finishes starting', async () => {
-    const { code, out } = await endOf('never starts', (child) => child.kill('SIGTERM'), 'start');
+    const { code, out } = await runUntilExit('never starts', (child) => child.kill('SIGTERM'), 'start');
     assert.equal(code, 0);
     assert.match(out, /before the node had started/);
   });

@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Command } from 'commander';
+import { findSubcommand } from '../../cli/aliases.js';
 import { COMMANDS } from '../../cli/command-line.js';
 import { candidatesFor } from '../../cli/completion.js';
 import { Settings } from '../../cli/io/options.js';
-import { findSubcommand } from '../../cli/vocabulary.js';
 import { runCli } from '../support/processes/cli.js';
 
 async function program(): Promise<Command> {

@@ -54,13 +54,13 @@ test("a command sees the client's acknowledged writes on a lagging node", async 
   assert.deepEqual(states, [1]);
 });
 
-const REFUSALS = {
+const DECLINING_COMMANDS = {
   'returns nothing': () => [],
   throws: () => assert.fail('the counter is 0'),
   'returns an invalid event': () => [{ ...EVENT, parentId: 'none' }],
 };
 
-for (const [outcome, refuse] of Object.entries(REFUSALS))
+for (const [outcome, refuse] of Object.entries(DECLINING_COMMANDS))
   test(`a command runs again if it ${outcome} on stale state`, async () => {
     const { node, counter, addElsewhere, reads } = await start();
     node.staleLog = new FakeLog();

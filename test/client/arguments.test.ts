@@ -22,11 +22,11 @@ type Call = Exclude<
 >;
 
 /** Invalid arguments, each with the expected prefix of the error message. */
-type Wrong = readonly (readonly [args: readonly unknown[], begins: string])[];
+type InvalidCases = readonly (readonly [args: readonly unknown[], begins: string])[];
 
 const COPY = { checkpoint: new Uint8Array(1), records: () => [] };
 
-const WRONG_READS: Wrong = [
+const INVALID_READS: InvalidCases = [
   [[null], 'options: '],
   [['/**'], 'options: '],
   [[{ glob: 5 }], 'glob: '],
@@ -50,7 +50,7 @@ const WRONG_READS: Wrong = [
   [[{ signal: new AbortController() }], 'signal: '],
 ];
 
-const WRONG: Readonly<Record<Call, Wrong>> = {
+const INVALID: Readonly<Record<Call, InvalidCases>> = {
   discardSnapshots: [],
   projections: [],
   scheduled: [[[{ limit: -1 }], 'limit: ']],
@@ -95,9 +95,9 @@ const WRONG: Readonly<Record<Call, Wrong>> = {
     [[5], 'name: '],
     [['no such/name'], 'name: '],
   ],
-  read: WRONG_READS,
-  tail: WRONG_READS,
-  readBatches: WRONG_READS,
+  read: INVALID_READS,
+  tail: INVALID_READS,
+  readBatches: INVALID_READS,
   get: [
     [[], 'id: '],
     [[5], 'id: '],
@@ -187,7 +187,7 @@ const WRONG: Readonly<Record<Call, Wrong>> = {
 };
 
 /** Valid arguments for each method, without the trailing options. */
-const RIGHT: Readonly<Record<Call, readonly unknown[]>> = {
+const VALID: Readonly<Record<Call, readonly unknown[]>> = {
   produce: [{ namespace: '/a' }],
   append: [[{ namespace: '/a' }]],
   publish: [[{ namespace: '/a' }]],
@@ -230,7 +230,7 @@ async function outcomeOf(client: FlotillaClient, name: Call, args: readonly unkn
   return result instanceof Object && 'next' in result && typeof result.next === 'function' ? result.next() : result;
 }
 
-const refusal = (code: string, begins: string) => (error: FlotillaError) => {
+const rejection = (code: string, begins: string) => (error: FlotillaError) => {
   assert.equal(error.code, code, error.message);
   assert.ok(error.message.startsWith(begins), error.message);
   return true;
@@ -239,15 +239,15 @@ const refusal = (code: string, begins: string) => (error: FlotillaError) => {
 test('every method rejects invalid arguments before sending anything, and names the field', async () => {
   const { nodes } = await cluster(1);
   const client = clientOf(nodes);
-  for (const [name, cases] of Object.entries(WRONG) as [Call, Wrong][])
+  for (const [name, cases] of Object.entries(INVALID) as [Call, InvalidCases][])
     for (const [args, begins] of cases)
-      await assert.rejects(outcomeOf(client, name, args), refusal('INVALID_ARGUMENT', begins), name);
+      await assert.rejects(outcomeOf(client, name, args), rejection('INVALID_ARGUMENT', begins), name);
   assert.equal(only(nodes).openStreams + only(nodes).reads.length, 0);
 });
 
 test('the client constructor rejects invalid options and names the field', () => {
   const make = FlotillaClient as unknown as new (options: unknown) => FlotillaClient;
-  const wrong: Wrong = [
+  const wrong: InvalidCases = [
     [[null], 'options: '],
     [[{ hosts: 5 }], 'hosts: '],
     [[{ hosts: [5] }], 'hosts[0]: '],
@@ -257,25 +257,26 @@ test('the client constructor rejects invalid options and names the field', () =>
     [[{ timeoutMs: '5' }], 'timeoutMs: '],
     [[{ connectTimeoutMs: 0 }], 'connectTimeoutMs: '],
   ];
-  for (const [[options], begins] of wrong) assert.throws(() => new make(options), refusal('INVALID_ARGUMENT', begins));
-  assert.throws(() => parseHost(5 as unknown as string), refusal('INVALID_ARGUMENT', 'host: '));
+  for (const [[options], begins] of wrong)
+    assert.throws(() => new make(options), rejection('INVALID_ARGUMENT', begins));
+  assert.throws(() => parseHost(5 as unknown as string), rejection('INVALID_ARGUMENT', 'host: '));
 });
 
 test('every method of a closed client fails with CANCELLED', async () => {
   const client = clientOf((await cluster(1)).nodes);
   await client.close();
-  for (const [name, args] of Object.entries(RIGHT) as [Call, readonly unknown[]][])
-    await assert.rejects(outcomeOf(client, name, args), refusal('CANCELLED', 'the client is closed'), name);
+  for (const [name, args] of Object.entries(VALID) as [Call, readonly unknown[]][])
+    await assert.rejects(outcomeOf(client, name, args), rejection('CANCELLED', 'the client is closed'), name);
 });
 
 test('every method accepts an abort signal and fails if it is aborted', async () => {
   const client = clientOf((await cluster(1)).nodes);
-  for (const [name, args] of Object.entries(RIGHT) as [Call, readonly unknown[]][]) {
+  for (const [name, args] of Object.entries(VALID) as [Call, readonly unknown[]][]) {
     const stopped = outcomeOf(client, name, [...args, { signal: AbortSignal.abort() }]);
     await assert.rejects(stopped, { code: 'CANCELLED', message: /aborted by its signal/ }, name);
     await assert.rejects(
       outcomeOf(client, name, [...args, { signal: 5 }]),
-      refusal('INVALID_ARGUMENT', 'signal: '),
+      rejection('INVALID_ARGUMENT', 'signal: '),
       name,
     );
   }

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { actorId, groupId } from '../../src/base/index.js';
 import type { Cluster } from '../../src/cluster/index.js';
 import { type CatalogueEntry, clusterCommand } from '../../src/machine/cluster/index.js';
-import { fateOf, memberOf } from '../support/fakes/group-parts.js';
+import { memberOf, trackPromise } from '../support/fakes/group-parts.js';
 import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 
 const REPLACE_AFTER_MS = 20_000;
@@ -32,7 +32,7 @@ async function begun(replaceAfterMs?: number): Promise<TestCluster> {
 
 /** Time passes only while somebody lets it. */
 async function done(cluster: TestCluster, work: Promise<unknown> | undefined): Promise<void> {
-  const fate = fateOf(work ?? assert.fail());
+  const fate = trackPromise(work ?? assert.fail());
   await cluster.advanceUntil('it is done', 5000, () => fate.state !== 'pending');
   assert.equal(fate.state, 'resolved', fate.code);
 }
@@ -213,7 +213,7 @@ for (const why of ['drained', 'leaving'])
     const leads = (): boolean => [...cluster.node(drained).groups.all].some(({ role }) => role === 'leader');
     const { term } = leader.group;
     for (const { groups } of others) groups.diskPressureChanged('low');
-    fateOf(
+    trackPromise(
       why === 'drained' ? leader.drain({ ...memberOf(drained), isDrained: true }) : leader.remove(memberOf(drained)),
     );
     await cluster.advance(8000);

@@ -2,16 +2,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, groupId, type Member, present } from '../../src/base/index.js';
-import { CLUSTER_GROUP, type Cluster, type Speaker } from '../../src/cluster/index.js';
+import { CLUSTER_GROUP, type Cluster, type MemberReport } from '../../src/cluster/index.js';
 import type { ClusterState } from '../../src/machine/cluster/index.js';
 import type { HostedGroup } from '../../src/raft-group/index.js';
-import { SPOKEN_VERSIONS } from '../../src/wire/index.js';
-import { fateOf, memberOf } from '../support/fakes/group-parts.js';
+import { SUPPORTED_VERSIONS } from '../../src/wire/index.js';
+import { memberOf, trackPromise } from '../support/fakes/group-parts.js';
 import { CLUSTER_ID, TestCluster } from '../support/fakes/test-cluster.js';
 
 const STREAM = groupId(1);
 const elsewhere = (actor: number): Member => ({ ...memberOf(actorId(actor)), address: `elsewhere${actor}:3000` });
-const speaking = (actor: number, highest = 1, member = memberOf(actorId(actor))): Speaker => ({
+const speaking = (actor: number, highest = 1, member = memberOf(actorId(actor))): MemberReport => ({
   ...member,
   versions: { lowest: 1, highest },
 });
@@ -66,7 +66,7 @@ test('the first leader founds the cluster, and all nodes have the same state', a
   const cluster = await founded();
   for (const actor of [1, 2, 3]) {
     const { clusterId, members, activeVersion } = stateOn(cluster, actor);
-    assert.deepEqual([clusterId, activeVersion], [CLUSTER_ID, SPOKEN_VERSIONS.highest]);
+    assert.deepEqual([clusterId, activeVersion], [CLUSTER_ID, SUPPORTED_VERSIONS.highest]);
     assert.deepEqual(
       members,
       [1, 2, 3].map((each) => memberOf(actorId(each))),
@@ -79,7 +79,7 @@ test('a node that is taken in votes in each group once it has caught up', async 
   const leader = await led(cluster);
   cluster.start(4);
   const member = memberOf(actorId(4));
-  const taken = fateOf(clusterOn(cluster, leader).takeIn(member, voucherOf(member)));
+  const taken = trackPromise(clusterOn(cluster, leader).takeIn(member, voucherOf(member)));
   await cluster.advance(2000);
   assert.equal(taken.state, 'resolved');
   const all = [1, 2, 3, 4].map((actor) => memberOf(actorId(actor)));
@@ -91,7 +91,7 @@ test('a member that is removed is in no configuration any more when that resolve
   const cluster = await founded();
   const leader = await led(cluster);
   const [leaving = 0] = [1, 2, 3].filter((actor) => actor !== leader);
-  const removed = fateOf(clusterOn(cluster, leader).remove(memberOf(actorId(leaving))));
+  const removed = trackPromise(clusterOn(cluster, leader).remove(memberOf(actorId(leaving))));
   await cluster.advanceUntil('it is removed', 5000, () => removed.state !== 'pending');
   assert.equal(removed.state, 'resolved', removed.code);
   const others = [1, 2, 3].filter((actor) => actor !== leaving);
@@ -105,9 +105,9 @@ test('a node that was removed refuses a confirmed read, and does not wait for re
   const cluster = await founded();
   const leader = await led(cluster);
   const other = (leader % 3) + 1;
-  const removed = fateOf(clusterOn(cluster, leader).remove(memberOf(actorId(other))));
+  const removed = trackPromise(clusterOn(cluster, leader).remove(memberOf(actorId(other))));
   await cluster.advanceUntil('it is removed', 5000, () => removed.state !== 'pending');
-  const read = fateOf(clusterOn(cluster, other).group.confirmReadIndex());
+  const read = trackPromise(clusterOn(cluster, other).group.confirmReadIndex());
   await cluster.advance(3000);
   assert.deepEqual([read.state, read.code], ['rejected', 'NO_LEADER']);
 });
@@ -115,7 +115,7 @@ test('a node that was removed refuses a confirmed read, and does not wait for re
 test('the node that leads group 0 takes itself out, and the next leader forgets it', async () => {
   const cluster = await founded();
   const leader = await led(cluster);
-  const removed = fateOf(clusterOn(cluster, leader).remove(memberOf(actorId(leader))));
+  const removed = trackPromise(clusterOn(cluster, leader).remove(memberOf(actorId(leader))));
   await cluster.advanceUntil('it is removed', 5000, () => removed.state !== 'pending');
   assert.equal(removed.state, 'resolved', removed.code);
   cluster.crash(leader, 'refused');
@@ -134,7 +134,9 @@ test('a node that takes the seat of the one that it was takes it in each group',
   const successor: Member = { ...memberOf(actorId(lost)), instance: 'f'.repeat(32) };
   cluster.crash(lost, 'refused');
   const before = memberOf(actorId(lost)).instance;
-  const taken = fateOf(clusterOn(cluster, leader).takeIn(successor, voucherOf(successor), { predecessor: before }));
+  const taken = trackPromise(
+    clusterOn(cluster, leader).takeIn(successor, voucherOf(successor), { predecessor: before }),
+  );
   await cluster.advance(1000);
   assert.equal(taken.state, 'resolved');
   for (const found of configurations(cluster, leader, ...rest)) {
@@ -164,7 +166,7 @@ test('a leader of group 0 that leaves does not hand over to a node that has yet 
     predecessor: memberOf(actorId(lost)).instance,
   });
   await cluster.advance(100);
-  fateOf(clusterOn(cluster, leader).remove(memberOf(actorId(leader))));
+  trackPromise(clusterOn(cluster, leader).remove(memberOf(actorId(leader))));
   await cluster.advanceUntil('another node leads', 5000, () => clusterOn(cluster, leader).group.role !== 'leader');
   cluster.loses = () => false;
   await cluster.advanceUntil('it is forgotten', 20_000, () => stateOn(cluster, 4).members.length === 3);
@@ -208,7 +210,7 @@ test('a leader of group 0 that is not in a stream yet takes out nobody whom that
   await cluster.advanceUntil('it leads group 0', 5000, () => clusterOn(cluster, 4).group.role === 'leader');
   // The stream can decide nothing for a while.
   cluster.loses = (letter) => letter.message !== undefined && letter.group === STREAM;
-  const removed = fateOf(clusterOn(cluster, 4).remove(memberOf(actorId(leader))));
+  const removed = trackPromise(clusterOn(cluster, 4).remove(memberOf(actorId(leader))));
   await cluster.advance(4000);
   const { voters } = groupOn(cluster, 4, CLUSTER_GROUP).membership;
   assert.ok(voters.includes(actorId(leader)), 'group 0 is left last');
@@ -234,7 +236,7 @@ test('a node stays in group 0 while a stream has a configuration in its log that
   const named = (group: typeof STREAM): boolean =>
     groupOn(cluster, leader, group).membership.members.some(({ actor }) => actor === 4);
   await cluster.advanceUntil('both groups name it', 5000, () => named(STREAM) && named(CLUSTER_GROUP));
-  const removed = fateOf(clusterOn(cluster, leader).remove(member));
+  const removed = trackPromise(clusterOn(cluster, leader).remove(member));
   await cluster.advance(1000);
   assert.deepEqual([named(STREAM), named(CLUSTER_GROUP)], [true, true]);
   cluster.loses = () => false;
@@ -256,7 +258,7 @@ test('a node that a stream took in after group 0 had let it go does not go on le
   await cluster.advanceUntil('it votes in group 0', 5000, votes);
   await cluster.advance(200);
   cluster.holds = (letter) => letter.message !== undefined && letter.group === CLUSTER_GROUP && !votes();
-  const removed = fateOf(clusterOn(cluster, leader).remove(member));
+  const removed = trackPromise(clusterOn(cluster, leader).remove(member));
   await cluster.advanceUntil('group 0 lets it go', 5000, () => !votes());
   // What a leader does that has asked group 0 before the removal, and gets the answer only now.
   const { group } = cluster.stream(lagging, STREAM);
@@ -280,7 +282,7 @@ test('the leader of a stream asks group 0 again where its answer never comes', a
   await cluster.advanceUntil('another node leads the stream', 5000, () => cluster.leaders()[0] === asking);
   const never = (): Promise<never> => new Promise(() => undefined);
   const { mock } = context.mock.method(clusterOn(cluster, asking).group, 'confirmReadIndex', never, { times: 1 });
-  const removed = fateOf(clusterOn(cluster, leader).remove(memberOf(actorId((asking % 3) + 1))));
+  const removed = trackPromise(clusterOn(cluster, leader).remove(memberOf(actorId((asking % 3) + 1))));
   await cluster.advanceUntil('it is removed', 9000, () => removed.state !== 'pending');
   assert.deepEqual([mock.callCount(), removed.state], [1, 'resolved']);
 });
@@ -290,9 +292,9 @@ test('the last voter stays until the node that was taken in has caught up', asyn
   await led(cluster);
   cluster.start(4);
   const member = memberOf(actorId(4));
-  const taken = fateOf(clusterOn(cluster, 1).takeIn(member, voucherOf(member)));
+  const taken = trackPromise(clusterOn(cluster, 1).takeIn(member, voucherOf(member)));
   await cluster.advanceUntil('it is a member', 1000, () => taken.state === 'resolved');
-  const removed = fateOf(clusterOn(cluster, 1).remove(memberOf(actorId(1))));
+  const removed = trackPromise(clusterOn(cluster, 1).remove(memberOf(actorId(1))));
   await cluster.advanceUntil('the other one is removed', 9000, () => removed.state !== 'pending');
   assert.equal(removed.state, 'resolved', removed.code);
   for (const found of configurations(cluster, 4)) assert.deepEqual(found, votersOnly(member));
@@ -307,7 +309,7 @@ test('one of three voters stays until the node that was taken in for it votes', 
   const member = memberOf(actorId(4));
   void clusterOn(cluster, leader).takeIn(member, voucherOf(member));
   await cluster.advance(1000);
-  const removed = fateOf(clusterOn(cluster, leader).remove(memberOf(actorId(leaving))));
+  const removed = trackPromise(clusterOn(cluster, leader).remove(memberOf(actorId(leaving))));
   await cluster.advance(2000);
   assert.deepEqual(groupOn(cluster, leader, STREAM).membership.voters, [1, 2, 3]);
   cluster.loses = () => false;
@@ -319,7 +321,7 @@ test('where members are is put into the state by the leader', async () => {
   const cluster = await founded();
   const leader = await led(cluster);
   const [second = 0, third = 0] = [1, 2, 3].filter((actor) => actor !== leader);
-  const hears = async (...said: Speaker[]): Promise<ClusterState[]> => {
+  const hears = async (...said: MemberReport[]): Promise<ClusterState[]> => {
     for (const speaker of said) cluster.node(leader).running.linkChanged(speaker, 'open');
     await cluster.advance(500);
     return [1, 2, 3].map((actor) => stateOn(cluster, actor));

@@ -4,15 +4,15 @@ import { test } from 'node:test';
 import { actorId, FlotillaError, type GroupId, groupId, LIMITS, logIndex, present } from '../../src/base/index.js';
 import { CLUSTER_GROUP, type Cluster } from '../../src/cluster/index.js';
 import { clusterCommand, type NewStream } from '../../src/machine/cluster/index.js';
-import type { Letter } from '../../src/sim/runtime/process.js';
+import type { NodeMessage } from '../../src/sim/runtime/process.js';
 import { packBody } from '../../src/wire/index.js';
-import { fateOf, memberOf } from '../support/fakes/group-parts.js';
+import { memberOf, trackPromise } from '../support/fakes/group-parts.js';
 import { batch, GROUP, TestCluster } from '../support/fakes/test-cluster.js';
 
 const STREAM = groupId(2);
 const WITHIN_MS = 20_000;
 
-const isOfStream = (letter: Letter): boolean => 'group' in letter && letter.group === STREAM;
+const isOfStream = (letter: NodeMessage): boolean => 'group' in letter && letter.group === STREAM;
 
 /** Five nodes. Node 5 leads the cluster, and the stream begins on the nodes with the lowest actor ids. */
 async function withStream(created: Partial<NewStream> = {}): Promise<TestCluster> {
@@ -24,7 +24,7 @@ async function withStream(created: Partial<NewStream> = {}): Promise<TestCluster
   });
   const leader = cluster.node(5).cluster;
   await cluster.advanceUntil('the cluster is founded', WITHIN_MS, () => leader.state.clusterId !== '', 5);
-  fateOf(
+  trackPromise(
     leader.createStream({ name: 'orders', incarnation: 'b'.repeat(32), replicas: 3, unreachable: [], ...created }),
   );
   await cluster.advanceUntil('the stream is made', WITHIN_MS, () => has(cluster, 1));
@@ -45,7 +45,7 @@ async function untilVoters(cluster: TestCluster, voters: string): Promise<void> 
 /** The catalogue takes the replica of a member that runs. */
 function moveAwayFrom(cluster: TestCluster, actor: number): void {
   const { group } = cluster.node(5).cluster;
-  fateOf(group.execute(clusterCommand('member-away', group.self, { ...memberOf(actorId(actor)), isAway: true })));
+  trackPromise(group.execute(clusterCommand('member-away', group.self, { ...memberOf(actorId(actor)), isAway: true })));
 }
 
 test('a replica that has come back empty does not elect a node that believes in the members of long ago', async () => {
@@ -63,7 +63,7 @@ test('a replica that has come back empty does not elect a node that believes in 
   await cluster.advanceUntil('node 1 has a replica again', WITHIN_MS, () => has(cluster, 1));
   cluster.start(3);
   await cluster.advance(3000);
-  const appended = fateOf(cluster.stream(3, STREAM).submit(batch()));
+  const appended = trackPromise(cluster.stream(3, STREAM).submit(batch()));
   await cluster.advance(1000);
   assert.notEqual(appended.state, 'resolved', 'a second majority has acknowledged an event');
   assert.equal(cluster.stream(1, STREAM).group.leader, undefined);
@@ -102,10 +102,12 @@ const clusterLeader = ({ nodes }: TestCluster): Cluster | undefined =>
 async function create(cluster: TestCluster, name: string, replicas: number, unreachable: number[]): Promise<GroupId> {
   await cluster.advanceUntil('it is founded', WITHIN_MS, () => Boolean(clusterLeader(cluster)?.state.clusterId));
   const leader = present(clusterLeader(cluster), 'it is led');
-  fateOf(leader.createStream({ name, incarnation: 'b'.repeat(32), replicas, unreachable: unreachable.map(actorId) }));
+  trackPromise(
+    leader.createStream({ name, incarnation: 'b'.repeat(32), replicas, unreachable: unreachable.map(actorId) }),
+  );
   await cluster.advance(2000);
   const { group, placement } = present(leader.streamNamed(name), 'it is made');
-  const appended = fateOf(cluster.stream(placement?.leader ?? 0, group).submit(batch()));
+  const appended = trackPromise(cluster.stream(placement?.leader ?? 0, group).submit(batch()));
   await cluster.advanceUntil('it has an event', WITHIN_MS, () => appended.state === 'resolved');
   return group;
 }
@@ -116,7 +118,7 @@ test('a member stays in group 0 while a stream needs it that the leader of group
   const stream = await create(cluster, 'on-1', 1, [2, 3]);
   cluster.loses = (letter) => 'group' in letter && letter.group === stream;
   const leaving = cluster.node(1).cluster;
-  const removed = fateOf(leaving.remove(memberOf(actorId(1))));
+  const removed = trackPromise(leaving.remove(memberOf(actorId(1))));
   await cluster.advance(5000);
   assert.equal(clusterLeader(cluster)?.group.self, 2);
   assert.deepEqual(leaving.streamNamed('on-1')?.placement?.replicas, [3]);
@@ -131,7 +133,7 @@ test("a member stays in group 0 while that group's leader has yet to make a repl
   const cluster = new TestCluster({ founders: [1, 2], reconciles: true, segmentRecords: 100 });
   await create(cluster, 'on-2', 1, [1]);
   cluster.node(1).storage.createGroup = () => Promise.reject(new FlotillaError('DISK_NEARLY_FULL', 'not now'));
-  fateOf(cluster.node(1).cluster.remove(memberOf(actorId(2))));
+  trackPromise(cluster.node(1).cluster.remove(memberOf(actorId(2))));
   await cluster.advance(5000);
   assert.deepEqual(cluster.node(1).cluster.group.membership.voters, [1, 2]);
 });
@@ -143,7 +145,7 @@ test('a member leaves while another is down, which has the fewest replicas and a
   cluster.crash(4, 'refused');
   await cluster.advance(3000);
   const leader = present(clusterLeader(cluster), 'the cluster is led');
-  const removed = fateOf(
+  const removed = trackPromise(
     leader.remove(memberOf(actorId(leader.group.self === 3 ? 2 : 3)), { unreachable: [actorId(4)] }),
   );
   await cluster.advanceUntil('it is removed', WITHIN_MS, () => removed.state !== 'pending');
@@ -159,7 +161,7 @@ test('a stream that has lost its majority with a node keeps its successor out of
   cluster.emptyDisk(3);
   cluster.start(3, successor);
   const voucher = { ...successor, index: 100, by: 'key', signature: 'it' };
-  fateOf(cluster.node(1).cluster.takeIn(successor, voucher, { predecessor: memberOf(actorId(3)).instance }));
+  trackPromise(cluster.node(1).cluster.takeIn(successor, voucher, { predecessor: memberOf(actorId(3)).instance }));
   await cluster.advanceUntil('it votes', WITHIN_MS, () =>
     [CLUSTER_GROUP, GROUP, healthy].every((id) => {
       const { voters = [], members = [] } = cluster.node(1).groups.group(id)?.membership ?? {};
@@ -196,7 +198,9 @@ for (const [what, obstruct] of Object.entries(OBSTRUCTIONS))
     const clear = obstruct(cluster);
     for (const actor of [2, 3]) {
       const member = memberOf(actorId(actor));
-      fateOf(cluster.node(1).cluster.takeIn(member, { ...member, index: 100 + actor, by: 'key', signature: 'it' }));
+      trackPromise(
+        cluster.node(1).cluster.takeIn(member, { ...member, index: 100 + actor, by: 'key', signature: 'it' }),
+      );
       await cluster.advance(2000);
     }
     await cluster.advanceUntil('node 3 has its share', WITHIN_MS, () => votesOf(3) === 3);
@@ -229,7 +233,7 @@ test('a replica that has come back is replaying while its log tells of its time 
   await cluster.advanceUntil('node 4 is a learner', WITHIN_MS, () => group.membership.learners.length === 1);
   // More than one message holds, so that the copy can stop half-way.
   for (let made = 0; made < 3; made++) {
-    fateOf(cluster.stream(2, STREAM).submit(packBody([{ namespace: '/a', data: Buffer.alloc(700_000) }])));
+    trackPromise(cluster.stream(2, STREAM).submit(packBody([{ namespace: '/a', data: Buffer.alloc(700_000) }])));
     await cluster.advance(50);
   }
   cluster.loses = () => false;

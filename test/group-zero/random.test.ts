@@ -14,7 +14,7 @@ import {
   seededRandom,
 } from '../../src/base/index.js';
 import { CLUSTER_GROUP } from '../../src/cluster/index.js';
-import { type MembersView, removeMember, takeInMember } from '../../src/service/cluster/members.js';
+import { addMember, type MembersView, removeMember } from '../../src/service/cluster/members.js';
 import { memberOf } from '../support/fakes/group-parts.js';
 import { CLUSTER_ID, TestCluster } from '../support/fakes/test-cluster.js';
 import { scaled } from '../support/scale.js';
@@ -162,7 +162,7 @@ class Run {
     const member = present(this.members.get(actor), 'it is known');
     if (!this.cluster.nodes.has(actorId(actor))) this.cluster.start(actor, member);
     this.attempt(
-      (view) => takeInMember(view, member),
+      (view) => addMember(view, member),
       () => this.counts.takenIn++,
     );
   }
@@ -190,7 +190,7 @@ class Run {
 
   private takeSeat(member: Member, before: string): void {
     this.attempt(
-      (view) => takeInMember(view, member, before),
+      (view) => addMember(view, member, before),
       () => this.counts.replaced++,
     );
   }

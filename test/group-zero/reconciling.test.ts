@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, groupId, type Member } from '../../src/base/index.js';
-import { changesOf, nextCommand, type Speaker } from '../../src/cluster/index.js';
+import { changesOf, type MemberReport, nextCommand } from '../../src/cluster/index.js';
 import type { ClusterMember, ClusterState } from '../../src/machine/cluster/index.js';
 import type { Membership } from '../../src/wire/index.js';
 
@@ -11,7 +11,7 @@ const member = (actor: number, instance = String(actor).repeat(32).slice(0, 32))
   instance,
   address: `node${actor}:3000`,
 });
-const speaking = (actor: number, highest: number, address = `node${actor}:3000`): Speaker => ({
+const speaking = (actor: number, highest: number, address = `node${actor}:3000`): MemberReport => ({
   ...member(actor),
   address,
   versions: { lowest: 1, highest },
@@ -65,7 +65,7 @@ test('no more learners than one group may have catch up at a time', () => {
   assert.deepEqual(changes(crowded, stateOf(...members, member(5))), []);
 });
 
-const commandFor = (state: ClusterState, said: readonly Speaker[], committed = votersOf(...ALL)) => {
+const commandFor = (state: ClusterState, said: readonly MemberReport[], committed = votersOf(...ALL)) => {
   const command = nextCommand(actorId(1), state, [committed], said);
   return command === undefined ? undefined : [command.kind, command.content];
 };
@@ -87,7 +87,7 @@ test('an address counts as the member says it, and that of nobody else', () => {
 
 test('a version is active once every member speaks it, learners included, and each is there to say so', () => {
   const state = stateOf(...ALL);
-  const said = (...highest: number[]): Speaker[] => highest.map((each, position) => speaking(position + 1, each));
+  const said = (...highest: number[]): MemberReport[] => highest.map((each, position) => speaking(position + 1, each));
   assert.equal(commandFor(state, said(2, 2)), undefined, 'one that is away may come back as an older one');
   assert.equal(commandFor(state, said(3, 2, 1)), undefined);
   assert.deepEqual(commandFor(state, said(3, 2, 4)), ['active-version', { version: 2 }]);

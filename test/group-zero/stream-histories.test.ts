@@ -6,7 +6,7 @@ import { Replication } from '../../src/cluster/index.js';
 import { MembershipReconciler } from '../../src/cluster/membership-reconciler.js';
 import { ClusterAdmission } from '../../src/machine/cluster/cluster-kind.js';
 import type { ClusterState } from '../../src/machine/cluster/index.js';
-import { Group } from '../../src/raft-group/group.js';
+import { RaftGroup } from '../../src/raft-group/raft-group.js';
 import { scaled } from '../support/scale.js';
 import { StreamHistory, smallHistory } from './stream-history.js';
 
@@ -67,7 +67,7 @@ const PLANTED: Readonly<Record<string, Planted>> = {
     showsAs: /a name has two streams/,
   },
   'a deleted stream comes back: a node makes replicas by a catalogue that nobody has confirmed': {
-    mistakes: [[Group.prototype, 'confirmReadIndex', async () => 0]],
+    mistakes: [[RaftGroup.prototype, 'confirmReadIndex', async () => 0]],
     showsAs: /a deleted stream has come back/,
   },
   'a move counts the old replica and the new: the old one goes before the new one votes': {

@@ -8,7 +8,7 @@ import { actorId, FlotillaError, groupId, LIMITS, seededRandom } from '../../src
 import type { Cluster } from '../../src/cluster/index.js';
 import type { Proposed } from '../../src/machine/index.js';
 import { packBody } from '../../src/wire/index.js';
-import { type Fate, fateOf } from '../support/fakes/group-parts.js';
+import { type PromiseState, trackPromise } from '../support/fakes/group-parts.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 import { scaled } from '../support/scale.js';
 
@@ -128,13 +128,13 @@ test('a stream that is made for one writer takes events of nobody else, from its
     initialSettings: { validation },
   };
   const making = leader.createStream(created);
-  const fates: Fate<Proposed>[] = [];
+  const fates: PromiseState<Proposed>[] = [];
   const batch = packBody([{ namespace: '/a', data: Buffer.from('x') }]);
   const group = groupId(2);
   while (streams.get(group)?.state.settings === undefined) {
     for (const node of cluster.nodes.values()) {
       const stream = node.streams.get(group);
-      if (stream !== undefined) fates.push(fateOf(stream.submit(batch)));
+      if (stream !== undefined) fates.push(trackPromise(stream.submit(batch)));
     }
     // Messages take their time, so that something comes in between any two of them.
     cluster.holds = () => true;

@@ -21,13 +21,7 @@ test('the clean tree passes every check', async () => {
   assert.match(await imports(), /no dependency violations found/);
   assert.match(await lint(), /No fixes applied/);
   remove('test/fixture.ts');
-  for (const rule of [
-    impurities,
-    callbacksIntoDecisions,
-    rules.wideLines,
-    rules.vagueNames,
-    rules.foldersWithoutEntry,
-  ])
+  for (const rule of [impurities, callbacksIntoDecisions, rules.wideLines, rules.vagueNames, rules.foldersWithoutEntry])
     assert.deepEqual(rule(tree), []);
   assert.deepEqual([...rules.unrunTests(tree), ...rules.postponedWork(tree), ...rules.tracesOfWorkplace(tree)], []);
 });

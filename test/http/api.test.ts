@@ -17,7 +17,7 @@ import type { Api } from '../../src/http/index.js';
 import type { Schema } from '../../src/http/openapi/schema.js';
 import type { EventUseCases, NewBatch, ReadPart, Receipt } from '../../src/service/index.js';
 import { HttpApis } from '../support/clients/http-api.js';
-import { leastOf, pathLike } from '../support/clients/http-operations.js';
+import { minimalBody, samplePath } from '../support/clients/http-operations.js';
 import { until } from '../support/until.js';
 
 const apis = new HttpApis();
@@ -279,8 +279,8 @@ describe('HTTP API', () => {
     assert.equal(new Set(operations.map(({ operationId }) => operationId)).size, operations.length);
     for (const { path, method, operationId, requestBody } of operations) {
       const [type, { schema }] = Object.entries(requestBody?.content ?? {})[0] ?? ['', { schema: {} }];
-      const init = type === '' ? {} : { headers: { 'content-type': type }, body: JSON.stringify(leastOf(schema)) };
-      const response = await fetch(new URL(pathLike(path), url), { method, ...init });
+      const init = type === '' ? {} : { headers: { 'content-type': type }, body: JSON.stringify(minimalBody(schema)) };
+      const response = await fetch(new URL(samplePath(path), url), { method, ...init });
       assert.deepEqual([response.status, response.headers.get('allow')], [403, null], operationId);
       await response.text();
     }

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { FlotillaError, LIMITS } from '../../src/base/index.js';
-import { type JsonCutter, LineCutter, ValueCutter } from '../../src/http/events/json-texts.js';
+import { type JsonSplitter, LineSplitter, ValueSplitter } from '../../src/http/events/json-texts.js';
 import { fc } from '../support/fast-check.js';
 
 /** The texts of a body that comes in pieces of this size. */
-function textsOf(cutter: JsonCutter, body: string, size = Number.POSITIVE_INFINITY): string[] {
+function textsOf(cutter: JsonSplitter, body: string, size = Number.POSITIVE_INFINITY): string[] {
   const bytes = Buffer.from(body);
   const texts: string[] = [];
   let taken = 0;
@@ -27,7 +27,7 @@ describe('JSON texts of a body', () => {
     for (const body of [JSON.stringify(elements), ` ${JSON.stringify(elements, undefined, 2)}\r\n `])
       for (const size of [1, 2, 3, 7, 1000])
         assert.deepEqual(
-          textsOf(new ValueCutter(), body, size).map((text) => JSON.parse(text)),
+          textsOf(new ValueSplitter(), body, size).map((text) => JSON.parse(text)),
           elements,
         );
   });
@@ -36,7 +36,7 @@ describe('JSON texts of a body', () => {
     const text = fc.string({ unit: fc.constantFrom('"', '\\', ',', ']', '\n', 'a') });
     fc.assert(
       fc.property(fc.array(text), fc.integer({ min: 1, max: 20 }), (elements, size) => {
-        const texts = textsOf(new ValueCutter(), JSON.stringify(elements), size);
+        const texts = textsOf(new ValueSplitter(), JSON.stringify(elements), size);
         assert.deepEqual(
           texts.map((each) => JSON.parse(each)),
           elements,
@@ -47,20 +47,20 @@ describe('JSON texts of a body', () => {
   });
 
   it('one value is one text, and an empty array none', () => {
-    assert.deepEqual(textsOf(new ValueCutter(), ' {"a":[1,2]} ', 2), [' {"a":[1,2]} ']);
-    assert.deepEqual(textsOf(new ValueCutter(), ' [ ] '), []);
+    assert.deepEqual(textsOf(new ValueSplitter(), ' {"a":[1,2]} ', 2), [' {"a":[1,2]} ']);
+    assert.deepEqual(textsOf(new ValueSplitter(), ' [ ] '), []);
   });
 
   it('what is no JSON is refused, or left to JSON.parse', () => {
     for (const body of ['[1,]', '[1 2]', '[{"a":1]]', '{} {}', '', ' ', '[,1]', '["a""b"]'])
-      assert.throws(() => textsOf(new ValueCutter(), body, 1).map((text) => JSON.parse(text)), SyntaxError, body);
-    assert.throws(() => textsOf(new ValueCutter(), '[1'), refusal(/unterminated array/));
-    assert.throws(() => textsOf(new ValueCutter(), '[1}'), refusal(/brace/));
-    assert.throws(() => textsOf(new ValueCutter(), '[1] 2'), refusal(/unexpected data after/));
+      assert.throws(() => textsOf(new ValueSplitter(), body, 1).map((text) => JSON.parse(text)), SyntaxError, body);
+    assert.throws(() => textsOf(new ValueSplitter(), '[1'), refusal(/unterminated array/));
+    assert.throws(() => textsOf(new ValueSplitter(), '[1}'), refusal(/brace/));
+    assert.throws(() => textsOf(new ValueSplitter(), '[1] 2'), refusal(/unexpected data after/));
   });
 
   it('lines are numbered, blank ones as well, and what is blank between them is one text', () => {
-    const cutter = new LineCutter();
+    const cutter = new LineSplitter();
     const found = [
       ...cutter.take(Buffer.from('{}\n\n \r\n {"a')),
       ...cutter.take(Buffer.from('":1}')),
@@ -78,10 +78,10 @@ describe('JSON texts of a body', () => {
 
   it('a text that is too long, or not UTF-8, is refused', () => {
     const long = Buffer.alloc(LIMITS.httpEventBytes / 2 + 1, 'x');
-    for (const cutter of [new ValueCutter(), new LineCutter()]) {
+    for (const cutter of [new ValueSplitter(), new LineSplitter()]) {
       assert.deepEqual([...cutter.take(long)], []);
       assert.throws(() => [...cutter.take(long)], refusal(/exceeds the HTTP limit of \d+ bytes/));
-      const other = cutter instanceof LineCutter ? new LineCutter() : new ValueCutter();
+      const other = cutter instanceof LineSplitter ? new LineSplitter() : new ValueSplitter();
       assert.throws(() => [...other.take(Buffer.from('"\xff"', 'latin1')), ...other.end()], refusal(/UTF-8/));
     }
   });

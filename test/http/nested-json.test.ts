@@ -11,7 +11,7 @@ import type { Schema } from '../../src/http/openapi/schema.js';
 import { json } from '../../src/http/routes/route.js';
 import { open } from '../../src/node/embedded/store.js';
 import { JsonSchema } from '../../src/schema/index.js';
-import { leastOf, routesOfNobody } from '../support/clients/http-operations.js';
+import { documentedRoutes, minimalBody } from '../support/clients/http-operations.js';
 import { freePort } from '../support/processes/free-ports.js';
 
 const arrays = (depth: number): string => '['.repeat(depth) + ']'.repeat(depth);
@@ -62,7 +62,7 @@ test('a stored schema over the limit still validates, and can be shown', () => {
 
 /** Bodies that have `value` in place of the whole, of one property, or of one of its members. */
 function bodiesWith(value: string, schema: Schema): string[] {
-  const least = JSON.stringify(leastOf(schema));
+  const least = JSON.stringify(minimalBody(schema));
   const properties = [schema, ...(schema.anyOf ?? [])].flatMap((each) => Object.entries(each.properties ?? {}));
   const changed = properties.flatMap(([key, property]) =>
     bodiesWith(value, property).map((inner) =>
@@ -75,7 +75,7 @@ function bodiesWith(value: string, schema: Schema): string[] {
 
 test('no field of any request body causes an internal error', async () => {
   let sent = 0;
-  for (const { method, path, operation } of routesOfNobody()) {
+  for (const { method, path, operation } of documentedRoutes()) {
     const schema = operation.body?.['application/json'];
     const target = path.replace('{stream}', 'default').replace(/\{\w+\}/g, 'x');
     for (const body of schema === undefined ? [] : DEEP.flatMap((value) => bodiesWith(value, schema))) {

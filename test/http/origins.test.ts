@@ -7,8 +7,8 @@ import { afterEach, describe, it } from 'node:test';
 import { FlotillaError, unrestricted } from '../../src/base/index.js';
 import { apiRoutes } from '../../src/http/routes/api-routes.js';
 import { HttpApis } from '../support/clients/http-api.js';
-import { pathLike } from '../support/clients/http-operations.js';
-import { serviceOfNobody } from '../support/fakes/untouchable.js';
+import { samplePath } from '../support/clients/http-operations.js';
+import { stubService } from '../support/fakes/untouchable.js';
 
 const apis = new HttpApis();
 afterEach(() => apis.close());
@@ -65,12 +65,12 @@ describe('pages of other servers', () => {
   });
 });
 
-const ROUTES = apiRoutes(serviceOfNobody());
+const ROUTES = apiRoutes(stubService());
 const WRITES = ROUTES.filter(({ method }) => method !== 'GET');
 
 /** Unlike `fetch`, this can set `Host`. Resolves with the header that a 403 names, or with `accepted`. */
 async function verdict(address: string, method: string, path: string, headers: OutgoingHttpHeaders): Promise<string> {
-  const sent = request(`http://${address}${pathLike(path)}`, { method, headers, agent: false }).end();
+  const sent = request(`http://${address}${samplePath(path)}`, { method, headers, agent: false }).end();
   const [response] = (await once(sent, 'response')) as [IncomingMessage];
   const body = await text(response);
   return (response.statusCode === 403 && /"detail":"(origin|host):/.exec(body)?.[1]) || 'accepted';

@@ -6,7 +6,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { LIMITS } from '../../src/base/index.js';
 import { BodyMemory } from '../../src/http/server/body-memory.js';
 import { RequestBody } from '../../src/http/server/request-body.js';
-import { ReadTurns } from '../../src/stream/index.js';
+import { TimeSlicer } from '../../src/stream/index.js';
 
 const PIECE = Buffer.alloc(2 * LIMITS.httpSmallBodyBytes);
 
@@ -19,7 +19,7 @@ async function upload(memory: BodyMemory, principal = 'ann', piece = PIECE) {
     response: {} as ServerResponse,
     signal: gone.signal,
     memory,
-    turns: new ReadTurns({ nowMs: () => 0, soon: (run) => setImmediate(run) }),
+    turns: new TimeSlicer({ nowMs: () => 0, soon: (run) => setImmediate(run) }),
   });
   body.principal = principal;
   const read = body.bytes().finally(() => body.close());

@@ -4,17 +4,17 @@ import {
   FIRST_VERSION,
   RECORD_KINDS,
   recordKindOf,
-  refusalOfKind,
+  rejectionOfKind,
   VERSION_4,
   VERSION_5,
 } from '../../src/machine/index.js';
 
 test('a kind of record is refused until the version that it belongs to is active', () => {
-  const refusal = refusalOfKind('log-begin', 1, { since: 2 });
+  const refusal = rejectionOfKind('log-begin', 1, { since: 2 });
   assert.equal(refusal?.code, 'UPGRADE_NEEDED');
   assert.match(refusal.message, /a log-begin record requires cluster version 2, but version 1 is active/);
-  assert.equal(refusalOfKind('log-begin', 2, { since: 2 }), undefined);
-  assert.equal(refusalOfKind('log-begin', 3, { since: 2 }), undefined);
+  assert.equal(rejectionOfKind('log-begin', 2, { since: 2 }), undefined);
+  assert.equal(rejectionOfKind('log-begin', 3, { since: 2 }), undefined);
 });
 
 test('every record kind belongs to the version of a release', () => {

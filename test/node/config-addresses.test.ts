@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { formatAddress } from '../../src/node/config/index.js';
 import { fc } from '../support/fast-check.js';
-import { refused, resolved } from '../support/processes/configuration.js';
+import { assertRejected, resolved } from '../support/processes/configuration.js';
 
 describe('configuration: addresses', () => {
   const peers = (...list: string[]) => ({ flags: { 'actor-id': '1', 'peer-addr': list } });
@@ -26,7 +26,7 @@ describe('configuration: addresses', () => {
     ['-a:1', 'not a valid host name'],
   ] as const) {
     it(`${JSON.stringify(text)} is refused as a peer`, async () => {
-      await refused(peers(text), '--peer-addr', why);
+      await assertRejected(peers(text), '--peer-addr', why);
     });
   }
 
@@ -50,18 +50,18 @@ describe('configuration: addresses', () => {
   });
 
   it('there may be 64 of them', async () => {
-    await refused(peers(...Array.from({ length: 65 }, (_, index) => `n${index}:1`)), '--peer-addr', '64');
+    await assertRejected(peers(...Array.from({ length: 65 }, (_, index) => `n${index}:1`)), '--peer-addr', '64');
   });
 
   it('peers need an actor id', async () => {
-    await refused({ flags: { 'peer-addr': ['a:1'] } }, '--peer-addr', '--actor-id');
+    await assertRejected({ flags: { 'peer-addr': ['a:1'] } }, '--peer-addr', '--actor-id');
     assert.equal((await resolved({ env: { FLOTILLA_SERVER_PEER_ADDR: 'a:1' }, file: 'actor-id: 3' })).actor, 3);
   });
 
   it('a wildcard needs an address for others', async () => {
     for (const host of ['0.0.0.0', '::', '[::]', '0:0::0']) {
-      await refused({ flags: { host, insecure: true } }, '--host', '--advertise');
-      await refused({ flags: { host, insecure: true, advertise: '0.0.0.0:1' } }, '--advertise');
+      await assertRejected({ flags: { host, insecure: true } }, '--host', '--advertise');
+      await assertRejected({ flags: { host, insecure: true, advertise: '0.0.0.0:1' } }, '--advertise');
       const { advertise } = await resolved({ flags: { host, insecure: true, advertise: 'node1:3000' } });
       assert.deepEqual(advertise, { host: 'node1', port: 3000 });
     }

@@ -5,7 +5,7 @@ import { describe, it } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import { environmentName, OPTION_NAMES, optionOf } from '../../src/node/config/index.js';
 import { LOG_LEVELS, LOG_MODULES } from '../../src/telemetry/index.js';
-import { problems, refused, resolved } from '../support/processes/configuration.js';
+import { assertRejected, problems, resolved } from '../support/processes/configuration.js';
 
 describe('configuration: defaults', () => {
   it('are those of the contract', async () => {
@@ -116,7 +116,7 @@ describe('configuration: sources', () => {
   });
 
   it('a port that Kubernetes has set is explained', async () => {
-    await refused(
+    await assertRejected(
       { env: { FLOTILLA_SERVER_PORT: 'tcp://10.0.0.1:3000' } },
       'FLOTILLA_SERVER_PORT',
       'enableServiceLinks',
@@ -124,9 +124,9 @@ describe('configuration: sources', () => {
   });
 
   it('a problem names where the setting was given', async () => {
-    await refused({ flags: { port: 'x' } }, '--port: ', '"x"');
-    await refused({ env: { FLOTILLA_SERVER_PORT: 'x' } }, 'FLOTILLA_SERVER_PORT: ');
-    await refused({ file: '# first line\nport: x\n' }, 'port (f.yaml, line 2)');
+    await assertRejected({ flags: { port: 'x' } }, '--port: ', '"x"');
+    await assertRejected({ env: { FLOTILLA_SERVER_PORT: 'x' } }, 'FLOTILLA_SERVER_PORT: ');
+    await assertRejected({ file: '# first line\nport: x\n' }, 'port (f.yaml, line 2)');
   });
 
   it('all problems are told at once', async () => {
@@ -171,12 +171,12 @@ describe('configuration: file', () => {
     ['more than it may be long', `# ${'x'.repeat(LIMITS.configFileBytes)}`, 'exceeds the size limit'],
   ] as const) {
     it(`is refused with ${what}`, async () => {
-      await refused({ file }, ...words);
+      await assertRejected({ file }, ...words);
     });
   }
 
   it('is refused where it cannot be read, with the path', async () => {
-    await refused(
+    await assertRejected(
       {
         flags: { config: '/no/such' },
         readFile: () => {
@@ -200,7 +200,7 @@ describe('configuration: values', () => {
       assert.equal((await resolved({ flags: { 'segment-bytes': text } })).segmentBytes, bytes);
     }
     for (const text of ['', '1,5MiB', '2M', '-1MiB', '0x10', 'MiB', '999999999999999999']) {
-      await refused({ flags: { 'segment-bytes': text } }, '--segment-bytes', 'MiB');
+      await assertRejected({ flags: { 'segment-bytes': text } }, '--segment-bytes', 'MiB');
     }
   });
 
@@ -211,9 +211,9 @@ describe('configuration: values', () => {
   });
 
   it('sizes have a range, which the message tells', async () => {
-    await refused({ flags: { 'segment-bytes': '1KiB' } }, 'from 1MiB to 1GiB');
-    await refused({ flags: { 'max-event-bytes': '17MiB' } }, 'to 16MiB');
-    await refused({ flags: { 'max-cache-memory': '0' } }, 'from 1MiB to 64GiB');
+    await assertRejected({ flags: { 'segment-bytes': '1KiB' } }, 'from 1MiB to 1GiB');
+    await assertRejected({ flags: { 'max-event-bytes': '17MiB' } }, 'to 16MiB');
+    await assertRejected({ flags: { 'max-cache-memory': '0' } }, 'from 1MiB to 64GiB');
   });
 
   it('durations take ms, s, m, h, d and need one', async () => {
@@ -225,26 +225,26 @@ describe('configuration: values', () => {
       assert.equal((await resolved({ flags: { 'election-timeout': text } })).electionTimeoutMs, ms);
     }
     for (const text of ['1000', '1,5s', 's', '-1s', '1M', '2h'])
-      await refused({ flags: { 'election-timeout': text } }, '--election-timeout');
+      await assertRejected({ flags: { 'election-timeout': text } }, '--election-timeout');
   });
 
   it('the watchdog and the replacing of members need at least a second, and 0 turns them off', async () => {
     const off = await resolved({ env: { FLOTILLA_SERVER_WATCHDOG_TIMEOUT: '0' }, flags: { 'replace-after': '0s' } });
     assert.deepEqual([off.watchdogTimeoutMs, off.replaceAfterMs], [undefined, undefined]);
     for (const option of ['watchdog-timeout', 'replace-after'])
-      await refused({ flags: { [option]: '999ms' } }, `--${option}`, 'from 1000ms');
+      await assertRejected({ flags: { [option]: '999ms' } }, `--${option}`, 'from 1000ms');
   });
 
   it('an actor id is 1 to 65535', async () => {
     assert.equal((await resolved({ flags: { 'actor-id': '65535' } })).actor, 65535);
     for (const id of ['0', '65536', '-1', '1.5', '1e3', '', 'abc', '99999999999999999999']) {
-      await refused({ flags: { 'actor-id': id } }, '--actor-id', '1 to 65535');
+      await assertRejected({ flags: { 'actor-id': id } }, '--actor-id', '1 to 65535');
     }
   });
 
   it('a port is 0 to 65535, and HTTP follows it by 1000', async () => {
     assert.equal((await resolved({ flags: { port: '3001' } })).httpPort, 4001);
-    for (const port of ['65536', '-1', '3000x', '', ' ']) await refused({ flags: { port } }, '--port', '65535');
+    for (const port of ['65536', '-1', '3000x', '', ' ']) await assertRejected({ flags: { port } }, '--port', '65535');
   });
 
   it('port 0 takes any free one, and then HTTP is on only where it is asked for', async () => {
@@ -253,9 +253,9 @@ describe('configuration: values', () => {
   });
 
   it('a port above 64535 needs an HTTP port of its own', async () => {
-    await refused({ flags: { port: '64536' } }, '--port', '--http-port');
+    await assertRejected({ flags: { port: '64536' } }, '--port', '--http-port');
     assert.equal((await resolved({ flags: { port: '64536', 'http-port': '0' } })).httpPort, undefined);
-    await refused({ flags: { port: '4000', 'http-port': '4000' } }, '--http-port', 'gRPC');
+    await assertRejected({ flags: { port: '4000', 'http-port': '4000' } }, '--http-port', 'gRPC');
   });
 
   it('an origin is written as browsers send it', async () => {
@@ -263,39 +263,44 @@ describe('configuration: values', () => {
     const expected = ['https://shop.example', 'http://localhost', 'http://[::1]:8080', 'app://x'];
     assert.deepEqual((await resolved({ flags: { 'cors-origin': written } })).corsOrigins, expected);
     for (const text of ['*', 'null', 'https://*.example', 'shop.example', 'shop.example:443', 'https://a.example/b'])
-      await refused({ flags: { 'cors-origin': [text] } }, '--cors-origin', 'not a valid origin');
+      await assertRejected({ flags: { 'cors-origin': [text] } }, '--cors-origin', 'not a valid origin');
   });
 
   it('log settings are levels and module=level; the last one for a module holds', async () => {
     const { logLevels } = await resolved({ flags: { log: ['warn', 'raft=debug', 'raft=error', 'api=silent'] } });
     assert.deepEqual(logLevels, { default: 'warn', modules: { raft: 'error', api: 'silent' } });
-    await refused({ flags: { log: ['loud'] } }, '--log', '"loud"', 'debug, info');
-    await refused({ flags: { log: ['raff=debug'] } }, '"raff"', 'raft');
-    await refused({ flags: { log: ['constructor=debug'] } }, '"constructor"');
-    await refused({ flags: { log: ['=debug'] } }, '""');
+    await assertRejected({ flags: { log: ['loud'] } }, '--log', '"loud"', 'debug, info');
+    await assertRejected({ flags: { log: ['raff=debug'] } }, '"raff"', 'raft');
+    await assertRejected({ flags: { log: ['constructor=debug'] } }, '"constructor"');
+    await assertRejected({ flags: { log: ['=debug'] } }, '""');
   });
 
   it('a flag without a value is true or false elsewhere', async () => {
     assert.equal((await resolved({ env: { FLOTILLA_SERVER_INSECURE: '1' } })).insecure, true);
     assert.equal((await resolved({ file: 'insecure: false' })).insecure, false);
-    await refused({ env: { FLOTILLA_SERVER_INSECURE: 'maybe' } }, 'FLOTILLA_SERVER_INSECURE', 'true');
+    await assertRejected({ env: { FLOTILLA_SERVER_INSECURE: 'maybe' } }, 'FLOTILLA_SERVER_INSECURE', 'true');
   });
 
   it('retention has no bound unless it is given one', async () => {
     assert.deepEqual((await resolved({})).retention, {});
     const { retention } = await resolved({ flags: { 'max-events': '5', 'max-age': '7d' }, file: 'max-bytes: 1GiB' });
     assert.deepEqual(retention, { maxEvents: 5, maxBytes: 1024 ** 3, maxAgeMs: 7 * 86_400_000 });
-    await refused({ flags: { 'max-events': '0' } }, '--max-events', 'from 1 to');
-    await refused({ file: 'max-events: 100.000' }, 'max-events', 'thousands or decimals');
-    await refused({ flags: { 'max-age': '7' } }, '--max-age', 'duration');
-    await refused({ file: 'max-bytes: many' }, 'max-bytes', 'size');
+    await assertRejected({ flags: { 'max-events': '0' } }, '--max-events', 'from 1 to');
+    await assertRejected({ file: 'max-events: 100.000' }, 'max-events', 'thousands or decimals');
+    await assertRejected({ flags: { 'max-age': '7' } }, '--max-age', 'duration');
+    await assertRejected({ file: 'max-bytes: many' }, 'max-bytes', 'size');
   });
 });
 
 describe('configuration: election', () => {
   it('an election time-out holds at least two heartbeats', async () => {
-    await refused({ flags: { 'heartbeat-interval': '600ms' } }, '--election-timeout', '--heartbeat-interval', '600ms');
-    await refused(
+    await assertRejected(
+      { flags: { 'heartbeat-interval': '600ms' } },
+      '--election-timeout',
+      '--heartbeat-interval',
+      '600ms',
+    );
+    await assertRejected(
       { flags: { 'election-timeout': '150ms' }, env: { FLOTILLA_SERVER_HEARTBEAT_INTERVAL: '80ms' } },
       'FLOTILLA_SERVER_HEARTBEAT_INTERVAL',
     );

@@ -9,14 +9,14 @@ import { FlotillaClient } from '../../src/client/index.js';
 import { createLogging, createMetrics, resolveConfig } from '../../src/node/index.js';
 import { type RunningNode, startNode } from '../../src/node/node-supervisor.js';
 import type { LevelStorage } from '../../src/storage/index.js';
-import { SPOKEN_VERSIONS } from '../../src/wire/index.js';
+import { SUPPORTED_VERSIONS } from '../../src/wire/index.js';
 import { freePorts } from '../support/processes/free-ports.js';
 import { until } from '../support/until.js';
 
 const FAST_ELECTIONS = { 'election-timeout': '400ms', 'heartbeat-interval': '40ms' };
 
 /** Three nodes in this process. Actor 3 supports only `versions`. */
-async function startCluster(context: TestContext, versions = SPOKEN_VERSIONS) {
+async function startCluster(context: TestContext, versions = SUPPORTED_VERSIONS) {
   const dataDir = await mkdtemp(join(tmpdir(), 'flotilla-quarantine-'));
   const ports = await freePorts(3);
   const hosts = ports.map((port) => `127.0.0.1:${port}`);

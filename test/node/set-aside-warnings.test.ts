@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError, type GroupId, groupId, LIMITS, logIndex } from '../../src/base/index.js';
-import { SetAsideWatch } from '../../src/cluster/index.js';
+import { QuarantineMonitor } from '../../src/cluster/index.js';
 import { ClusterMachine } from '../../src/machine/cluster/index.js';
 import { SILENT_LOGGER } from '../support/fakes/group-parts.js';
 import { ManualClock } from '../support/fakes/manual-clock.js';
@@ -18,7 +18,7 @@ function watching(groups: readonly GroupId[] | undefined) {
     return logIndex(1);
   };
   const cluster = { state: ClusterMachine.initial().state, group: { confirmReadIndex } };
-  const watch = new SetAsideWatch({
+  const watch = new QuarantineMonitor({
     cluster,
     clock,
     logger: { ...SILENT_LOGGER, warn: () => void world.logged++ },

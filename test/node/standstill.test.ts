@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { Standstill, type ThreadActivity } from '../../src/node/standstill.js';
+import { StallDetector, type ThreadActivity } from '../../src/node/stall-detector.js';
 
 const TICK_MS = 1000;
 
 /** How long the thread has stood still at each of these ticks, in none of which it greets but in the first. */
 function stoodThrough(activities: readonly (ThreadActivity | undefined)[]): number[] {
-  const standstill = new Standstill(TICK_MS);
+  const standstill = new StallDetector(TICK_MS);
   standstill.tick(1, () => undefined);
   return activities.map((activity) => standstill.tick(1, () => activity));
 }
 
 describe('a standstill', () => {
   it('ends with each greeting', () => {
-    const standstill = new Standstill(TICK_MS);
+    const standstill = new StallDetector(TICK_MS);
     assert.equal(
       standstill.tick(1, () => undefined),
       0,

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { FlotillaError } from '../../src/base/index.js';
 import { backUp, verifyBackup } from '../../src/offline/backup.js';
-import { BackupFolder, holdBackupFolder } from '../../src/offline/backup-folder.js';
+import { BackupFolder, lockBackupFolder } from '../../src/offline/backup-folder.js';
 import { FailingDisk } from '../storage/failing-disk.js';
 import { checksums, copyOf, scratchDirectory } from '../storage/fixture.js';
 import { backUpRecords, recordsOf, StreamLog } from './backup-fixture.js';
@@ -131,12 +131,12 @@ test('verify finds a file of another backup in the place of one', async (t) => {
 test('hold refuses a folder of other files, and a second backup', async (t) => {
   const path = await scratchDirectory(t);
   await writeFile(join(path, 'photo.jpg'), 'x');
-  await assert.rejects(holdBackupFolder(path), /is not a backup and contains "photo.jpg"/);
+  await assert.rejects(lockBackupFolder(path), /is not a backup and contains "photo.jpg"/);
   const inner = join(path, 'a', 'b');
-  const release = await holdBackupFolder(inner);
-  await assert.rejects(holdBackupFolder(inner), /another backup to .* is in progress/);
+  const release = await lockBackupFolder(inner);
+  await assert.rejects(lockBackupFolder(inner), /another backup to .* is in progress/);
   await release();
-  await (await holdBackupFolder(inner))();
+  await (await lockBackupFolder(inner))();
 });
 
 async function flipByte(path: string): Promise<void> {

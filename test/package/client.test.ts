@@ -17,7 +17,7 @@ before(() => cluster.start());
 after(() => cluster.close());
 
 /** Runs a program and asserts that it prints `hello`. */
-async function saysHello(path: string): Promise<void> {
+async function assertPrintsHello(path: string): Promise<void> {
   const env = { ...process.env, FLOTILLA_HOSTS: cluster.node(1).address };
   const { stdout, stderr } = await run(process.execPath, [path], { env });
   assert.deepEqual({ stdout, stderr }, { stdout: 'hello\n', stderr: '' });
@@ -29,8 +29,8 @@ function write(name: string, text: string): string {
   return path;
 }
 
-test('a program that imports the client produces and reads', () => saysHello(write('import.mjs', ES_MODULE)));
-test('a program that requires the client produces and reads', () => saysHello(write('require.cjs', COMMON_JS)));
+test('a program that imports the client produces and reads', () => assertPrintsHello(write('import.mjs', ES_MODULE)));
+test('a program that requires the client produces and reads', () => assertPrintsHello(write('require.cjs', COMMON_JS)));
 
 test('import and require share the same client and FlotillaError classes', async () => {
   const path = write(
@@ -86,7 +86,7 @@ test('a program bundled with the client runs without any installed package', asy
   const options = ['--bundle', '--minify', '--platform=node', `--outfile=${bundle}`, '--log-level=warning'];
   const { stderr } = await run(tool('esbuild'), [write('bundled.mjs', ES_MODULE), ...options]);
   assert.equal(stderr, '');
-  await saysHello(bundle);
+  await assertPrintsHello(bundle);
 });
 
 test('the client compiles with each TypeScript module setting', async () => {
@@ -96,6 +96,7 @@ test('the client compiles with each TypeScript module setting', async () => {
     write('tsconfig.json', compilerSettings(setting, VERSION));
     await run(tool('tsc'), ['-p', folder]);
     // The esnext output needs a bundler, so it is only compiled.
-    if (setting.module !== 'esnext') await saysHello(join(folder, 'compiled', setting.file.replace('ts', 'js')));
+    if (setting.module !== 'esnext')
+      await assertPrintsHello(join(folder, 'compiled', setting.file.replace('ts', 'js')));
   }
 });

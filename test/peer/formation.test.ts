@@ -4,7 +4,7 @@ import { type TestContext, test } from 'node:test';
 import { actorId, FlotillaError, type Member } from '../../src/base/index.js';
 import { Formation, type FormationStore, type Founded } from '../../src/peer/index.js';
 import { RpcServer } from '../../src/rpc/server.js';
-import { NodeKey, proto, SPOKEN_VERSIONS } from '../../src/wire/index.js';
+import { NodeKey, proto, SUPPORTED_VERSIONS } from '../../src/wire/index.js';
 import { freePort, freePorts } from '../support/processes/free-ports.js';
 import { recordingLogger, silentLogger, until } from './peer-fixture.js';
 
@@ -46,7 +46,7 @@ async function start(context: TestContext, options: FounderOptions, logger = sil
   };
   const formation = new Formation({
     self,
-    versions: () => SPOKEN_VERSIONS,
+    versions: () => SUPPORTED_VERSIONS,
     store,
     peerAddresses: options.peers,
     logger,

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, FlotillaError, type Member, type Random, seededRandom } from '../../src/base/index.js';
 import { type DiscoveryClient, Formation, type Founded } from '../../src/peer/index.js';
-import { NodeKey, SPOKEN_VERSIONS } from '../../src/wire/index.js';
+import { NodeKey, SUPPORTED_VERSIONS } from '../../src/wire/index.js';
 import { scaled } from '../support/scale.js';
 import { silentLogger } from './peer-fixture.js';
 
@@ -45,7 +45,7 @@ class Node {
     const node = this;
     const formation = new Formation({
       self,
-      versions: () => SPOKEN_VERSIONS,
+      versions: () => SUPPORTED_VERSIONS,
       store: {
         get identity() {
           const own = { bootCounter: 1, boots: ['0'.repeat(16)], secret: KEY.secret };

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, type Member } from '../../src/base/index.js';
 import { foundedBy, type Introduction, nextStep, type Round } from '../../src/peer/founding.js';
-import { SPOKEN_VERSIONS } from '../../src/wire/index.js';
+import { SUPPORTED_VERSIONS } from '../../src/wire/index.js';
 
 const member = (actor: number, instance = String(actor).repeat(32)): Member => ({
   actor: actorId(actor),
@@ -23,12 +23,12 @@ const node = (self: Member, known: readonly Member[], promised: readonly Member[
   known,
   promised,
   without: [],
-  versions: SPOKEN_VERSIONS,
+  versions: SUPPORTED_VERSIONS,
 });
 
 const round = (changes: Partial<Round>): Round => ({
   self: ONE,
-  versions: SPOKEN_VERSIONS,
+  versions: SUPPORTED_VERSIONS,
   promised: undefined,
   told: [ONE, TWO],
   nodes: [node(TWO, [ONE, TWO])],
@@ -136,7 +136,7 @@ test('the cluster id depends on actors and instances only', () => {
 });
 
 test('nodes that speak no version in common are named, with the one to upgrade', () => {
-  const lowest = SPOKEN_VERSIONS.highest + 1;
+  const lowest = SUPPORTED_VERSIONS.highest + 1;
   const newer = { ...node(TWO, [ONE, TWO]), versions: { lowest, highest: lowest + 1 } };
   assert.throws(() => nextStep(round({ nodes: [newer] })), {
     code: 'UPGRADE_NEEDED',

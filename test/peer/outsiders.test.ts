@@ -6,7 +6,7 @@ import { CallerHandshake } from '../../src/peer/handshake.js';
 import type { Hello } from '../../src/peer/hello.js';
 import { RpcClient } from '../../src/rpc/index.js';
 import { RpcServer } from '../../src/rpc/server.js';
-import { NodeKey, nodeHeartbeat, peerMessageToProto, proto, SPOKEN_VERSIONS } from '../../src/wire/index.js';
+import { NodeKey, nodeHeartbeat, peerMessageToProto, proto, SUPPORTED_VERSIONS } from '../../src/wire/index.js';
 import {
   CLUSTER,
   GROUP,
@@ -41,7 +41,7 @@ const helloOf = (self: Member, wanted: Member, more: Partial<Hello> = {}): Hello
   clusterId: CLUSTER,
   bootCounter: 1000,
   boots: ['f'.repeat(16)],
-  versions: SPOKEN_VERSIONS,
+  versions: SUPPORTED_VERSIONS,
   link: 'control',
   wanted,
   ...more,

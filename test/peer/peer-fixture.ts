@@ -10,7 +10,7 @@ import {
   term,
   type Voucher,
 } from '../../src/base/index.js';
-import { type AnswerRelayed, type BootMemory, PeerLinks } from '../../src/peer/index.js';
+import { type BootRegistry, PeerLinks, type RelayHandler } from '../../src/peer/index.js';
 import type { Message } from '../../src/raft/index.js';
 import type { LinkState, Logger } from '../../src/raft-group/index.js';
 import { RpcServer } from '../../src/rpc/server.js';
@@ -21,7 +21,7 @@ import {
   NodeKey,
   type PackedBody,
   proto,
-  SPOKEN_VERSIONS,
+  SUPPORTED_VERSIONS,
   sealRecord,
   tailAfter,
   type VersionRange,
@@ -74,7 +74,7 @@ export interface TestNodeOptions {
   readonly former?: readonly string[];
   readonly bootCounter?: number;
   readonly boots?: readonly string[];
-  readonly memory?: BootMemory;
+  readonly memory?: BootRegistry;
   /** Default: that with which its instance was made. */
   readonly key?: NodeKey;
   readonly vouchers?: readonly Voucher[];
@@ -85,7 +85,7 @@ export interface TestNodeOptions {
   readonly versions?: VersionRange;
   readonly logger?: Logger;
   readonly onForward?: PeerEvents['onForward'];
-  readonly onRelay?: AnswerRelayed;
+  readonly onRelay?: RelayHandler;
   readonly onMessage?: PeerEvents['onMessage'];
   readonly seatOf?: PeerEvents['seatOf'];
   readonly onHeard?: PeerEvents['onHeard'];
@@ -123,14 +123,14 @@ export function keyOf({ instance }: Pick<Member, 'instance'>): NodeKey {
 }
 
 /** In memory. */
-export class RememberedBoots implements BootMemory {
-  private readonly boots = new Map<string, ReturnType<BootMemory['lastBoot']>>();
+export class RememberedBoots implements BootRegistry {
+  private readonly boots = new Map<string, ReturnType<BootRegistry['lastBoot']>>();
 
-  lastBoot(instance: string): ReturnType<BootMemory['lastBoot']> {
+  lastBoot(instance: string): ReturnType<BootRegistry['lastBoot']> {
     return this.boots.get(instance);
   }
 
-  async saw(...[instance, boot]: Parameters<BootMemory['saw']>): Promise<void> {
+  async saw(...[instance, boot]: Parameters<BootRegistry['saw']>): Promise<void> {
     this.boots.set(instance, boot);
   }
 }
@@ -153,7 +153,7 @@ export async function startNode(context: TestContext, options: TestNodeOptions):
     membership: {
       vouchers: () => options.vouchers ?? [],
       confirmed: options.confirmed ?? (async () => undefined),
-      versions: () => options.versions ?? SPOKEN_VERSIONS,
+      versions: () => options.versions ?? SUPPORTED_VERSIONS,
     },
     events: {
       onMessage:

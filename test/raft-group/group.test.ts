@@ -19,7 +19,7 @@ import {
 import type {
   Admission,
   Command,
-  CommandPlace,
+  CommandPosition,
   CommittedRecord,
   Decision,
   MachineKind,
@@ -27,9 +27,9 @@ import type {
 } from '../../src/machine/index.js';
 import type { Message } from '../../src/raft/index.js';
 import { Campaigns } from '../../src/raft-group/host/campaigns.js';
-import { CacheBudget, Deadlines, Group } from '../../src/raft-group/index.js';
+import { CacheBudget, Deadlines, RaftGroup } from '../../src/raft-group/index.js';
 import type { LogRecord } from '../../src/wire/index.js';
-import { fateOf, memberOf, Observed } from '../support/fakes/group-parts.js';
+import { memberOf, RecordingObserver, trackPromise } from '../support/fakes/group-parts.js';
 import { ManualClock } from '../support/fakes/manual-clock.js';
 import { emptyGroupDisk, MemoryStorage } from '../support/fakes/memory-storage.js';
 
@@ -79,7 +79,7 @@ class SumAdmission implements Admission<Add, Sum> {
     return { kind: 'refuse', error, isCertain: false };
   }
 
-  appended({ amount }: Add, { index }: CommandPlace): void {
+  appended({ amount }: Add, { index }: CommandPosition): void {
     this.open.push({ index, amount });
   }
 
@@ -105,7 +105,7 @@ const add = (actor: number, amount: number): Add => ({
 });
 
 interface Node {
-  readonly group: Group<Add, Sum>;
+  readonly group: RaftGroup<Add, Sum>;
   readonly clock: ManualClock;
 }
 
@@ -123,7 +123,7 @@ class SumCluster {
       for (const peer of ACTORS) if (peer !== group.self) group.onLink(peer, 'open');
   }
 
-  group(actor: number): Group<Add, Sum> {
+  group(actor: number): RaftGroup<Add, Sum> {
     const node = this.nodes.get(actorId(actor));
     assert.ok(node !== undefined);
     return node.group;
@@ -173,10 +173,10 @@ class SumCluster {
       random: () => (drawn++ % 10) / 10,
       onFatal: (error: unknown) => assert.fail(String(error)),
     };
-    const group = new Group<Add, Sum>({
+    const group = new RaftGroup<Add, Sum>({
       node,
       group: GROUP,
-      observer: new Observed(),
+      observer: new RecordingObserver(),
       kind: SUM_KIND,
       toLeader: { forward: (leader, _, command) => this.group(leader).propose(command) },
     });
@@ -192,9 +192,9 @@ test('a custom state machine gets replication, admission, forwarding and confirm
   assert.ok(leader !== undefined);
   const follower = ACTORS.find((actor) => actor !== leader) ?? actorId(1);
   const fates = [add(leader, 30), add(leader, 40), add(leader, 50)].map((each) =>
-    fateOf(cluster.group(leader).execute(each)),
+    trackPromise(cluster.group(leader).execute(each)),
   );
-  const forwarded = fateOf(cluster.group(follower).submit(add(follower, 20)));
+  const forwarded = trackPromise(cluster.group(follower).submit(add(follower, 20)));
   await cluster.advance(200);
   assert.deepEqual(
     fates.map(({ state, code }) => code ?? state),
@@ -202,7 +202,7 @@ test('a custom state machine gets replication, admission, forwarding and confirm
     'what is on its way counts',
   );
   assert.equal(forwarded.state, 'resolved');
-  const confirmed = fateOf(cluster.group(follower).confirmReadIndex());
+  const confirmed = trackPromise(cluster.group(follower).confirmReadIndex());
   await cluster.advance(200);
   assert.equal(confirmed.state, 'resolved');
   assert.deepEqual(

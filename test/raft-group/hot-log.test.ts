@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { groupId, logIndex, term } from '../../src/base/index.js';
 import type { StateMachine } from '../../src/machine/index.js';
-import { HotLog } from '../../src/raft-group/log/hot-log.js';
+import { CachedLog } from '../../src/raft-group/log/cached-log.js';
 import { CacheBudget } from '../../src/raft-group/log/record-cache.js';
 import type { GroupObserver } from '../../src/raft-group/ports.js';
 import { openRecord } from '../../src/wire/index.js';
@@ -12,11 +12,11 @@ import { fc } from '../support/fast-check.js';
 const GROUP = groupId(1);
 const unobserved = {} as GroupObserver;
 
-function newLog(cacheBytes: number): { storage: MemoryStorage; log: HotLog } {
+function newLog(cacheBytes: number): { storage: MemoryStorage; log: CachedLog } {
   const storage = new MemoryStorage(
     new Map([[GROUP, emptyGroupDisk({ voters: [], outgoing: [], learners: [], members: [] }, NOTHING)]]),
   );
-  return { storage, log: new HotLog(storage.group(GROUP), new CacheBudget(cacheBytes), unobserved) };
+  return { storage, log: new CachedLog(storage.group(GROUP), new CacheBudget(cacheBytes), unobserved) };
 }
 
 /** A stub, because the state machine is irrelevant to these tests. */

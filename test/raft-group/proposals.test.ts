@@ -3,11 +3,11 @@ import { test } from 'node:test';
 import { actorId, counter, type LogIndex, logIndex, type Term, term } from '../../src/base/index.js';
 import type { Command, Proposed } from '../../src/machine/index.js';
 import { PendingProposals, type Proposal as Proposing } from '../../src/raft-group/requests/proposals.js';
-import { fateOf } from '../support/fakes/group-parts.js';
+import { trackPromise } from '../support/fakes/group-parts.js';
 
 type Proposal = Proposing<Command>;
 
-function proposal(count: number): { proposal: Proposal; fate: ReturnType<typeof fateOf<Proposed>> } {
+function proposal(count: number): { proposal: Proposal; fate: ReturnType<typeof trackPromise<Proposed>> } {
   let settlers: Pick<Proposal, 'resolve' | 'reject'> | undefined;
   const promise = new Promise<Proposed>((resolve, reject) => {
     settlers = { resolve, reject };
@@ -20,7 +20,7 @@ function proposal(count: number): { proposal: Proposal; fate: ReturnType<typeof 
       arrivedMs: 0,
       ...settlers,
     },
-    fate: fateOf(promise),
+    fate: trackPromise(promise),
   };
 }
 

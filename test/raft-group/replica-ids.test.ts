@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, groupId, logIndex, term } from '../../src/base/index.js';
-import { type IndexedConfiguration, IndexedHistory, type Message, replicaSeat } from '../../src/raft/index.js';
+import { type IndexedConfiguration, IndexedHistory, type Message, replicaInstance } from '../../src/raft/index.js';
 import { ReplicaIds } from '../../src/raft-group/replica-ids.js';
 
 const PEER = { actor: actorId(2), instance: 'peer' };
@@ -9,7 +9,7 @@ const [AT, IN] = [logIndex(5), term(3)];
 
 /** Returns a leader with replica id `own`, whose configuration at index 5 has replica id `listed` for the peer. */
 function leader(own: number | undefined, listed: number | undefined) {
-  const members = [replicaSeat({ actor: actorId(1), instance: 'self' }, own), replicaSeat(PEER, listed)];
+  const members = [replicaInstance({ actor: actorId(1), instance: 'self' }, own), replicaInstance(PEER, listed)];
   const configuration = { voters: members.map(({ actor }) => actor), outgoing: [], learners: [], members };
   const configurations = new IndexedHistory<IndexedConfiguration>([{ index: AT, configuration }]);
   const core = { configuration, configurations, role: 'leader' as const, term: IN };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type LogIndex, logIndex, term } from '../../src/base/index.js';
-import { LogShape } from '../../src/raft/index.js';
+import { TermIndex } from '../../src/raft/index.js';
 import { fc } from '../support/fast-check.js';
 
 const EMPTY = { index: logIndex(0), term: term(0) };
@@ -39,12 +39,12 @@ const change: fc.Arbitrary<Change> = fc.oneof(
   { weight: 1, arbitrary: fc.record({ truncateTo: fc.double({ min: 0, max: 1, noNaN: true }) }) },
 );
 
-function shapeOf(plain: PlainLog): LogShape {
+function shapeOf(plain: PlainLog): TermIndex {
   const starts = plain.terms
     .map((entryTerm, position) => ({ index: logIndex(plain.begin + position), term: term(entryTerm) }))
     .slice(1)
     .filter((start, position) => start.term !== plain.terms[position]);
-  return new LogShape({ index: logIndex(plain.begin), term: term(plain.terms[0] ?? 0) }, starts, logIndex(plain.last));
+  return new TermIndex({ index: logIndex(plain.begin), term: term(plain.terms[0] ?? 0) }, starts, logIndex(plain.last));
 }
 
 test('the term index returns the same results as a plain array of terms', () => {
@@ -70,7 +70,7 @@ test('the term index returns the same results as a plain array of terms', () => 
   );
 });
 
-function assertSame(shape: LogShape, plain: PlainLog): void {
+function assertSame(shape: TermIndex, plain: PlainLog): void {
   assert.equal(shape.beginIndex, plain.begin);
   assert.equal(shape.lastIndex, plain.last);
   assert.equal(shape.lastTerm, plain.terms.at(-1));
@@ -87,7 +87,7 @@ function assertSame(shape: LogShape, plain: PlainLog): void {
 }
 
 test('isUpToDate compares the last term first, then the length', () => {
-  const shape = new LogShape(
+  const shape = new TermIndex(
     EMPTY,
     [
       { index: logIndex(1), term: term(1) },
@@ -103,7 +103,7 @@ test('isUpToDate compares the last term first, then the length', () => {
 });
 
 test('a log compacted in the middle of a term keeps the term of its last compacted entry', () => {
-  const shape = new LogShape(
+  const shape = new TermIndex(
     { index: logIndex(10), term: term(2) },
     [
       { index: logIndex(11), term: term(2) },
@@ -118,7 +118,7 @@ test('a log compacted in the middle of a term keeps the term of its last compact
 });
 
 test('append rejects gaps and decreasing terms', () => {
-  const shape = new LogShape(EMPTY, [{ index: logIndex(1), term: term(3) }], logIndex(2));
+  const shape = new TermIndex(EMPTY, [{ index: logIndex(1), term: term(3) }], logIndex(2));
   const broken = (index: LogIndex, entryTerm: number) => (): void => shape.append(index, term(entryTerm));
   assert.throws(broken(logIndex(4), 3), /does not follow/);
   assert.throws(broken(logIndex(2), 3), /does not follow/);
@@ -131,9 +131,9 @@ test('the constructor rejects term starts that are out of order or beyond the lo
     { index: logIndex(5), term: term(2) },
     { index: logIndex(4), term: term(3) },
   ];
-  assert.throws(() => new LogShape(EMPTY, starts, logIndex(9)), /out of order/);
+  assert.throws(() => new TermIndex(EMPTY, starts, logIndex(9)), /out of order/);
   assert.throws(
-    () => new LogShape(EMPTY, [{ index: logIndex(5), term: term(2) }], logIndex(4)),
+    () => new TermIndex(EMPTY, [{ index: logIndex(5), term: term(2) }], logIndex(4)),
     /after the end of the log/,
   );
 });

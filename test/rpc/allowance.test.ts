@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { FlotillaError, LIMITS } from '../../src/base/index.js';
-import { Allowance } from '../../src/rpc/index.js';
+import { WeightedSemaphore } from '../../src/rpc/index.js';
 
-const allowance = (amount: number): Allowance => new Allowance({ amount, refusal: 'all of it is taken' });
+const allowance = (amount: number): WeightedSemaphore =>
+  new WeightedSemaphore({ amount, refusal: 'all of it is taken' });
 
 /** Notes when a promise is kept. */
 function noting(order: string[], name: string, taken: Promise<void> | undefined): void {

@@ -4,7 +4,7 @@ import { connect } from 'node:http2';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { RawConnection, readCall } from '../../scripts/hostile/frames.js';
-import { CallPace } from '../../src/rpc/call-pace.js';
+import { CallScheduler } from '../../src/rpc/call-scheduler.js';
 import { proto } from '../../src/wire/index.js';
 import { until } from '../support/until.js';
 import { framed, produceRequest, readResponse, startFixture } from './rpc-fixture.js';
@@ -17,7 +17,7 @@ function workFor(ms: number): void {
 }
 
 test('what takes long goes on in its order, one step in each turn of the event loop', async () => {
-  const pace = new CallPace();
+  const pace = new CallScheduler();
   const connection = {};
   const seen: string[] = [];
   for (const step of ['first', 'second', 'third']) {
@@ -39,7 +39,7 @@ test('what takes long goes on in its order, one step in each turn of the event l
 });
 
 test('connections take turns: one with a thousand calls does not keep another waiting', async () => {
-  const pace = new CallPace();
+  const pace = new CallScheduler();
   const [busy, other] = [{}, {}];
   const seen: string[] = [];
   pace.run(busy, () => workFor(LONG_MS));

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Caller, LIMITS, NOBODY, unrestricted } from '../../src/base/index.js';
+import { type Caller, LIMITS, UNAUTHENTICATED_CALLER, unrestricted } from '../../src/base/index.js';
 import { CallerBudgets, type ConnectionBudgets } from '../../src/rpc/caller-budgets.js';
 
 const MiB = 1024 * 1024;
@@ -62,7 +62,7 @@ test('a principal has three quarters of the calls at most, on however many conne
 test('log-ins that never end leave others their calls, from however many addresses they come', () => {
   const all = new CallerBudgets();
   const begin = (at: number, caller: Caller) => all.connected(`10.0.0.${at}`).begin(caller);
-  for (let at = 0; at < LIMITS.callsOfNobody; at++) assert.notEqual(begin(at, NOBODY), undefined);
-  assert.equal(begin(99, NOBODY), undefined);
+  for (let at = 0; at < LIMITS.callsOfNobody; at++) assert.notEqual(begin(at, UNAUTHENTICATED_CALLER), undefined);
+  assert.equal(begin(99, UNAUTHENTICATED_CALLER), undefined);
   assert.notEqual(begin(99, principal('shop')), undefined);
 });

@@ -3,13 +3,13 @@ import { once } from 'node:events';
 import { connect, type TcpSocketConnectOpts } from 'node:net';
 import { test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
-import { Dialling } from '../../src/rpc/grpc-internals/dialling.js';
+import { Dialer } from '../../src/rpc/grpc-internals/dialer.js';
 import { collect } from '../support/collect.js';
 import { freePort } from '../support/processes/free-ports.js';
 
 test('a channel that dials for long while its peer is away keeps only the newest sockets', async () => {
   const port = await freePort();
-  const dialling = new Dialling();
+  const dialling = new Dialer();
   const address = dialling.addressOf('127.0.0.1', port) as TcpSocketConnectOpts;
   const sockets: WeakRef<object>[] = [];
   for (let attempt = 0; attempt < 3 * LIMITS.openSocketsPerChannel; attempt++) {

@@ -9,7 +9,7 @@ import { RpcClient } from '../../src/rpc/index.js';
 import { proto } from '../../src/wire/index.js';
 import { failLookups } from '../support/fakes/failing-dns.js';
 import { LinkProxy } from '../support/faults/link-proxy.js';
-import { held, untilReleased } from '../support/held.js';
+import { openResources, untilReleased } from '../support/open-resources.js';
 import { freePort } from '../support/processes/free-ports.js';
 import { until } from '../support/until.js';
 import { startFixture } from './rpc-fixture.js';
@@ -21,7 +21,7 @@ let before: Record<string, number> = {};
 const cleanups: (() => unknown)[] = [];
 
 beforeEach(() => {
-  before = held();
+  before = openResources();
 });
 
 afterEach(async () => {
@@ -52,7 +52,7 @@ async function startMute(
 
 test('closed in the turn of its first call, it does not dial', async () => {
   const mute = await startMute();
-  const all = held();
+  const all = openResources();
   for (let round = 0; round < 20; round++) {
     const client = new RpcClient(SERVICE, mute.address);
     const answer = client.unary('get', GET);
@@ -86,7 +86,7 @@ test('closed while somebody waits for it, it does not come back to life with its
 
 test('a peer that takes connections and says nothing is not waited for', async () => {
   const mute = await startMute();
-  const all = held();
+  const all = openResources();
   const client = new RpcClient(SERVICE, mute.address);
   const call = assert.rejects(client.unary('get', GET, { timeoutMs: 1000 }));
   await until('it was dialled', () => mute.sockets.size === 1);
@@ -109,7 +109,7 @@ test('a peer that fell silent is not waited for', async (context) => {
   other.close();
   const proxy = await LinkProxy.to(Number(address.split(':')[1]));
   cleanups.push(() => proxy.close());
-  const all = held();
+  const all = openResources();
   const client = new RpcClient(SERVICE, `127.0.0.1:${proxy.port}`);
   const call = client.unary('get', GET, { timeoutMs: 2000 });
   await client.waitForReady(1000);
@@ -142,12 +142,12 @@ test('a peer that does not answer the dial is not waited for', async () => {
     Atomics.notify(gate, 0);
     await backlog.terminate();
   });
-  const all = held();
+  const all = openResources();
   // The kernel takes two or three in for it; the packets of the others are dropped.
   const clients = Array.from({ length: 8 }, () => new RpcClient(SERVICE, `127.0.0.1:${port}`));
   const calls = clients.map((client) => client.unary('get', GET, { timeoutMs: 200 }));
   await Promise.allSettled(calls);
-  assert.ok((held()['ConnectWrap'] ?? 0) > 0, JSON.stringify(held()));
+  assert.ok((openResources()['ConnectWrap'] ?? 0) > 0, JSON.stringify(openResources()));
   for (const client of clients) client.close();
   await untilReleased(all);
 });
@@ -158,7 +158,7 @@ test('calls that are under way when it is closed end by themselves, and then not
     answer = resolve;
   });
   const { client, server } = await startFixture(context, { get: () => answered });
-  const all = held();
+  const all = openResources();
   const call = client.unary('get', GET);
   await client.waitForReady(1000);
   client.close();

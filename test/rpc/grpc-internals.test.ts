@@ -8,7 +8,7 @@ import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { test } from 'node:test';
 import { Client, credentials, Server, ServerCredentials } from '@grpc/grpc-js';
 import { LIMITS } from '../../src/base/index.js';
-import { Dialling, gateReads, http2ServersOf, takeStreamListener } from '../../src/rpc/grpc-internals/index.js';
+import { Dialer, gateReads, http2ServersOf, takeStreamListener } from '../../src/rpc/grpc-internals/index.js';
 import { InboundStream } from '../../src/rpc/inbound-stream.js';
 import { until } from '../support/until.js';
 import { produceRequest, readResponse, startFixture } from './rpc-fixture.js';
@@ -78,7 +78,7 @@ test('a channel uses our resolver and passes the signal of an address to its soc
   const server = createServer().listen(0, '127.0.0.1');
   context.after(() => server.close());
   await once(server, 'listening');
-  const dialling = new Dialling();
+  const dialling = new Dialer();
   const { target, options } = dialling.channelTo(`127.0.0.1:${(server.address() as AddressInfo).port}`);
   const client = new Client(target, credentials.createInsecure(), { ...options, 'grpc.enable_http_proxy': 0 });
   context.after(() => client.close());

@@ -4,7 +4,7 @@ import { FlotillaError } from '../../src/base/index.js';
 import { compileConditions, compileNamespaces } from '../../src/event/index.js';
 import { requireWithin } from '../../src/service/auth/authorize.js';
 import { authorize, type Caller, type Service, unrestricted } from '../../src/service/index.js';
-import { isUntouchable, serviceOfNobody } from '../support/fakes/untouchable.js';
+import { isUntouchable, stubService } from '../support/fakes/untouchable.js';
 
 /** Every use case, a method or a field, of everything that a service consists of. */
 function useCasesOf(service: Service): { readonly name: string; readonly run: (caller: Caller) => unknown }[] {
@@ -45,7 +45,7 @@ async function outcomeOf(result: unknown): Promise<unknown> {
 
 test('every use case refuses who may do nothing, before it looks at anything', async () => {
   const nobody: Caller = { principal: 'nobody', permissions: [] };
-  const useCases = useCasesOf(serviceOfNobody());
+  const useCases = useCasesOf(stubService());
   assert.ok(useCases.length >= 14, `${useCases.length} use cases`);
   for (const { name, run } of useCases) {
     const outcome = await outcomeOf(run(nobody));

@@ -4,9 +4,9 @@ import { logIndex } from '../../src/base/index.js';
 import { BackupUseCases, type LogPart, type LogRequest } from '../../src/service/backup/backup.js';
 import { unrestricted } from '../../src/service/index.js';
 import { decodeCheckpoint, type LogTail, openRecord, type proto, tailAfter } from '../../src/wire/index.js';
-import { callsAlone } from '../support/fakes/calls.js';
-import { type Fate, fateOf } from '../support/fakes/group-parts.js';
-import { newReading } from '../support/fakes/reading.js';
+import { singleNodeCalls } from '../support/fakes/calls.js';
+import { type PromiseState, trackPromise } from '../support/fakes/group-parts.js';
+import { newReadResources } from '../support/fakes/read-resources.js';
 import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 
 const CLUSTER_ID = 'c'.repeat(32);
@@ -17,7 +17,7 @@ interface Sent {
   readonly checkpoint: Buffer;
   readonly indexes: readonly number[];
   readonly tail: LogTail | undefined;
-  readonly fate: Fate<unknown>;
+  readonly fate: PromiseState<unknown>;
 }
 
 /** Asks a node for its log. */
@@ -38,13 +38,13 @@ async function readLog(cluster: TestCluster, actor: number, request: Partial<Log
   };
   const backups = new BackupUseCases({
     streams,
-    calls: callsAlone(streams),
+    calls: singleNodeCalls(streams),
     clusterId: () => CLUSTER_ID,
     storage,
-    reading: newReading(),
+    reading: newReadResources(),
   });
   const { signal } = new AbortController();
-  const fate = fateOf(backups.readLog(unrestricted('test'), { stream: '', ...request }, sink, signal));
+  const fate = trackPromise(backups.readLog(unrestricted('test'), { stream: '', ...request }, sink, signal));
   await cluster.settle();
   if (fate.state === 'pending') await cluster.advance(3000);
   const records = sent.flatMap((part) => (part.kind === 'records' ? part.records.map(openRecord) : []));
@@ -66,7 +66,7 @@ async function produced(count: number): Promise<TestCluster> {
 }
 
 async function produce(cluster: TestCluster): Promise<void> {
-  const fate = fateOf(cluster.stream(1).submit(batch(3)));
+  const fate = trackPromise(cluster.stream(1).submit(batch(3)));
   await cluster.settle();
   assert.equal(fate.state, 'resolved');
   await cluster.commitIsKnown();

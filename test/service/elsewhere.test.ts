@@ -4,18 +4,18 @@ import { once } from 'node:events';
 import { test } from 'node:test';
 import { type ActorId, actorId, FlotillaError, groupId, present } from '../../src/base/index.js';
 import type { InboundRelay, RelayedCall, RelayOptions } from '../../src/peer/index.js';
-import { type Relay, StreamElsewhere, type Streams, unrestricted } from '../../src/service/index.js';
+import { NoLocalReplicaError, type Relay, type Streams, unrestricted } from '../../src/service/index.js';
 import { type Calls, callsOver } from '../../src/service/routing/calls.js';
 import type { Answering, Listing } from '../../src/service/routing/stream-calls.js';
 import { findStream } from '../../src/service/streams/streams.js';
-import { fateOf, memberOf } from '../support/fakes/group-parts.js';
+import { memberOf, trackPromise } from '../support/fakes/group-parts.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 import { until } from '../support/until.js';
 
 const ORDERS = { stream: 'orders' };
 const CALLER = unrestricted('test');
 const OUTSIDE = 4;
-const ELSEWHERE = new StreamElsewhere(
+const ELSEWHERE = new NoLocalReplicaError(
   { name: ORDERS.stream, group: groupId(1), incarnation: 'a'.repeat(32) },
   [1, 2, 3].map((holder) => memberOf(actorId(holder))),
 );
@@ -127,7 +127,7 @@ test('a leader that the others go on naming is believed, although it does not he
   const nodes = new Nodes();
   await nodes.cluster.elect(2);
   nodes.silent.add(2);
-  const leader = fateOf(nodes.at(OUTSIDE).calls.elsewhere.leaderOf(CALLER, ELSEWHERE));
+  const leader = trackPromise(nodes.at(OUTSIDE).calls.elsewhere.leaderOf(CALLER, ELSEWHERE));
   await until('a leader is named', () => leader.state !== 'pending', { timeoutMs: 10_000 });
   assert.equal(leader.value, 2);
 });

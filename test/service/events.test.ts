@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
-import { Allowance } from '../../src/rpc/index.js';
+import { WeightedSemaphore } from '../../src/rpc/index.js';
 import { unrestricted } from '../../src/service/index.js';
-import { Intake } from '../../src/service/produce/intake.js';
-import { Reading } from '../../src/service/read/reading.js';
+import { AppendAdmission } from '../../src/service/produce/append-admission.js';
+import { ReadResources } from '../../src/service/read/read-resources.js';
 import { EventUseCases } from '../../src/service/streams/events.js';
 import { createMetrics } from '../../src/telemetry/index.js';
-import { callsAlone } from '../support/fakes/calls.js';
+import { singleNodeCalls } from '../support/fakes/calls.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
 test('an append that is refused is counted by its code, however it came', async (context) => {
@@ -23,10 +23,10 @@ test('an append that is refused is counted by its code, however it came', async 
   const events = new EventUseCases({
     view: () => ({ cluster: undefined }),
     streams,
-    calls: callsAlone(streams),
+    calls: singleNodeCalls(streams),
     metrics,
-    reading: new Reading((amount) => new Allowance(amount)),
-    intake: new Intake({ limits: { eventDataBytes: LIMITS.eventDataBytes }, metrics }),
+    reading: new ReadResources((amount) => new WeightedSemaphore(amount)),
+    intake: new AppendAdmission({ limits: { eventDataBytes: LIMITS.eventDataBytes }, metrics }),
   });
   const append = (namespace: string): Promise<unknown> =>
     events.append(unrestricted('test'), {

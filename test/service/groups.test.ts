@@ -7,13 +7,13 @@ import { GroupUseCases } from '../../src/service/consumers/groups.js';
 import type { MemberAnswer, MemberRequest } from '../../src/service/consumers/member-messages.js';
 import type { ParkedRequest, UnparkRequest } from '../../src/service/consumers/parked-events.js';
 import { type GroupStart, unrestricted } from '../../src/service/index.js';
-import { Intake } from '../../src/service/produce/intake.js';
+import { AppendAdmission } from '../../src/service/produce/append-admission.js';
 import { callsOver } from '../../src/service/routing/calls.js';
 import { createMetrics } from '../../src/telemetry/index.js';
 import { packBody } from '../../src/wire/index.js';
-import { callsAlone } from '../support/fakes/calls.js';
-import { fateOf } from '../support/fakes/group-parts.js';
-import { newReading } from '../support/fakes/reading.js';
+import { singleNodeCalls } from '../support/fakes/calls.js';
+import { trackPromise } from '../support/fakes/group-parts.js';
+import { newReadResources } from '../support/fakes/read-resources.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
 const ANYBODY = unrestricted('test');
@@ -22,7 +22,7 @@ const NAMED = { stream: '', name: 'billing' };
 /** The only node of a stream, and what it does for groups. */
 class Node {
   readonly cluster = new TestCluster({ founders: [1], cacheBytes: 400 });
-  readonly intake: Intake;
+  readonly intake: AppendAdmission;
   private readonly groups: GroupUseCases;
 
   constructor() {
@@ -35,14 +35,14 @@ class Node {
     };
     const metrics = createMetrics();
     metrics.close();
-    const intake = new Intake({ limits: { eventDataBytes: LIMITS.eventDataBytes }, metrics });
+    const intake = new AppendAdmission({ limits: { eventDataBytes: LIMITS.eventDataBytes }, metrics });
     this.intake = intake;
     this.groups = new GroupUseCases({
       view: () => ({ cluster: undefined }),
       streams,
       intake,
-      calls: callsAlone(streams),
-      reading: newReading(),
+      calls: singleNodeCalls(streams),
+      reading: newReadResources(),
     });
   }
 
@@ -287,19 +287,22 @@ test('a member at a follower is told to join again when that replica goes', asyn
   );
   const metrics = createMetrics();
   metrics.close();
-  const intake = new Intake({ limits: { eventDataBytes: LIMITS.eventDataBytes }, metrics });
-  const fate = fateOf(
-    new GroupUseCases({ view: () => ({ cluster: undefined }), streams, intake, calls, reading: newReading() }).consume(
-      ANYBODY,
-      {
-        address: '',
-        answer: () => undefined,
-        receive: async (onRequest) => {
-          await onRequest({ join: { stream: '', group: NAMED.name }, credit: 0 });
-          await never();
-        },
+  const intake = new AppendAdmission({ limits: { eventDataBytes: LIMITS.eventDataBytes }, metrics });
+  const fate = trackPromise(
+    new GroupUseCases({
+      view: () => ({ cluster: undefined }),
+      streams,
+      intake,
+      calls,
+      reading: newReadResources(),
+    }).consume(ANYBODY, {
+      address: '',
+      answer: () => undefined,
+      receive: async (onRequest) => {
+        await onRequest({ join: { stream: '', group: NAMED.name }, credit: 0 });
+        await never();
       },
-    ),
+    }),
   );
   await cluster.advance(100);
   assert.equal(fate.state, 'pending');

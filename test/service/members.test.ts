@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, groupId, type Member } from '../../src/base/index.js';
-import { type MembersView, removeMember, requireCluster, takeInMember } from '../../src/service/cluster/members.js';
-import { fateOf, memberOf } from '../support/fakes/group-parts.js';
+import { addMember, type MembersView, removeMember, requireCluster } from '../../src/service/cluster/members.js';
+import { memberOf, trackPromise } from '../support/fakes/group-parts.js';
 import { CLUSTER_ID, TestCluster } from '../support/fakes/test-cluster.js';
 
 /** A founded cluster of three; the view is that of the node that leads group 0, and `other` is no leader. */
@@ -37,7 +37,7 @@ const OTHER_IS_GONE = (_other: number, third: number): number[] => [third];
 test('the successor of a damaged member takes its seat, as a learner', async () => {
   const { cluster, view, other, successor } = await viewOf(OTHER_IS_GONE);
   cluster.crash(other.actor, 'refused');
-  const taken = fateOf(takeInMember(view, successor, other.instance));
+  const taken = trackPromise(addMember(view, successor, other.instance));
   await cluster.advance(1500);
   assert.equal(taken.state, 'resolved', taken.code);
   for (const { membership } of view.groups) {
@@ -49,7 +49,7 @@ test('the successor of a damaged member takes its seat, as a learner', async () 
 test('a successor is refused unless it names the member that it was', async () => {
   const { cluster, view, successor } = await viewOf(OTHER_IS_GONE);
   const before = view.cluster?.state;
-  const refused = [undefined, '8'.repeat(32)].map((named) => fateOf(takeInMember(view, successor, named)));
+  const refused = [undefined, '8'.repeat(32)].map((named) => trackPromise(addMember(view, successor, named)));
   await cluster.advance(500);
   assert.deepEqual(
     refused.map(({ code }) => code),
@@ -60,16 +60,16 @@ test('a successor is refused unless it names the member that it was', async () =
 
 test('a successor waits while its predecessor is linked, and where the others are no majority', async () => {
   const linked = await viewOf((other, third) => [other, third]);
-  await assert.rejects(takeInMember(linked.view, linked.successor, linked.other.instance), { code: 'NOT_READY' });
+  await assert.rejects(addMember(linked.view, linked.successor, linked.other.instance), { code: 'NOT_READY' });
   const alone = await viewOf(() => []);
-  await assert.rejects(takeInMember(alone.view, alone.successor, alone.other.instance), { code: 'QUORUM_AT_RISK' });
+  await assert.rejects(addMember(alone.view, alone.successor, alone.other.instance), { code: 'QUORUM_AT_RISK' });
 });
 
 test('a member that the others need is not removed, and one that is none is named', async () => {
   const { cluster, view, other } = await viewOf((other) => [other]);
   const before = view.cluster?.state;
   await assert.rejects(removeMember(view, other.actor), { code: 'QUORUM_AT_RISK' });
-  const unknown = fateOf(removeMember(view, 9));
+  const unknown = trackPromise(removeMember(view, 9));
   await cluster.advance(500);
   assert.equal(unknown.code, 'INVALID_ARGUMENT');
   assert.equal(view.cluster?.state, before);
@@ -97,7 +97,7 @@ test('whether there is such a member is not said by a leader that was deposed wi
   const { cluster, view, other } = await viewOf((other, third) => [other, third]);
   for (const { actor } of view.cluster?.state.members ?? [])
     if (actor !== view.self.actor) cluster.crash(actor, 'refused');
-  const fate = fateOf(removeMember(view, 9));
+  const fate = trackPromise(removeMember(view, 9));
   await cluster.advance(5000);
   assert.equal(fate.code, 'NO_LEADER');
   assert.notEqual(other.actor, 9);
@@ -112,7 +112,9 @@ test('a member is asked of the leader of group 0 only', async () => {
 test('a member leaves with the only replica of a stream while it runs, and not while it is away', async () => {
   const { cluster, view, other } = await viewOf((other, third) => [other, third]);
   for (const name of ['a', 'b', 'c'])
-    fateOf(requireCluster(view).createStream({ name, incarnation: 'b'.repeat(32), replicas: 1, unreachable: [] }));
+    trackPromise(
+      requireCluster(view).createStream({ name, incarnation: 'b'.repeat(32), replicas: 1, unreachable: [] }),
+    );
   await cluster.advance(2000);
   const without: MembersView = { ...view, isLinked: ({ actor }) => actor !== other.actor };
   await assert.rejects(removeMember(without, other.actor), {
@@ -120,7 +122,7 @@ test('a member leaves with the only replica of a stream while it runs, and not w
     message: /^stream "[abc]" may still need/,
   });
   const groups = [...cluster.node(view.self.actor).groups.all];
-  const removed = fateOf(removeMember({ ...view, groups }, view.self.actor));
+  const removed = trackPromise(removeMember({ ...view, groups }, view.self.actor));
   await cluster.advanceUntil('the leader has left', 10_000, () => removed.state !== 'pending');
   assert.equal(removed.state, 'resolved', removed.code);
 });
@@ -131,14 +133,14 @@ test('a removal is refused where a stream that has moved away from the member ha
   const third = [1, 2, 3].map(actorId).filter((actor) => actor !== self.actor && actor !== other.actor);
   const catalogue = requireCluster(view);
   for (const name of ['a', 'b'])
-    fateOf(
+    trackPromise(
       catalogue.createStream({ name, incarnation: 'b'.repeat(32), replicas: 1, unreachable: [self.actor, ...third] }),
     );
   await cluster.advance(2000);
-  fateOf(catalogue.balance({ unreachable: [self.actor] }));
+  trackPromise(catalogue.balance({ unreachable: [self.actor] }));
   await cluster.advance(2000);
   // Without its groups the view has no quorum to refuse it for.
-  const refused = fateOf(removeMember({ ...view, groups: [] }, other.actor));
+  const refused = trackPromise(removeMember({ ...view, groups: [] }, other.actor));
   await cluster.advance(100);
   assert.equal(refused.code, 'QUORUM_AT_RISK');
 });

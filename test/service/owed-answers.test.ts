@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { LIMITS } from '../../src/base/index.js';
-import { OwedAnswers } from '../../src/service/produce/owed-answers.js';
+import { BusyNoticeTimer } from '../../src/service/produce/busy-notice-timer.js';
 import { mockedTime } from '../support/fakes/mocked-time.js';
 
 test('a producer that has not read one notice is sent no other', async (context) => {
@@ -11,7 +11,7 @@ test('a producer that has not read one notice is sent no other', async (context)
     for (let period = 0; period < periods; period++) await passMs(LIMITS.busyNoticeMs);
   };
   const notices: (() => void)[] = [];
-  const owed = new OwedAnswers(() => new Promise((read) => notices.push(read)));
+  const owed = new BusyNoticeTimer(() => new Promise((read) => notices.push(read)));
   owed.begin();
   await pass(5);
   owed.begin();

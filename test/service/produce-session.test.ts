@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { actorId, FlotillaError, LIMITS } from '../../src/base/index.js';
 import { type Streams, unrestricted } from '../../src/service/index.js';
-import { Intake } from '../../src/service/produce/intake.js';
+import { AppendAdmission } from '../../src/service/produce/append-admission.js';
 import type { NumberedBatch, ProduceAnswer, ProducerStream } from '../../src/service/produce/produce-messages.js';
 import { ProduceSession, type ProduceSessionOptions } from '../../src/service/produce/produce-session.js';
 import type { Calls } from '../../src/service/routing/calls.js';
-import type { PassedOn } from '../../src/service/routing/relayed-calls.js';
-import { StreamElsewhere } from '../../src/service/streams/streams.js';
+import type { OutboundCall } from '../../src/service/routing/relayed-calls.js';
+import { NoLocalReplicaError } from '../../src/service/streams/streams.js';
 import { createMetrics } from '../../src/telemetry/index.js';
-import { callsAlone } from '../support/fakes/calls.js';
+import { singleNodeCalls } from '../support/fakes/calls.js';
 import { mockedTime } from '../support/fakes/mocked-time.js';
 import { batch, GROUP, TestCluster } from '../support/fakes/test-cluster.js';
 
@@ -70,8 +70,8 @@ async function withProducer(
   };
   const session = new ProduceSession({
     streams,
-    calls: calls ?? callsAlone(streams),
-    intake: new Intake({ limits: { eventDataBytes: LIMITS.eventDataBytes }, metrics }),
+    calls: calls ?? singleNodeCalls(streams),
+    intake: new AppendAdmission({ limits: { eventDataBytes: LIMITS.eventDataBytes }, metrics }),
     metrics,
     caller: unrestricted('test'),
     call: stream,
@@ -199,7 +199,7 @@ test('a stream that has refused a batch ends although a member has joined since 
 
 test('a batch is not taken in here behind one that was passed on and refused', (context) => {
   const other = { isAsked: true, say: (_: unknown): unknown => undefined, end: (): void => undefined };
-  const open = (): PassedOn => ({
+  const open = (): OutboundCall => ({
     send: () => undefined,
     hasGoneOut: () => true,
     cancel: () => undefined,
@@ -207,7 +207,7 @@ test('a batch is not taken in here behind one that was passed on and refused', (
   });
   const calls = { relayed: { open }, elsewhere: { leaderOf: async () => actorId(1) } } as unknown as Calls;
   const find = (): void => {
-    if (other.isAsked) throw new StreamElsewhere({ name: 'default', group: GROUP, incarnation: '' }, []);
+    if (other.isAsked) throw new NoLocalReplicaError({ name: 'default', group: GROUP, incarnation: '' }, []);
   };
   const play = async ({ cluster, told, ask }: Scene): Promise<void> => {
     await cluster.elect(2);

@@ -1,12 +1,12 @@
 import { readBatch } from '../../src/event/index.js';
 import type { ReadPart } from '../../src/service/read/read-request.js';
 import { planRead, type ReadRequest } from '../../src/service/read/read-request.js';
+import { Reader } from '../../src/service/read/read-resources.js';
 import { ReadSession } from '../../src/service/read/read-session.js';
-import { Reader } from '../../src/service/read/reading.js';
 import { SharedTails } from '../../src/service/read/shared-tails.js';
 import type { Stream } from '../../src/stream/index.js';
 import { eventsOf, GatheredEvents, packBody } from '../../src/wire/index.js';
-import { newReading } from '../support/fakes/reading.js';
+import { newReadResources } from '../support/fakes/read-resources.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
 /** An event as a plain list of all of them would hold it. */
@@ -66,7 +66,7 @@ export async function readWith(
   parts: ReadPart[] = [],
   /** The reader is as slow as this. */
   onPart: () => Promise<void> | undefined = () => undefined,
-  reading = newReading(),
+  reading = newReadResources(),
   whenOpen: () => Promise<void> | undefined = () => undefined,
 ): Promise<ReadResult> {
   const stop = new AbortController();

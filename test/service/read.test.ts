@@ -3,10 +3,10 @@ import { test } from 'node:test';
 import { counter, type ErrorCode, FlotillaError, LIMITS, logIndex } from '../../src/base/index.js';
 import { compileGlob, type Event } from '../../src/event/index.js';
 import type { ReadRequest } from '../../src/service/read/read-request.js';
-import { Reader } from '../../src/service/read/reading.js';
+import { Reader } from '../../src/service/read/read-resources.js';
 import { getEvent } from '../../src/service/streams/events.js';
 import { packBody } from '../../src/wire/index.js';
-import { newReading } from '../support/fakes/reading.js';
+import { newReadResources } from '../support/fakes/read-resources.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 import { fc } from '../support/fast-check.js';
 import { eventsIn, type ModelBatch, type ModelEvent, type ReadResult, readWith, streamOf } from './read-fixture.js';
@@ -318,7 +318,7 @@ test('get gives the event of an id, and says what is wrong with another', async 
     { namespaces: ['/c'], movesMs: 0, joins: false },
   ]);
   const get = (id: string, incarnation = ''): Promise<Event> =>
-    getEvent({ stream: '', id, incarnation }, stream, new Reader(newReading(), new AbortController().signal));
+    getEvent({ stream: '', id, incarnation }, stream, new Reader(newReadResources(), new AbortController().signal));
   assert.equal((await get('2.1')).namespace, '/b');
   assert.equal((await get('0000000000000000000300001')).namespace, '/c');
   await assert.rejects(get('4.1'), code('NOT_FOUND', /^id: the stream has no event/));
@@ -345,7 +345,7 @@ test('a reader that stalls holds nothing meanwhile, and gets every event once', 
   await Promise.all(
     asks.flatMap((ask) =>
       (['sent', 'to be sent'] as const).map(async (held) => {
-        const reading = newReading();
+        const reading = newReadResources();
         let steps = 0;
         const pace = (): Promise<void> | undefined => {
           if (steps++ === 0 || steps > 4) return undefined;

@@ -5,7 +5,7 @@ import { FlotillaError } from '../../src/base/index.js';
 import type { InboundRelay } from '../../src/peer/index.js';
 import { relayedMember } from '../../src/service/consumers/group-member.js';
 import type { ProduceAnswer } from '../../src/service/produce/produce-messages.js';
-import { PassedOnProducer, relayedProducer } from '../../src/service/routing/passed-on-sessions.js';
+import { RelayedProducer, relayedProducer } from '../../src/service/routing/relayed-sessions.js';
 import { withLeader } from '../../src/service/streams/streams.js';
 import { decodePlainData, encodePlainData } from '../../src/wire/index.js';
 
@@ -33,7 +33,7 @@ function sentBy(answer: (relay: InboundRelay) => unknown): unknown {
 
 async function received(said: unknown): Promise<FlotillaError> {
   const answers: ProduceAnswer[] = [];
-  await new PassedOnProducer({
+  await new RelayedProducer({
     intake: undefined as never,
     relay: {
       receive: async (onAnswer) => onAnswer(said),

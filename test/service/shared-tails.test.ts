@@ -4,11 +4,11 @@ import { LIMITS } from '../../src/base/index.js';
 import { compileNamespaces, type Event } from '../../src/event/index.js';
 import { ResponseSender, UnsentResponses } from '../../src/rpc/server.js';
 import { planRead } from '../../src/service/read/read-request.js';
+import { Reader } from '../../src/service/read/read-resources.js';
 import { ReadSession } from '../../src/service/read/read-session.js';
-import { Reader } from '../../src/service/read/reading.js';
 import { SharedTails } from '../../src/service/read/shared-tails.js';
 import { packBody } from '../../src/wire/index.js';
-import { newReading } from '../support/fakes/reading.js';
+import { newReadResources } from '../support/fakes/read-resources.js';
 import { until } from '../support/until.js';
 import { streamOf } from './read-fixture.js';
 
@@ -23,7 +23,7 @@ interface TailOptions {
 /** A stream in which `/a` has the odd counters and `/b` the even ones, and tails on it. */
 async function tailedStream(context: TestContext) {
   const { cluster, stream } = await streamOf([], 2 ** 24);
-  const [tails, reading] = [new SharedTails(), newReading()];
+  const [tails, reading] = [new SharedTails(), newReadResources()];
   const tail = ({ globs, scope, onEvents = () => undefined, whenOpen = () => undefined }: TailOptions = {}) => {
     const arrays: (readonly Event[])[] = [];
     const stop = new AbortController();

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS, NOBODY } from '../../src/base/index.js';
+import { LIMITS, UNAUTHENTICATED_CALLER } from '../../src/base/index.js';
 import { ClusterKey, TokenKeys } from '../../src/security/index.js';
 import { LogIn } from '../../src/service/auth/log-in.js';
 import { TokenUseCases } from '../../src/service/auth/tokens.js';
@@ -18,7 +18,7 @@ function useCases(): (address: string, password: string) => Promise<unknown> {
     },
     () => ({ cluster: undefined }),
   );
-  return (address, password) => tokens.createToken(NOBODY, { user: 'ann', password }, address);
+  return (address, password) => tokens.createToken(UNAUTHENTICATED_CALLER, { user: 'ann', password }, address);
 }
 
 test('passwords are not guessed from one address for long, nor from one network of IPv6', async () => {

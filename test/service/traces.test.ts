@@ -6,8 +6,8 @@ import type { NewEvent } from '../../src/event/index.js';
 import { unrestricted } from '../../src/service/index.js';
 import { type TraceRequest, TraceUseCases } from '../../src/service/read/traces.js';
 import { packBody } from '../../src/wire/index.js';
-import { callsAlone } from '../support/fakes/calls.js';
-import { newReading } from '../support/fakes/reading.js';
+import { singleNodeCalls } from '../support/fakes/calls.js';
+import { newReadResources } from '../support/fakes/read-resources.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
 /** Parents by counter: event 1 has the first, and so on; 0 is none, and one of half a counter is of another actor. */
@@ -45,7 +45,7 @@ async function traceOf(
     leaderAddress: () => undefined,
     memberAddresses: () => [],
   };
-  const traces = new TraceUseCases(streams, newReading(), callsAlone(streams));
+  const traces = new TraceUseCases(streams, newReadResources(), singleNodeCalls(streams));
   const events: string[] = [];
   let [parts, truncated] = [0, false];
   const asked = { stream: '', id: '1.1', ...request };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../src/base/index.js';
-import { damage } from '../../src/sim/faults/damage.js';
+import { corrupt } from '../../src/sim/faults/corruption.js';
 import { SimulatedDisk } from '../../src/sim/runtime/disk.js';
 import { EventQueue } from '../../src/sim/runtime/time.js';
 
@@ -189,7 +189,7 @@ test('damage changes what is read back', async () => {
     await done(disk.writeFile('/a', Buffer.from('some text')));
     await done(disk.syncDirectory('/'));
     disk.crash(false);
-    const what = damage(disk, seededRandom(seed)) ?? 'nothing';
+    const what = corrupt(disk, seededRandom(seed)) ?? 'nothing';
     assert.notEqual(await textOf(disk, '/a'), 'some text', what);
     return what.replace(/\d+/, 'N');
   });

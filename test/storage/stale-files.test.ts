@@ -6,7 +6,7 @@ import { actorId, groupId, logIndex, seededRandom, term } from '../../src/base/i
 import { verifyNode } from '../../src/offline/index.js';
 import { ReplicaCopy } from '../../src/offline/salvage/replica-copy.js';
 import { openReplicaFolder } from '../../src/offline/salvage/replica-folder.js';
-import { isDamage, TwoSlotFile, unlessDamaged } from '../../src/storage/disk/index.js';
+import { isDataLoss, TwoSlotFile, unlessDataLoss } from '../../src/storage/disk/index.js';
 import { nodeDisk } from '../../src/storage/index.js';
 import {
   CLUSTER,
@@ -176,7 +176,7 @@ async function outcomeOf(t: TestContext, dataDir: string, chains: History['chain
   try {
     node = await openNode(t, dataDir, SEGMENT_BYTES, undefined, { quarantine: QUARANTINE });
   } catch (error) {
-    if (isDamage(error)) return 'refused';
+    if (isDataLoss(error)) return 'refused';
     throw error;
   }
   const { notes } = node.storage.quarantine;
@@ -189,7 +189,7 @@ async function outcomeOf(t: TestContext, dataDir: string, chains: History['chain
     assert.equal(log.recovered.tail.index, records.length);
     // One at a time, so that no neighbouring record can reveal a wrong one.
     for (const record of records) {
-      const found = await unlessDamaged(log.read(record.index, record.index, 1));
+      const found = await unlessDataLoss(log.read(record.index, record.index, 1));
       if (found === undefined) outcome = 'unreadable';
       else assert.deepEqual(checksums(found), checksums([record]));
     }

@@ -3,17 +3,17 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, logIndex } from '../../src/base/index.js';
 import { type ConditionTerms, compileConditions, type EventId } from '../../src/event/index.js';
-import type { BatchTerms } from '../../src/stream/index.js';
+import type { BatchOptions } from '../../src/stream/index.js';
 import { packBody } from '../../src/wire/index.js';
-import { type Fate, fateOf } from '../support/fakes/group-parts.js';
+import { type PromiseState, trackPromise } from '../support/fakes/group-parts.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
-type Told = Fate<{ firstCounter: number }>;
+type AppendState = PromiseState<{ firstCounter: number }>;
 
 const body = (namespace: string, type?: string) => packBody([{ namespace, type, data: new Uint8Array(0) }]);
-const only = (...terms: ConditionTerms[]): BatchTerms => ({ conditions: compileConditions(terms) });
-const none = (...globs: string[]): BatchTerms => only({ globs });
-const place = ({ value, code }: Told): string => String(value?.firstCounter ?? code ?? 'pending');
+const only = (...terms: ConditionTerms[]): BatchOptions => ({ conditions: compileConditions(terms) });
+const none = (...globs: string[]): BatchOptions => only({ globs });
+const outcomeOf = ({ value, code }: AppendState): string => String(value?.firstCounter ?? code ?? 'pending');
 const idOf = (place: number, actor = 1): EventId => ({ counter: counter(place), actor: actorId(actor) });
 
 async function elected(): Promise<TestCluster> {
@@ -22,17 +22,19 @@ async function elected(): Promise<TestCluster> {
   return cluster;
 }
 
-async function submitted(cluster: TestCluster, at: number, namespace: string, terms?: BatchTerms): Promise<string> {
-  const fate = fateOf(cluster.stream(at).submit(body(namespace), terms));
+async function submitted(cluster: TestCluster, at: number, namespace: string, terms?: BatchOptions): Promise<string> {
+  const fate = trackPromise(cluster.stream(at).submit(body(namespace), terms));
   await cluster.commitIsKnown();
-  return place(fate);
+  return outcomeOf(fate);
 }
 
 test('commits exactly one of several conflicting appends sent to different nodes', async () => {
   const cluster = await elected();
-  const fates = [1, 2, 3, 1, 2, 3].map((at) => fateOf(cluster.stream(at).submit(body('/user/ann'), none('/user/ann'))));
+  const fates = [1, 2, 3, 1, 2, 3].map((at) =>
+    trackPromise(cluster.stream(at).submit(body('/user/ann'), none('/user/ann'))),
+  );
   await cluster.commitIsKnown();
-  const told = fates.map(place).sort();
+  const told = fates.map(outcomeOf).sort();
   assert.deepEqual(told, ['1', ...Array.from({ length: 5 }, () => 'CONDITION_FAILED')]);
   assert.equal((await cluster.eventsOf(2)).length, 1);
   const late = assert.rejects(cluster.stream(3).submit(body('/user/ann'), none('/user/*')), {
@@ -45,9 +47,9 @@ test('commits exactly one of several conflicting appends sent to different nodes
 
 test('a condition can be limited to later events or to types, and all conditions must hold', async () => {
   const cluster = await elected();
-  const made = fateOf(cluster.stream(1).submit(body('/course/1', 'made')));
+  const made = trackPromise(cluster.stream(1).submit(body('/course/1', 'made')));
   await cluster.commitIsKnown();
-  assert.equal(place(made), '1');
+  assert.equal(outcomeOf(made), '1');
   assert.equal(await submitted(cluster, 1, '/a', only({ globs: ['/course/*'], types: ['sold'] })), '2');
   assert.equal(await submitted(cluster, 1, '/a', only({ globs: ['/course/*'], types: ['sold', 'made'] })), failed);
   assert.equal(await submitted(cluster, 2, '/a', only({ globs: ['/course/**'], after: idOf(1) })), '3');
@@ -63,15 +65,15 @@ test('does not fail a condition because of an uncommitted event', async () => {
   const cluster = await elected();
   // The first append only reaches the isolated leader's log.
   cluster.cut(1);
-  const first = fateOf(cluster.stream(1).submit(body('/once'), none('/once')));
-  const second = fateOf(cluster.stream(1).submit(body('/once'), none('/once')));
+  const first = trackPromise(cluster.stream(1).submit(body('/once'), none('/once')));
+  const second = trackPromise(cluster.stream(1).submit(body('/once'), none('/once')));
   await cluster.settle();
-  assert.deepEqual([first, second].map(place), ['pending', 'pending']);
+  assert.deepEqual([first, second].map(outcomeOf), ['pending', 'pending']);
   await cluster.elect(2);
   assert.equal(await submitted(cluster, 2, '/once', none('/once')), '1');
   cluster.heal();
   await cluster.advance(5000);
-  assert.deepEqual([first, second].map(place), ['NOT_LEADER', 'NOT_LEADER']);
+  assert.deepEqual([first, second].map(outcomeOf), ['NOT_LEADER', 'NOT_LEADER']);
   assert.equal(await submitted(cluster, 1, '/once', none('/once')), failed);
 });
 

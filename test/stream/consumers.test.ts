@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError, LIMITS } from '../../src/base/index.js';
 import type { GroupSettings } from '../../src/machine/stream/index.js';
-import type { Delivery, Seat } from '../../src/stream/index.js';
+import type { ConsumerHandle, Delivery } from '../../src/stream/index.js';
 import { packBody } from '../../src/wire/index.js';
 import { GROUP_SETTINGS } from '../support/fakes/consumer-group.js';
 import { batch, TestCluster } from '../support/fakes/test-cluster.js';
@@ -27,12 +27,12 @@ async function create(cluster: TestCluster, name: string, settings: Partial<Grou
   await made;
 }
 
-interface Member {
-  readonly seat: Seat;
+interface TestConsumer {
+  readonly seat: ConsumerHandle;
   readonly deliveries: Delivery[];
 }
 
-async function join(cluster: TestCluster, leader: number, credit: number, group = 'a'): Promise<Member> {
+async function join(cluster: TestCluster, leader: number, credit: number, group = 'a'): Promise<TestConsumer> {
   const deliveries: Delivery[] = [];
   const joining = cluster.stream(leader).consumers.join(group, {
     address: `member of ${leader}`,
@@ -106,7 +106,7 @@ test('limits the memory held for unresponsive consumers, and frees it when they 
   const large = packBody([{ namespace: '/a', data: new Uint8Array(MiB) }]);
   for (let sent = 0; sent < 20; sent++) void cluster.stream(1).submit(large);
   await cluster.commitIsKnown();
-  const members: Member[] = [];
+  const members: TestConsumer[] = [];
   for (let group = 0; group < 70; group++) {
     await create(cluster, `g${group}`, { order: 'none' });
     members.push(await join(cluster, 1, LIMITS.groupMemberEvents, `g${group}`));

@@ -6,7 +6,7 @@ import type { ProducerStamp } from '../../src/event/index.js';
 import type { ValidationChanges } from '../../src/machine/stream/index.js';
 import type { OpenedProducer } from '../../src/stream/index.js';
 import { batchesOf, openStoredBatch, packBody } from '../../src/wire/index.js';
-import { type Fate, fateOf } from '../support/fakes/group-parts.js';
+import { type PromiseState, trackPromise } from '../support/fakes/group-parts.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
 const ORDER = '{"type":"object","required":["total"],"properties":{"total":{"minimum":0}}}';
@@ -15,7 +15,7 @@ const body = (namespace: string, data: string, contentType?: string) =>
 const stamped = (sequence: number): { readonly stamp: ProducerStamp } => ({
   stamp: { producer: 7, epoch: 1, sequence },
 });
-const told = ({ value, code }: Fate<{ firstCounter: number }>): string =>
+const outcomeOf = ({ value, code }: PromiseState<{ firstCounter: number }>): string =>
   String(value?.firstCounter ?? code ?? 'pending');
 
 async function elected(): Promise<TestCluster> {
@@ -31,9 +31,9 @@ async function setSchema(cluster: TestCluster, glob: string, schema: string, at 
 }
 
 async function submitted(cluster: TestCluster, at: number, ...event: Parameters<typeof body>): Promise<string> {
-  const fate = fateOf(cluster.stream(at).submit(body(...event)));
+  const fate = trackPromise(cluster.stream(at).submit(body(...event)));
   await cluster.commitIsKnown();
-  return told(fate);
+  return outcomeOf(fate);
 }
 
 /** Returns the distinct namespaces of each committed batch, in log order. */
@@ -81,21 +81,21 @@ test('a schema error names the event, the JSON path and the schema, and the whol
 test('a schema change applies only to later batches and does not reorder batches', async () => {
   const cluster = await elected();
   const stream = cluster.stream(1);
-  const before = [1, 2].map((sequence) => fateOf(stream.submit(body('/orders/1', 'text'), stamped(sequence))));
+  const before = [1, 2].map((sequence) => trackPromise(stream.submit(body('/orders/1', 'text'), stamped(sequence))));
   // Submit more batches while the change is proposed but not yet committed.
-  const changed = fateOf(stream.changeSettings({}, { schemas: [{ glob: '/orders/**', schema: ORDER }] }));
+  const changed = trackPromise(stream.changeSettings({}, { schemas: [{ glob: '/orders/**', schema: ORDER }] }));
   await cluster.turn();
   const behind = [3, 4, 5].map((sequence) =>
-    fateOf(stream.submit(body('/orders/1', '{"total":1}'), stamped(sequence))),
+    trackPromise(stream.submit(body('/orders/1', '{"total":1}'), stamped(sequence))),
   );
   await cluster.commitIsKnown();
-  assert.deepEqual([...before, ...behind].map(told), ['1', '2', '3', '4', '5']);
+  assert.deepEqual([...before, ...behind].map(outcomeOf), ['1', '2', '3', '4', '5']);
   assert.equal(changed.state, 'resolved');
   // A retried batch keeps its position, although it would be invalid now.
-  const again = fateOf(stream.submit(body('/orders/1', 'text'), stamped(2)));
-  const next = fateOf(stream.submit(body('/orders/1', 'text'), stamped(6)));
+  const again = trackPromise(stream.submit(body('/orders/1', 'text'), stamped(2)));
+  const next = trackPromise(stream.submit(body('/orders/1', 'text'), stamped(6)));
   await cluster.commitIsKnown();
-  assert.deepEqual([told(again), told(next)], ['2', 'SCHEMA_VIOLATION']);
+  assert.deepEqual([outcomeOf(again), outcomeOf(next)], ['2', 'SCHEMA_VIOLATION']);
 });
 
 test('a new leader enforces the schemas from its first event', async () => {
@@ -103,9 +103,9 @@ test('a new leader enforces the schemas from its first event', async () => {
   await setSchema(cluster, '/orders/**', ORDER);
   cluster.crash(1);
   await cluster.elect(2);
-  const early = [2, 3].map((at) => fateOf(cluster.stream(at).submit(body('/orders/1', 'text'))));
+  const early = [2, 3].map((at) => trackPromise(cluster.stream(at).submit(body('/orders/1', 'text'))));
   await cluster.commitIsKnown();
-  assert.deepEqual(early.map(told), ['SCHEMA_VIOLATION', 'SCHEMA_VIOLATION']);
+  assert.deepEqual(early.map(outcomeOf), ['SCHEMA_VIOLATION', 'SCHEMA_VIOLATION']);
   assert.equal(await submitted(cluster, 3, '/orders/1', '{"total":1}'), '1');
 });
 
@@ -189,9 +189,9 @@ test('a stream with a writer accepts events only from the latest producer with t
   const other = await done(stream.openProducer('other'));
   await done(stream.changeSettings({}, { writer: 'import' }));
   const append = async (at: number, { id: producer, epoch }: OpenedProducer, sequence = 1): Promise<string> => {
-    const fate = fateOf(cluster.stream(at).submit(body('/a', 'x'), { stamp: { producer, epoch, sequence } }));
+    const fate = trackPromise(cluster.stream(at).submit(body('/a', 'x'), { stamp: { producer, epoch, sequence } }));
     await cluster.commitIsKnown();
-    return told(fate);
+    return outcomeOf(fate);
   };
   assert.deepEqual([await append(2, former), await append(3, other)], ['1', 'PERMISSION_DENIED']);
   assert.equal(await submitted(cluster, 2, '/a', 'x'), 'PERMISSION_DENIED');
@@ -213,9 +213,9 @@ test('rejects a batch that exceeds the limit on dead letters', async () => {
   await on;
   const of = (count: number) => packBody(Array.from({ length: count }, () => ({ namespace: '/a', data: JSON_NULL })));
   const fates = [LIMITS.deadLettersPerBatch, LIMITS.deadLettersPerBatch + 1].map((count) =>
-    fateOf(cluster.stream(2).submit(of(count))),
+    trackPromise(cluster.stream(2).submit(of(count))),
   );
   await cluster.commitIsKnown();
-  assert.deepEqual(fates.map(told), ['1', 'SCHEMA_VIOLATION']);
+  assert.deepEqual(fates.map(outcomeOf), ['1', 'SCHEMA_VIOLATION']);
 });
 const JSON_NULL = Buffer.from('null');

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, groupId, LIMITS, logIndex, seededRandom, term } from '../../src/base/index.js';
 import { STREAM_KIND } from '../../src/machine/stream/index.js';
-import { fateOf, Observed } from '../support/fakes/group-parts.js';
+import { RecordingObserver, trackPromise } from '../support/fakes/group-parts.js';
 import { emptyGroupDisk } from '../support/fakes/memory-storage.js';
 import { batch, SETTINGS, TestCluster, type TestClusterOptions } from '../support/fakes/test-cluster.js';
 
@@ -18,7 +18,7 @@ async function quiesced(streams = GROUPS, options: TestClusterOptions = { random
 
 test('each Raft group elects a leader and commits writes independently', async () => {
   const cluster = await quiesced();
-  const fates = cluster.streams.map((group) => fateOf(cluster.stream(1 + (group % 3), group).submit(batch())));
+  const fates = cluster.streams.map((group) => trackPromise(cluster.stream(1 + (group % 3), group).submit(batch())));
   await cluster.settle();
   await cluster.advance(100);
   assert.deepEqual(
@@ -158,7 +158,7 @@ test('a restarted node catches up with quiesced Raft groups and quiesces without
   cluster.crash(away, 'refused');
   await cluster.advanceUntil('every group has a leader', 2000, () => cluster.allLed);
   const group = 1;
-  const written = fateOf(cluster.stream(Number(leaders[0]), group).submit(batch()));
+  const written = trackPromise(cluster.stream(Number(leaders[0]), group).submit(batch()));
   await cluster.settle();
   assert.equal(written.state, 'resolved');
   const before = cluster.leaders();
@@ -175,7 +175,7 @@ test('a confirmed read of a quiesced Raft group waits for a heartbeat round', as
   const cluster = await quiesced();
   const leader = Number(cluster.leaders()[0]);
   cluster.said = [];
-  const read = fateOf(cluster.stream(leader, 1).group.confirmReadIndex());
+  const read = trackPromise(cluster.stream(leader, 1).group.confirmReadIndex());
   assert.equal(read.state, 'pending');
   await cluster.settle();
   assert.deepEqual(read.value, logIndex(1));
@@ -185,7 +185,7 @@ test('a confirmed read of a quiesced Raft group waits for a heartbeat round', as
 test('a stopping node transfers all its leaderships concurrently', async () => {
   const cluster = await quiesced();
   const leaving = cluster.leaders()[0] ?? actorId(1);
-  const over = fateOf(Promise.all([...cluster.node(leaving).groups.all].map((group) => group.handOver(1000))));
+  const over = trackPromise(Promise.all([...cluster.node(leaving).groups.all].map((group) => group.handOver(1000))));
   await cluster.settle();
   assert.equal(over.state, 'resolved', 'without any time passing');
   await cluster.advance(20);
@@ -204,11 +204,11 @@ test('a Raft group added at run time elects a leader and commits over the existi
   await cluster.advanceUntil('the group has a leader', 5000, () => cluster.allLed);
   const streams = [...cluster.nodes.values()].map(({ streams, storage }) => {
     storage.add(groupId(2), emptyGroupDisk(cluster.stream(1).group.membership, STREAM_KIND));
-    return streams.add({ group: groupId(2), observer: new Observed() });
+    return streams.add({ group: groupId(2), observer: new RecordingObserver() });
   });
   await cluster.advanceUntil('the new one, too', 5000, () => streams.some(({ group }) => group.role === 'leader'));
   const leader = streams.find(({ group }) => group.role === 'leader');
-  const written = fateOf(leader?.submit(batch()) ?? Promise.reject(new Error('nobody leads')));
+  const written = trackPromise(leader?.submit(batch()) ?? Promise.reject(new Error('nobody leads')));
   await cluster.settle();
   assert.equal(written.state, 'resolved');
   for (const { fatal } of cluster.nodes.values()) assert.deepEqual(fatal, []);

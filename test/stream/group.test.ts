@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { LIMITS, logIndex } from '../../src/base/index.js';
-import { fateOf } from '../support/fakes/group-parts.js';
+import { trackPromise } from '../support/fakes/group-parts.js';
 import { batch, GROUP, TestCluster } from '../support/fakes/test-cluster.js';
 
 async function elected(leader = 1, actors = [1, 2, 3]): Promise<TestCluster> {
@@ -13,7 +13,7 @@ async function elected(leader = 1, actors = [1, 2, 3]): Promise<TestCluster> {
 
 test('commits produced batches as identical records on all nodes', async () => {
   const cluster = await elected();
-  const receipts = [1, 2, 3].map((count) => fateOf(cluster.stream(1).submit(batch(count))));
+  const receipts = [1, 2, 3].map((count) => trackPromise(cluster.stream(1).submit(batch(count))));
   await cluster.commitIsKnown();
   assert.deepEqual(
     receipts.map(({ value }) => value?.firstCounter),
@@ -31,7 +31,7 @@ test('commits produced batches as identical records on all nodes', async () => {
 test('batches submitted in one event loop iteration share a log entry', async () => {
   const cluster = await elected();
   const before = cluster.stream(1).group.tail.index;
-  for (let position = 0; position < 50; position++) fateOf(cluster.stream(1).submit(batch()));
+  for (let position = 0; position < 50; position++) trackPromise(cluster.stream(1).submit(batch()));
   await cluster.settle();
   assert.equal(cluster.stream(1).group.tail.index, before + 1);
 });
@@ -40,8 +40,8 @@ test('batches that exceed the entry size limit go into the next entry', async ()
   const cluster = await elected();
   const before = cluster.stream(1).group.tail.index;
   const half = Math.ceil(LIMITS.entryBytes / 2);
-  for (let position = 0; position < 3; position++) fateOf(cluster.stream(1).submit(batch(1, half)));
-  fateOf(cluster.stream(1).submit(batch(1, 2 * LIMITS.entryBytes)));
+  for (let position = 0; position < 3; position++) trackPromise(cluster.stream(1).submit(batch(1, half)));
+  trackPromise(cluster.stream(1).submit(batch(1, 2 * LIMITS.entryBytes)));
   await cluster.commitIsKnown();
   assert.equal(cluster.stream(1).group.tail.index, before + 4);
   assert.equal(cluster.stream(3).group.commitIndex, before + 4);
@@ -49,9 +49,9 @@ test('batches that exceed the entry size limit go into the next entry', async ()
 
 test("a forwarded batch gets the receiving node's actor id and is acknowledged once readable there", async () => {
   const cluster = await elected();
-  const receipt = fateOf(cluster.stream(3).submit(batch(2)));
+  const receipt = trackPromise(cluster.stream(3).submit(batch(2)));
   await cluster.settle();
-  const own = fateOf(cluster.stream(1).submit(batch(1)));
+  const own = trackPromise(cluster.stream(1).submit(batch(1)));
   await cluster.commitIsKnown();
   assert.equal(own.state, 'resolved');
   assert.equal(receipt.state, 'resolved');
@@ -61,11 +61,11 @@ test("a forwarded batch gets the receiving node's actor id and is acknowledged o
 
 test('a forwarded batch is not acknowledged until the receiving node learns of the commit', async () => {
   const cluster = await elected();
-  const receipt = fateOf(cluster.stream(3).submit(batch()));
+  const receipt = trackPromise(cluster.stream(3).submit(batch()));
   await cluster.settle();
   assert.equal(receipt.state, 'resolved');
   cluster.node(3).storage.held = true;
-  const second = fateOf(cluster.stream(3).submit(batch()));
+  const second = trackPromise(cluster.stream(3).submit(batch()));
   cluster.holds = ({ to }) => to === 3;
   await cluster.settle();
   assert.equal(cluster.stream(1).group.commitIndex, cluster.stream(1).group.tail.index);
@@ -88,7 +88,7 @@ test('ids have no gaps across leader changes', async () => {
       await cluster.advance(300);
     }
     for (const actor of [1, 2, 3]) {
-      const receipt = fateOf(cluster.stream(actor).submit(batch(2)));
+      const receipt = trackPromise(cluster.stream(actor).submit(batch(2)));
       await cluster.settle();
       assert.equal(receipt.state, 'resolved', `through ${actor} under leader ${leader}: ${receipt.code}`);
     }
@@ -105,7 +105,7 @@ test('ids have no gaps across leader changes', async () => {
 test('nothing is acknowledged before it is durable on a majority', async () => {
   const cluster = await elected();
   for (const actor of [1, 2, 3]) cluster.node(actor).storage.held = true;
-  const receipt = fateOf(cluster.stream(1).submit(batch()));
+  const receipt = trackPromise(cluster.stream(1).submit(batch()));
   await cluster.settle();
   assert.equal(receipt.state, 'pending');
   cluster.node(1).storage.completeNext();
@@ -119,9 +119,9 @@ test('nothing is acknowledged before it is durable on a majority', async () => {
 test('a failed write stops the replica, reports one fatal error and acknowledges nothing', async () => {
   const cluster = await elected();
   for (const actor of [1, 2, 3]) cluster.node(actor).storage.held = true;
-  const proposed = fateOf(cluster.stream(1).submit(batch()));
+  const proposed = trackPromise(cluster.stream(1).submit(batch()));
   await cluster.settle();
-  const waiting = fateOf(cluster.stream(1).submit(batch()));
+  const waiting = trackPromise(cluster.stream(1).submit(batch()));
   const failure = new Error('input/output error');
   cluster.node(1).storage.fail(failure);
   await turn();
@@ -151,7 +151,7 @@ test('a follower with a failed write acknowledges nothing', async () => {
   const cluster = await elected();
   cluster.node(2).storage.held = true;
   cluster.cut(3);
-  const receipt = fateOf(cluster.stream(1).submit(batch()));
+  const receipt = trackPromise(cluster.stream(1).submit(batch()));
   await cluster.settle();
   cluster.node(2).storage.fail(new Error('no space left on device'));
   await cluster.settle();
@@ -164,7 +164,7 @@ test("a restarted follower catches up from the leader's storage if the records a
   await cluster.elect(1);
   cluster.crash(3);
   for (let position = 0; position < 40; position++) {
-    fateOf(cluster.stream(1).submit(batch(3, 100)));
+    trackPromise(cluster.stream(1).submit(batch(3, 100)));
     await cluster.settle();
   }
   assert.ok(cluster.node(1).groups.cachedBytes <= 2000);
@@ -180,7 +180,7 @@ test('the leader does not keep rereading its disk for an unreachable follower', 
   await cluster.elect(1);
   cluster.crash(3);
   for (let position = 0; position < 40; position++) {
-    fateOf(cluster.stream(1).submit(batch(3, 100)));
+    trackPromise(cluster.stream(1).submit(batch(3, 100)));
     await cluster.settle();
   }
   // The index reads these records once.
@@ -195,11 +195,11 @@ test("a deposed leader adopts the new leader's log while its own write is still 
   const { storage, fatal } = cluster.node(1);
   storage.held = true;
   cluster.cut(1);
-  fateOf(cluster.stream(1).submit(batch()));
+  trackPromise(cluster.stream(1).submit(batch()));
   await cluster.settle();
   assert.equal(storage.waiting.length, 1);
   await cluster.elect(2);
-  fateOf(cluster.stream(2).submit(batch()));
+  trackPromise(cluster.stream(2).submit(batch()));
   await cluster.settle();
   cluster.heal();
   await cluster.advance(200);
@@ -217,11 +217,11 @@ test("a deposed leader adopts the new leader's log while its own write is still 
 
 test('acknowledged events survive a simultaneous crash of all nodes', async () => {
   const cluster = await elected();
-  const receipt = fateOf(cluster.stream(2).submit(batch(5)));
+  const receipt = trackPromise(cluster.stream(2).submit(batch(5)));
   await cluster.settle();
   assert.equal(receipt.state, 'resolved');
   for (const actor of [1, 2, 3]) cluster.node(actor).storage.held = true;
-  const lost = fateOf(cluster.stream(1).submit(batch(1)));
+  const lost = trackPromise(cluster.stream(1).submit(batch(1)));
   await cluster.settle();
   for (const actor of [1, 2, 3]) cluster.crash(actor);
   for (const actor of [1, 2, 3]) cluster.start(actor);
@@ -233,7 +233,7 @@ test('acknowledged events survive a simultaneous crash of all nodes', async () =
 
 test('a single-node cluster commits without peers', async () => {
   const cluster = await elected(1, [1]);
-  const receipt = fateOf(cluster.stream(1).submit(batch(3)));
+  const receipt = trackPromise(cluster.stream(1).submit(batch(3)));
   await cluster.settle();
   assert.equal(receipt.state, 'resolved');
   assert.deepEqual(await cluster.eventsOf(1), ['1.1', '2.1', '3.1']);
@@ -241,7 +241,7 @@ test('a single-node cluster commits without peers', async () => {
 
 test('a leadership transfer resolves once another node is leader', async () => {
   const cluster = await elected();
-  const done = fateOf(cluster.stream(1).group.handOver(5000));
+  const done = trackPromise(cluster.stream(1).group.handOver(5000));
   await cluster.settle();
   assert.equal(done.state, 'resolved');
   assert.equal([2, 3].filter((actor) => cluster.stream(actor).group.role === 'leader').length, 1);
@@ -250,7 +250,7 @@ test('a leadership transfer resolves once another node is leader', async () => {
 test('a leadership transfer resolves at its timeout, or immediately if there is no other node', async () => {
   const cluster = await elected();
   cluster.cut(1);
-  const done = fateOf(cluster.stream(1).group.handOver(50));
+  const done = trackPromise(cluster.stream(1).group.handOver(50));
   await cluster.settle();
   assert.equal(done.state, 'pending');
   await cluster.advance(60, 1);
@@ -261,7 +261,7 @@ test('a leadership transfer resolves at its timeout, or immediately if there is 
 });
 
 /** Stalls node 2 for three seconds while messages to it pile up. */
-async function stoodStill(): Promise<TestCluster> {
+async function withStalledFollower(): Promise<TestCluster> {
   const cluster = await elected();
   await cluster.advance(300);
   cluster.holds = ({ to }) => to === 2;
@@ -270,7 +270,7 @@ async function stoodStill(): Promise<TestCluster> {
 }
 
 test('after a stall, a follower processes queued heartbeats before it checks its election timeout', async () => {
-  const cluster = await stoodStill();
+  const cluster = await withStalledFollower();
   const { clock, observed } = cluster.node(2);
   const { campaigns } = observed;
   cluster.deliver();
@@ -281,7 +281,7 @@ test('after a stall, a follower processes queued heartbeats before it checks its
 });
 
 test('after a stall, a follower with no queued heartbeats campaigns', async () => {
-  const cluster = await stoodStill();
+  const cluster = await withStalledFollower();
   const { clock, observed } = cluster.node(2);
   const { campaigns } = observed;
   clock.ignore(false);
@@ -291,10 +291,10 @@ test('after a stall, a follower with no queued heartbeats campaigns', async () =
 
 test('a read returns only committed records', async () => {
   const cluster = await elected();
-  fateOf(cluster.stream(1).submit(batch()));
+  trackPromise(cluster.stream(1).submit(batch()));
   await cluster.settle();
   for (const actor of [2, 3]) cluster.node(actor).storage.held = true;
-  fateOf(cluster.stream(1).submit(batch()));
+  trackPromise(cluster.stream(1).submit(batch()));
   await cluster.settle();
   const stream = cluster.stream(1);
   assert.equal(stream.group.tail.index, stream.group.commitIndex + 1);
@@ -308,19 +308,19 @@ test('stopping a node settles all pending calls and rejects new ones', async () 
   const { groups, storage } = cluster.node(1);
   const stream = cluster.stream(1);
   storage.held = true;
-  const proposed = fateOf(stream.submit(batch()));
+  const proposed = trackPromise(stream.submit(batch()));
   await cluster.settle();
   const fates = {
     proposed,
-    committed: fateOf(stream.group.waitCommitted(logIndex(99))),
-    role: fateOf(stream.group.roleChanged()),
-    read: fateOf(stream.group.confirmReadIndex()),
+    committed: trackPromise(stream.group.waitCommitted(logIndex(99))),
+    role: trackPromise(stream.group.roleChanged()),
+    read: trackPromise(stream.group.confirmReadIndex()),
   };
   groups.stop();
   const late = {
-    submitted: fateOf(stream.submit(batch())),
-    forwarded: fateOf(stream.proposeFor(cluster.node(2).actor, batch())),
-    read: fateOf(stream.group.confirmReadIndex()),
+    submitted: trackPromise(stream.submit(batch())),
+    forwarded: trackPromise(stream.proposeFor(cluster.node(2).actor, batch())),
+    read: trackPromise(stream.group.confirmReadIndex()),
   };
   await cluster.settle();
   assert.equal(fates.proposed.code, 'OUTCOME_UNKNOWN');

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { ConsumerState } from '../../src/stream/consumers/consumer.js';
 import { Lanes } from '../../src/stream/consumers/lanes.js';
 import { Leases } from '../../src/stream/consumers/leases.js';
-import { Member } from '../../src/stream/consumers/member.js';
 import type { OpenEvent } from '../../src/stream/consumers/open-event.js';
 import { openEvent } from '../support/fakes/consumer-group.js';
 import { fc } from '../support/fast-check.js';
@@ -12,7 +12,7 @@ const STEPS = fc.array(fc.tuple(fc.constantFrom('give', 'give', 'extend', 'end')
 
 test('leases are found by id and expire on time after any sequence of grants, extensions and ends', () => {
   const port = { address: '', deliver: () => undefined, ended: () => undefined };
-  const member = new Member(port);
+  const member = new ConsumerState(port);
   fc.assert(
     fc.property(STEPS, (steps) => {
       const leases = new Leases(FIRST_ID);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
-import type { Heard, Listener, Stream } from '../../src/stream/index.js';
+import type { Listener, ListenerDelivery, Stream } from '../../src/stream/index.js';
 import { compileFilter, packBody } from '../../src/wire/index.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
@@ -9,7 +9,7 @@ const DATA = Buffer.alloc(LIMITS.publishedBytes / 2);
 /** The number of two-event batches that fit in the listener buffer. */
 const KEPT = Math.floor(LIMITS.unheardBytes / LIMITS.publishedBytes) - 1;
 
-function hand({ listeners }: Stream, name: number): Promise<boolean> {
+function publish({ listeners }: Stream, name: number): Promise<boolean> {
   const events = ['a', 'b'].map((folder) => ({ namespace: `/${folder}/${name}`, data: DATA }));
   return listeners.hand({ body: packBody(events), timestampMs: name });
 }
@@ -20,7 +20,7 @@ async function takeAll(listener: Listener): Promise<readonly [names: string[], d
   const stored = new Promise<void>((resolve) => {
     end = resolve;
   });
-  const heard: Heard[] = [];
+  const heard: ListenerDelivery[] = [];
   const taking = (async () => {
     for await (const part of listener.until(stored, () => undefined)) heard.push(part);
   })();
@@ -36,13 +36,13 @@ const namesFrom = (folder: string, first: number, last: number): string[] =>
 
 test("a full buffer drops the oldest batches and reports each listener's number of missed events", async () => {
   const stream = new TestCluster({ founders: [1] }).stream(1);
-  assert.equal(await hand(stream, 0), false, 'nobody listens');
+  assert.equal(await publish(stream, 0), false, 'nobody listens');
   const [all, some] = [compileFilter({}), compileFilter({ globs: ['/b/*'] })];
   const last = KEPT + 10;
   await stream.listeners.with(all, (slow) =>
     stream.listeners.with(some, async (quick) => {
       for (let name = 1; name <= last; name++) {
-        assert.equal(await hand(stream, name), true);
+        assert.equal(await publish(stream, name), true);
         if (name <= 5) assert.deepEqual(await takeAll(quick), [[`/b/${name}`], 0]);
       }
       assert.deepEqual(await takeAll(quick), [namesFrom('b', last - KEPT + 1, last), last - KEPT - 5]);
@@ -55,21 +55,21 @@ test("a full buffer drops the oldest batches and reports each listener's number 
       assert.deepEqual(await takeAll(slow), [[], 0], 'it is told once');
     }),
   );
-  assert.equal(await hand(stream, 0), false, 'nobody listens any more');
+  assert.equal(await publish(stream, 0), false, 'nobody listens any more');
 });
 
 test('batches that no listener still needs are released from the buffer', async () => {
   const stream = new TestCluster({ founders: [1] }).stream(1);
   const everything = compileFilter({});
   await stream.listeners.with(everything, async (slow) => {
-    await hand(stream, 1);
+    await publish(stream, 1);
     await stream.listeners.with(compileFilter({ types: ['none'] }), async () => undefined);
     await stream.listeners.with(everything, async (quick) => {
-      for (let name = 2; name <= KEPT; name++) await hand(stream, name);
+      for (let name = 2; name <= KEPT; name++) await publish(stream, name);
       await takeAll(quick);
     });
     assert.deepEqual((await takeAll(slow))[1], 0);
-    for (let name = 1; name <= KEPT; name++) await hand(stream, name);
+    for (let name = 1; name <= KEPT; name++) await publish(stream, name);
     assert.deepEqual((await takeAll(slow))[1], 0, 'what was taken takes no place');
   });
 });

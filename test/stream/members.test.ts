@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, FlotillaError } from '../../src/base/index.js';
-import { fateOf, memberOf } from '../support/fakes/group-parts.js';
+import { memberOf, trackPromise } from '../support/fakes/group-parts.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
 const voter = (actor: number) => ({ actor: actorId(actor), to: 'voter' }) as const;
@@ -19,7 +19,7 @@ async function elected(spares: readonly number[] = [4]): Promise<TestCluster> {
 
 test('a new learner receives the membership and is promoted once it has caught up', async () => {
   const cluster = await elected();
-  const change = fateOf(cluster.stream(1).group.members.change([learner(4)], [memberOf(actorId(4))]));
+  const change = trackPromise(cluster.stream(1).group.members.change([learner(4)], [memberOf(actorId(4))]));
   await cluster.settle();
   await cluster.advance(200);
   assert.equal(change.state, 'resolved');
@@ -38,7 +38,7 @@ test('every node counts the replicas of a commit using the voters at that index'
   const { group } = cluster.stream(1);
   const indexes = [group.commitIndex];
   const change = async (...args: Parameters<typeof group.members.change>): Promise<void> => {
-    const changed = fateOf(group.members.change(...args));
+    const changed = trackPromise(group.members.change(...args));
     await cluster.advance(200);
     assert.equal(changed.state, 'resolved');
     indexes.push(group.commitIndex);
@@ -52,7 +52,7 @@ test('every node counts the replicas of a commit using the voters at that index'
 
 test('a changed membership survives a restart', async () => {
   const cluster = await elected();
-  const change = fateOf(cluster.stream(1).group.members.change([voter(4), removed(3)], [memberOf(actorId(4))]));
+  const change = trackPromise(cluster.stream(1).group.members.change([voter(4), removed(3)], [memberOf(actorId(4))]));
   await cluster.settle();
   await cluster.advance(200);
   assert.equal(change.state, 'resolved');
@@ -71,7 +71,7 @@ test('rejects a membership change that is invalid, sent to a follower or concurr
   await assert.rejects(cluster.stream(1).group.members.change([removed(9)]), code('INVALID_ARGUMENT'));
   await assert.rejects(cluster.stream(2).group.members.change([removed(3)]), code('NOT_LEADER'));
   assert.equal(cluster.stream(1).group.membership, before);
-  const change = fateOf(cluster.stream(1).group.members.change([removed(3)]));
+  const change = trackPromise(cluster.stream(1).group.members.change([removed(3)]));
   await assert.rejects(cluster.stream(1).group.members.change([removed(2)]), code('MEMBERSHIP_CHANGING'));
   await cluster.settle();
   assert.equal(change.state, 'resolved');
@@ -80,7 +80,7 @@ test('rejects a membership change that is invalid, sent to a follower or concurr
 test('a membership change that the next leader truncates fails with NOT_LEADER', async () => {
   const cluster = await elected();
   cluster.cut(1);
-  const change = fateOf(cluster.stream(1).group.members.change([removed(3)]));
+  const change = trackPromise(cluster.stream(1).group.members.change([removed(3)]));
   await cluster.advance(3000);
   cluster.heal();
   await cluster.advance(3000);
@@ -92,7 +92,7 @@ test('a membership change that the next leader truncates fails with NOT_LEADER',
 test('a membership change without a majority has an unknown outcome', async () => {
   const cluster = await elected();
   for (const actor of [2, 3]) cluster.cut(actor);
-  const change = fateOf(cluster.stream(1).group.members.change([removed(3)]));
+  const change = trackPromise(cluster.stream(1).group.members.change([removed(3)]));
   await cluster.advance(11_000);
   assert.equal(change.code, 'OUTCOME_UNKNOWN');
 });
@@ -118,7 +118,7 @@ test('a membership change on a stopped node fails with SHUTTING_DOWN instead of 
   const cluster = await elected();
   const { group } = cluster.stream(1);
   group.stop();
-  const change = fateOf(group.members.change([learner(4)], [memberOf(actorId(4))]));
+  const change = trackPromise(group.members.change([learner(4)], [memberOf(actorId(4))]));
   await cluster.settle();
   assert.equal(change.code, 'SHUTTING_DOWN');
 });

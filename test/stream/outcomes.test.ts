@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS, term } from '../../src/base/index.js';
 import type { Proposed } from '../../src/machine/index.js';
-import { type Fate, fateOf } from '../support/fakes/group-parts.js';
+import { type PromiseState, trackPromise } from '../support/fakes/group-parts.js';
 import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 
 async function elected(leader = 1): Promise<TestCluster> {
@@ -40,26 +40,26 @@ test('a batch fails with NOT_LEADER if leadership is lost before it is proposed'
   const cluster = await elected();
   cluster.node(1).storage.held = true;
   // Leadership is lost in the same iteration in which the batch is accepted, before it enters the log.
-  const fate = fateOf(cluster.stream(1).submit(batch()));
+  const fate = trackPromise(cluster.stream(1).submit(batch()));
   depose(cluster);
   await cluster.settle();
   assert.equal(fate.code, 'NOT_LEADER');
 });
 
 /** Returns a cluster in which node 1 has started to transfer leadership to node 2. */
-async function handingOver(): Promise<TestCluster> {
+async function withTransferStarted(): Promise<TestCluster> {
   const cluster = await elected();
   void cluster.stream(1).group.handOver(1000, cluster.node(2).actor);
   return cluster;
 }
 
 test('until the new leader is known, local batches wait and forwarded ones are rejected', async () => {
-  const cluster = await handingOver();
-  const before = fateOf(cluster.stream(1).submit(batch(1)));
-  const forOther = fateOf(cluster.stream(1).proposeFor(cluster.node(3).actor, batch()));
+  const cluster = await withTransferStarted();
+  const before = trackPromise(cluster.stream(1).submit(batch(1)));
+  const forOther = trackPromise(cluster.stream(1).proposeFor(cluster.node(3).actor, batch()));
   depose(cluster);
-  const between = fateOf(cluster.stream(1).submit(batch(2)));
-  const lateForOther = fateOf(cluster.stream(1).proposeFor(cluster.node(3).actor, batch()));
+  const between = trackPromise(cluster.stream(1).submit(batch(2)));
+  const lateForOther = trackPromise(cluster.stream(1).proposeFor(cluster.node(3).actor, batch()));
   await cluster.elect(2);
   await cluster.settle();
   assert.deepEqual([before.value?.firstCounter, between.value?.firstCounter], [1, 2]);
@@ -68,15 +68,15 @@ test('until the new leader is known, local batches wait and forwarded ones are r
 });
 
 test('if no new leader appears in time, waiting batches are rejected and later ones fail immediately', async () => {
-  const cluster = await handingOver();
-  const fate = fateOf(cluster.stream(1).submit(batch()));
+  const cluster = await withTransferStarted();
+  const fate = trackPromise(cluster.stream(1).submit(batch()));
   depose(cluster);
   cluster.cut(1);
   await cluster.advance(LIMITS.outcomeWaitMs - 100, 1);
   assert.equal(fate.state, 'pending');
   await cluster.advance(200, 1);
   assert.equal(fate.code, 'NOT_LEADER');
-  const late = fateOf(cluster.stream(1).submit(batch()));
+  const late = trackPromise(cluster.stream(1).submit(batch()));
   await cluster.settle();
   assert.equal(late.code, 'NO_LEADER');
 });
@@ -84,16 +84,16 @@ test('if no new leader appears in time, waiting batches are rejected and later o
 test('a batch behind an unresolved one is rejected instead of forwarded, to preserve order', async () => {
   const cluster = await elected();
   cluster.cut(1);
-  const first = fateOf(cluster.stream(1).submit(batch()));
+  const first = trackPromise(cluster.stream(1).submit(batch()));
   await cluster.turn();
   void cluster.stream(1).group.handOver(1000, cluster.node(2).actor);
-  const second = fateOf(cluster.stream(1).submit(batch()));
+  const second = trackPromise(cluster.stream(1).submit(batch()));
   depose(cluster);
   await cluster.settle();
   assert.equal(second.code, 'NOT_LEADER');
   await cluster.elect(2);
   cluster.heal();
-  const other = fateOf(cluster.stream(2).submit(batch()));
+  const other = trackPromise(cluster.stream(2).submit(batch()));
   await cluster.advance(200);
   assert.equal(other.state, 'resolved');
   assert.equal(first.code, 'NOT_LEADER');
@@ -105,7 +105,7 @@ test('a stopping leader does not propose waiting batches after a failed leadersh
   cluster.cut(2);
   cluster.stream(1).group.leave();
   void cluster.stream(1).group.handOver(5000, cluster.node(2).actor);
-  const fate = fateOf(cluster.stream(1).submit(batch()));
+  const fate = trackPromise(cluster.stream(1).submit(batch()));
   const { tail } = cluster.stream(1).group;
   await cluster.advance(1100, 1, 3);
   assert.equal(fate.code, 'SHUTTING_DOWN');
@@ -114,10 +114,10 @@ test('a stopping leader does not propose waiting batches after a failed leadersh
 
 test('batches wait during a leadership transfer and are forwarded to the new leader in order', async () => {
   const cluster = await elected();
-  const before = fateOf(cluster.stream(1).submit(batch(1)));
+  const before = trackPromise(cluster.stream(1).submit(batch(1)));
   await cluster.turn();
   void cluster.stream(1).group.handOver(1000, cluster.node(2).actor);
-  const during = [2, 3].map((count) => fateOf(cluster.stream(1).submit(batch(count))));
+  const during = [2, 3].map((count) => trackPromise(cluster.stream(1).submit(batch(count))));
   await cluster.settle();
   assert.equal(cluster.stream(2).group.role, 'leader');
   assert.deepEqual(
@@ -132,10 +132,12 @@ test('batches wait during a leadership transfer and are forwarded to the new lea
 
 test('a leader that is removed from the Raft group leaves no batch pending', async () => {
   const cluster = await elected();
-  const fates: Fate<Proposed>[] = [];
-  const removed = fateOf(cluster.stream(1).group.members.change([{ actor: cluster.node(1).actor, to: 'removed' }]));
+  const fates: PromiseState<Proposed>[] = [];
+  const removed = trackPromise(
+    cluster.stream(1).group.members.change([{ actor: cluster.node(1).actor, to: 'removed' }]),
+  );
   for (let turns = 0; cluster.stream(1).group.role === 'leader' && turns < 200; turns++) {
-    fates.push(fateOf(cluster.stream(1).submit(batch())));
+    fates.push(trackPromise(cluster.stream(1).submit(batch())));
     await cluster.turn();
   }
   await cluster.settle();
@@ -147,7 +149,7 @@ test('waiting batches are proposed if a leadership transfer fails', async () => 
   const cluster = await elected();
   cluster.cut(2);
   void cluster.stream(1).group.handOver(5000, cluster.node(2).actor);
-  const fate = fateOf(cluster.stream(1).submit(batch()));
+  const fate = trackPromise(cluster.stream(1).submit(batch()));
   await cluster.settle();
   assert.equal(fate.state, 'pending');
   await cluster.advance(1100, 1, 3);
@@ -157,9 +159,9 @@ test('waiting batches are proposed if a leadership transfer fails', async () => 
 
 test('fails with NO_LEADER if no leader is known, and never forwards a batch twice', async () => {
   const cluster = new TestCluster();
-  const early = fateOf(cluster.stream(1).submit(batch()));
+  const early = trackPromise(cluster.stream(1).submit(batch()));
   await cluster.elect(1);
-  const misled = fateOf(cluster.stream(2).proposeFor(cluster.node(3).actor, batch()));
+  const misled = trackPromise(cluster.stream(2).proposeFor(cluster.node(3).actor, batch()));
   await cluster.settle();
   assert.equal(early.code, 'NO_LEADER');
   assert.equal(misled.code, 'NOT_LEADER');
@@ -167,7 +169,7 @@ test('fails with NO_LEADER if no leader is known, and never forwards a batch twi
 
 test('a proposed batch succeeds if the next leader commits it', async () => {
   const cluster = await elected();
-  const fate = fateOf(cluster.stream(1).submit(batch()));
+  const fate = trackPromise(cluster.stream(1).submit(batch()));
   // The batch reaches the followers, but their responses are lost.
   cluster.loses = ({ to }) => to === 1;
   await cluster.settle();
@@ -184,10 +186,10 @@ test('a proposed batch succeeds if the next leader commits it', async () => {
 test('a proposed batch fails with NOT_LEADER if another entry is committed at its index', async () => {
   const cluster = await elected();
   cluster.cut(1);
-  const fate = fateOf(cluster.stream(1).submit(batch()));
+  const fate = trackPromise(cluster.stream(1).submit(batch()));
   await cluster.settle();
   await cluster.elect(2);
-  const other = fateOf(cluster.stream(2).submit(batch()));
+  const other = trackPromise(cluster.stream(2).submit(batch()));
   await cluster.settle();
   assert.equal(other.state, 'resolved');
   assert.equal(fate.state, 'pending');
@@ -200,7 +202,7 @@ test('a proposed batch fails with NOT_LEADER if another entry is committed at it
 test('a proposed batch fails with OUTCOME_UNKNOWN if its outcome is not learned in time', async () => {
   const cluster = await elected();
   cluster.cut(1);
-  const fate = fateOf(cluster.stream(1).submit(batch()));
+  const fate = trackPromise(cluster.stream(1).submit(batch()));
   await cluster.advance(1200, 1);
   assert.notEqual(cluster.stream(1).group.role, 'leader');
   assert.equal(fate.state, 'pending');
@@ -214,14 +216,14 @@ test('rejects writes with NO_LEADER one election timeout after losing the majori
   cluster.crash(2);
   cluster.crash(3);
   await cluster.advance(1200);
-  const fate = fateOf(cluster.stream(1).submit(batch()));
+  const fate = trackPromise(cluster.stream(1).submit(batch()));
   await cluster.settle();
   assert.equal(fate.code, 'NO_LEADER');
 });
 
 test('a forwarded batch fails with OUTCOME_UNKNOWN if the node stops before learning of the commit', async () => {
   const cluster = await elected();
-  const fate = fateOf(cluster.stream(3).submit(batch()));
+  const fate = trackPromise(cluster.stream(3).submit(batch()));
   cluster.loses = ({ to }) => to === 3;
   await cluster.settle();
   assert.equal(fate.state, 'pending');
@@ -234,11 +236,11 @@ test('a forwarded batch fails with OUTCOME_UNKNOWN if the node stops before lear
 test('the proposal queue limits the number of batches', async () => {
   const cluster = await elected();
   const body = batch();
-  const fates = Array.from({ length: LIMITS.pendingProposals + 1 }, () => fateOf(cluster.stream(1).submit(body)));
+  const fates = Array.from({ length: LIMITS.pendingProposals + 1 }, () => trackPromise(cluster.stream(1).submit(body)));
   await cluster.settle();
   assert.equal(fates.at(-1)?.code, 'TOO_MANY_REQUESTS');
   assert.equal(fates.at(-2)?.state, 'resolved');
-  const next = fateOf(cluster.stream(1).submit(body));
+  const next = trackPromise(cluster.stream(1).submit(body));
   await cluster.settle();
   assert.equal(next.state, 'resolved', 'what is settled frees capacity');
 });
@@ -250,7 +252,7 @@ test('the proposal queue limits bytes, including appended but uncommitted batche
   const body = batch(1, 1024 * 1024);
   const fates = [];
   for (let sent = 0; sent < 70; sent++) {
-    fates.push(fateOf(cluster.stream(1).submit(body)));
+    fates.push(trackPromise(cluster.stream(1).submit(body)));
     await cluster.settle();
   }
   assert.equal(
@@ -261,7 +263,7 @@ test('the proposal queue limits bytes, including appended but uncommitted batche
   for (const actor of [2, 3]) cluster.node(actor).storage.release();
   await cluster.advance(100);
   assert.equal(fates[0]?.state, 'resolved');
-  const next = fateOf(cluster.stream(1).submit(body));
+  const next = trackPromise(cluster.stream(1).submit(body));
   await cluster.settle();
   assert.equal(next.state, 'resolved');
 });
@@ -270,7 +272,7 @@ test('losing leadership releases the capacity of the proposal queue', async () =
   const cluster = await elected();
   cluster.cut(1);
   const body = batch(1, 1024 * 1024);
-  const fates = Array.from({ length: 70 }, () => fateOf(cluster.stream(1).submit(body)));
+  const fates = Array.from({ length: 70 }, () => trackPromise(cluster.stream(1).submit(body)));
   await cluster.settle();
   assert.equal(fates.at(-1)?.code, 'TOO_MANY_REQUESTS');
   await cluster.elect(2);
@@ -280,7 +282,7 @@ test('losing leadership releases the capacity of the proposal queue', async () =
   await cluster.advance(LIMITS.outcomeWaitMs);
   assert.equal(fates[60]?.code, 'OUTCOME_UNKNOWN', 'nothing is committed at its index yet');
   await replaceLeader(cluster, 2, 1);
-  const after = Array.from({ length: 60 }, () => fateOf(cluster.stream(1).submit(body)));
+  const after = Array.from({ length: 60 }, () => trackPromise(cluster.stream(1).submit(body)));
   await cluster.advance(100);
   assert.deepEqual(new Set(after.map(({ code, state }) => code ?? state)), new Set(['resolved']));
 });

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { LIMITS, logIndex } from '../../src/base/index.js';
 import type { ProducerStamp } from '../../src/event/index.js';
 import type { OpenedProducer } from '../../src/stream/index.js';
-import { type Fate, fateOf } from '../support/fakes/group-parts.js';
+import { type PromiseState, trackPromise } from '../support/fakes/group-parts.js';
 import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 
 async function elected(leader = 1): Promise<TestCluster> {
@@ -14,7 +14,7 @@ async function elected(leader = 1): Promise<TestCluster> {
 }
 
 async function opened(cluster: TestCluster, at = 1, name = 'n'): Promise<OpenedProducer> {
-  const fate = fateOf(cluster.stream(at).openProducer(name));
+  const fate = trackPromise(cluster.stream(at).openProducer(name));
   await cluster.commitIsKnown();
   assert.ok(fate.value !== undefined, fate.code);
   return fate.value;
@@ -22,29 +22,29 @@ async function opened(cluster: TestCluster, at = 1, name = 'n'): Promise<OpenedP
 
 const stampOf = ({ id, epoch }: OpenedProducer, sequence: number): ProducerStamp => ({ producer: id, epoch, sequence });
 
-type Told = Fate<{ firstCounter: number; actor: number }>;
+type AppendState = PromiseState<{ firstCounter: number; actor: number }>;
 
 async function submitted(
   cluster: TestCluster,
   at: number,
   stamp: ProducerStamp,
   body = batch(stamp.sequence),
-): Promise<Told> {
-  const fate = fateOf(cluster.stream(at).submit(body, { stamp }));
+): Promise<AppendState> {
+  const fate = trackPromise(cluster.stream(at).submit(body, { stamp }));
   await cluster.commitIsKnown();
   return fate;
 }
 
-const place = ({ value, code }: Told): string =>
+const outcomeOf = ({ value, code }: AppendState): string =>
   value === undefined ? (code ?? 'pending') : `${value.firstCounter}.${value.actor}`;
 
 test('a batch retried through any node keeps its ids and is stored once', async () => {
   const cluster = await elected();
   const producer = await opened(cluster);
-  assert.equal(place(await submitted(cluster, 2, stampOf(producer, 1))), '1.2');
-  assert.equal(place(await submitted(cluster, 1, stampOf(producer, 2))), '2.1');
+  assert.equal(outcomeOf(await submitted(cluster, 2, stampOf(producer, 1))), '1.2');
+  assert.equal(outcomeOf(await submitted(cluster, 1, stampOf(producer, 2))), '2.1');
   for (const at of [1, 2, 3])
-    assert.equal(place(await submitted(cluster, at, stampOf(producer, 1))), '1.2', `at ${at}`);
+    assert.equal(outcomeOf(await submitted(cluster, at, stampOf(producer, 1))), '1.2', `at ${at}`);
   assert.deepEqual(await cluster.eventsOf(3), ['1.2', '2.1', '3.1']);
 });
 
@@ -53,16 +53,16 @@ test('an anonymous producer is created by its first batch, through any node, and
   await cluster.elect(1);
   const stamp = (sequence: number): ProducerStamp => ({ producer: 77, epoch: 1, sequence, bornAfter: logIndex(0) });
   const first = [1, 2, 3].map((sequence) =>
-    fateOf(cluster.stream(2).submit(batch(sequence), { stamp: stamp(sequence) })),
+    trackPromise(cluster.stream(2).submit(batch(sequence), { stamp: stamp(sequence) })),
   );
   await cluster.commitIsKnown();
-  assert.deepEqual(first.map(place), ['1.2', '2.2', '4.2']);
-  for (const at of [1, 2, 3]) assert.equal(place(await submitted(cluster, at, stamp(2))), '2.2', `at ${at}`);
+  assert.deepEqual(first.map(outcomeOf), ['1.2', '2.2', '4.2']);
+  for (const at of [1, 2, 3]) assert.equal(outcomeOf(await submitted(cluster, at, stamp(2))), '2.2', `at ${at}`);
   cluster.cut(1);
   await cluster.elect(3);
-  assert.equal(place(await submitted(cluster, 2, stamp(1))), '1.2');
-  assert.equal(place(await submitted(cluster, 3, stamp(4), batch(1))), '7.3');
-  assert.equal(place(await submitted(cluster, 3, { ...stamp(2), producer: 78 })), 'PRODUCER_EXPIRED');
+  assert.equal(outcomeOf(await submitted(cluster, 2, stamp(1))), '1.2');
+  assert.equal(outcomeOf(await submitted(cluster, 3, stamp(4), batch(1))), '7.3');
+  assert.equal(outcomeOf(await submitted(cluster, 3, { ...stamp(2), producer: 78 })), 'PRODUCER_EXPIRED');
 });
 
 test('deduplication survives a leader change and a restart of all nodes', async () => {
@@ -71,13 +71,13 @@ test('deduplication survives a leader change and a restart of all nodes', async 
   await submitted(cluster, 1, stampOf(producer, 1));
   cluster.cut(1);
   await cluster.elect(2);
-  assert.equal(place(await submitted(cluster, 3, stampOf(producer, 1))), '1.1');
-  assert.equal(place(await submitted(cluster, 3, stampOf(producer, 2))), '2.3');
+  assert.equal(outcomeOf(await submitted(cluster, 3, stampOf(producer, 1))), '1.1');
+  assert.equal(outcomeOf(await submitted(cluster, 3, stampOf(producer, 2))), '2.3');
   cluster.heal();
   for (const actor of [1, 2, 3]) cluster.crash(actor);
   for (const actor of [1, 2, 3]) cluster.start(actor);
   await cluster.elect(3);
-  assert.equal(place(await submitted(cluster, 1, stampOf(producer, 2))), '2.3');
+  assert.equal(outcomeOf(await submitted(cluster, 1, stampOf(producer, 2))), '2.3');
   assert.deepEqual(await cluster.eventsOf(1), ['1.1', '2.3', '3.3']);
 });
 
@@ -85,16 +85,16 @@ test('rejects a reused sequence, a sequence gap, an unknown producer and an unkn
   const cluster = await elected();
   const producer = await opened(cluster);
   await submitted(cluster, 1, stampOf(producer, 1));
-  assert.equal(place(await submitted(cluster, 2, stampOf(producer, 1), batch(1, 9))), 'SEQUENCE_REUSED');
-  assert.equal(place(await submitted(cluster, 2, stampOf(producer, 1), batch(2))), 'SEQUENCE_REUSED');
-  assert.equal(place(await submitted(cluster, 2, stampOf(producer, 3))), 'SEQUENCE_GAP');
+  assert.equal(outcomeOf(await submitted(cluster, 2, stampOf(producer, 1), batch(1, 9))), 'SEQUENCE_REUSED');
+  assert.equal(outcomeOf(await submitted(cluster, 2, stampOf(producer, 1), batch(2))), 'SEQUENCE_REUSED');
+  assert.equal(outcomeOf(await submitted(cluster, 2, stampOf(producer, 3))), 'SEQUENCE_GAP');
   assert.equal(
-    place(await submitted(cluster, 2, { ...stampOf(producer, 2), producer: producer.id + 1 })),
+    outcomeOf(await submitted(cluster, 2, { ...stampOf(producer, 2), producer: producer.id + 1 })),
     'PRODUCER_EXPIRED',
   );
-  assert.equal(place(await submitted(cluster, 2, { ...stampOf(producer, 2), epoch: 3 })), 'INVALID_ARGUMENT');
+  assert.equal(outcomeOf(await submitted(cluster, 2, { ...stampOf(producer, 2), epoch: 3 })), 'INVALID_ARGUMENT');
   assert.deepEqual(await cluster.eventsOf(1), ['1.1']);
-  assert.equal(place(await submitted(cluster, 2, stampOf(producer, 2))), '2.2');
+  assert.equal(outcomeOf(await submitted(cluster, 2, stampOf(producer, 2))), '2.2');
 });
 
 test('a stale leader does not report an expired producer or a gap based on its outdated log', async () => {
@@ -104,22 +104,22 @@ test('a stale leader does not report an expired producer or a gap based on its o
   // Keep node 1's timers suspended, so that it still considers itself leader.
   for (let passed = 0; passed < 3000 && cluster.stream(2).group.role !== 'leader'; passed += 10)
     await cluster.advance(10, 2, 3);
-  const opening = fateOf(cluster.stream(2).openProducer('other'));
-  const committed = fateOf(cluster.stream(2).submit(batch(), { stamp: stampOf(before, 1) }));
+  const opening = trackPromise(cluster.stream(2).openProducer('other'));
+  const committed = trackPromise(cluster.stream(2).submit(batch(), { stamp: stampOf(before, 1) }));
   await cluster.advance(20, 2, 3);
-  assert.deepEqual([place(committed), cluster.stream(1).group.role], ['1.2', 'leader']);
+  assert.deepEqual([outcomeOf(committed), cluster.stream(1).group.role], ['1.2', 'leader']);
   const later = opening.value;
   assert.ok(later !== undefined);
   const [unknown, gap] = [stampOf(later, 1), stampOf(before, 2)].map((stamp) =>
-    fateOf(cluster.stream(1).submit(batch(), { stamp })),
+    trackPromise(cluster.stream(1).submit(batch(), { stamp })),
   );
   assert.ok(unknown !== undefined && gap !== undefined);
   await cluster.settle();
-  assert.deepEqual([unknown, gap].map(place), ['pending', 'pending']);
+  assert.deepEqual([unknown, gap].map(outcomeOf), ['pending', 'pending']);
   cluster.heal();
   await cluster.advance(500);
-  assert.deepEqual([unknown, gap].map(place), ['NOT_LEADER', 'NOT_LEADER']);
-  assert.equal(place(await submitted(cluster, 1, stampOf(later, 1))), '2.1');
+  assert.deepEqual([unknown, gap].map(outcomeOf), ['NOT_LEADER', 'NOT_LEADER']);
+  assert.equal(outcomeOf(await submitted(cluster, 1, stampOf(later, 1))), '2.1');
 });
 
 test('retrying a batch older than the deduplication window fails with PRODUCER_EXPIRED', async () => {
@@ -127,8 +127,8 @@ test('retrying a batch older than the deduplication window fails with PRODUCER_E
   const producer = await opened(cluster);
   for (let sequence = 1; sequence <= LIMITS.producerBatches + 1; sequence++)
     await submitted(cluster, 1, stampOf(producer, sequence), batch(1));
-  assert.equal(place(await submitted(cluster, 1, stampOf(producer, 1), batch(1))), 'PRODUCER_EXPIRED');
-  assert.equal(place(await submitted(cluster, 1, stampOf(producer, 2), batch(1))), '2.1');
+  assert.equal(outcomeOf(await submitted(cluster, 1, stampOf(producer, 1), batch(1))), 'PRODUCER_EXPIRED');
+  assert.equal(outcomeOf(await submitted(cluster, 1, stampOf(producer, 2), batch(1))), '2.1');
 });
 
 test("a producer's batches share a log entry, and duplicates in that iteration get the same ids", async () => {
@@ -136,10 +136,10 @@ test("a producer's batches share a log entry, and duplicates in that iteration g
   const producer = await opened(cluster);
   const before = cluster.stream(1).group.tail.index;
   const attempts = [1, 2, 2, 3, 1].map((sequence) =>
-    fateOf(cluster.stream(1).submit(batch(), { stamp: stampOf(producer, sequence) })),
+    trackPromise(cluster.stream(1).submit(batch(), { stamp: stampOf(producer, sequence) })),
   );
   await cluster.settle();
-  assert.deepEqual(attempts.map(place), ['1.1', '2.1', '2.1', '3.1', '1.1']);
+  assert.deepEqual(attempts.map(outcomeOf), ['1.1', '2.1', '2.1', '3.1', '1.1']);
   assert.equal(cluster.stream(1).group.tail.index, before + 1);
   assert.deepEqual(await cluster.eventsOf(1), ['1.1', '2.1', '3.1']);
 });
@@ -148,32 +148,32 @@ test('a retry or a conflicting batch waits until the batch with that sequence is
   const cluster = await elected();
   const producer = await opened(cluster);
   cluster.cut(1);
-  const first = fateOf(cluster.stream(1).submit(batch(), { stamp: stampOf(producer, 1) }));
+  const first = trackPromise(cluster.stream(1).submit(batch(), { stamp: stampOf(producer, 1) }));
   await cluster.settle();
-  const again = fateOf(cluster.stream(1).submit(batch(), { stamp: stampOf(producer, 1) }));
-  const others = fateOf(cluster.stream(1).submit(batch(2), { stamp: stampOf(producer, 1) }));
+  const again = trackPromise(cluster.stream(1).submit(batch(), { stamp: stampOf(producer, 1) }));
+  const others = trackPromise(cluster.stream(1).submit(batch(2), { stamp: stampOf(producer, 1) }));
   await cluster.settle();
-  assert.deepEqual([first, again, others].map(place), ['pending', 'pending', 'pending']);
+  assert.deepEqual([first, again, others].map(outcomeOf), ['pending', 'pending', 'pending']);
   cluster.heal();
   await cluster.advance(200);
-  assert.deepEqual([first, again, others].map(place), ['1.1', '1.1', 'SEQUENCE_REUSED']);
+  assert.deepEqual([first, again, others].map(outcomeOf), ['1.1', '1.1', 'SEQUENCE_REUSED']);
 });
 
 test('if a batch is never committed, batches waiting for it fail and its sequence stays free', async () => {
   const cluster = await elected();
   const producer = await opened(cluster);
   cluster.cut(1);
-  const first = fateOf(cluster.stream(1).submit(batch(), { stamp: stampOf(producer, 1) }));
+  const first = trackPromise(cluster.stream(1).submit(batch(), { stamp: stampOf(producer, 1) }));
   await cluster.settle();
-  const others = fateOf(cluster.stream(1).submit(batch(2), { stamp: stampOf(producer, 1) }));
+  const others = trackPromise(cluster.stream(1).submit(batch(2), { stamp: stampOf(producer, 1) }));
   await cluster.settle();
   await cluster.elect(2);
   cluster.heal();
   await cluster.advance(200);
-  assert.equal(place(others), 'NOT_LEADER');
-  assert.equal(place(await submitted(cluster, 2, stampOf(producer, 1), batch(2))), '1.2');
-  assert.equal(place(first), 'NOT_LEADER');
-  assert.equal(place(await submitted(cluster, 3, stampOf(producer, 1), batch(1))), 'SEQUENCE_REUSED');
+  assert.equal(outcomeOf(others), 'NOT_LEADER');
+  assert.equal(outcomeOf(await submitted(cluster, 2, stampOf(producer, 1), batch(2))), '1.2');
+  assert.equal(outcomeOf(first), 'NOT_LEADER');
+  assert.equal(outcomeOf(await submitted(cluster, 3, stampOf(producer, 1), batch(1))), 'SEQUENCE_REUSED');
   assert.deepEqual(await cluster.eventsOf(1), ['1.2', '2.2']);
 });
 
@@ -181,7 +181,7 @@ test('a new leader applies earlier entries before it checks sequences, and keeps
   const cluster = await elected();
   const producer = await opened(cluster);
   // The followers store the batch but do not know whether it is committed.
-  const first = fateOf(cluster.stream(1).submit(batch(), { stamp: stampOf(producer, 1) }));
+  const first = trackPromise(cluster.stream(1).submit(batch(), { stamp: stampOf(producer, 1) }));
   cluster.loses = ({ to }) => to === 1;
   await cluster.settle();
   cluster.loses = () => false;
@@ -191,12 +191,14 @@ test('a new leader applies earlier entries before it checks sequences, and keeps
   const vote = cluster.elect(2);
   cluster.node(2).storage.held = false;
   await vote;
-  const again = [1, 2, 3].map((sequence) => fateOf(stream.submit(batch(), { stamp: stampOf(producer, sequence) })));
+  const again = [1, 2, 3].map((sequence) =>
+    trackPromise(stream.submit(batch(), { stamp: stampOf(producer, sequence) })),
+  );
   await cluster.settle();
-  assert.deepEqual(again.map(place), ['1.1', '2.2', '3.2']);
+  assert.deepEqual(again.map(outcomeOf), ['1.1', '2.2', '3.2']);
   cluster.heal();
   await cluster.advance(200);
-  assert.equal(place(first), '1.1');
+  assert.equal(outcomeOf(first), '1.1');
   assert.deepEqual(await cluster.eventsOf(3), ['1.1', '2.2', '3.2']);
 });
 
@@ -204,20 +206,23 @@ test('reopening a producer name returns its last sequence and fences the previou
   const cluster = await elected();
   const before = await opened(cluster, 1, 'importer');
   await submitted(cluster, 2, stampOf(before, 1));
-  const opening = fateOf(cluster.stream(1).openProducer('importer'));
-  const late = fateOf(cluster.stream(1).submit(batch(2), { stamp: stampOf(before, 2) }));
+  const opening = trackPromise(cluster.stream(1).openProducer('importer'));
+  const late = trackPromise(cluster.stream(1).submit(batch(2), { stamp: stampOf(before, 2) }));
   await cluster.settle();
   assert.deepEqual(opening.value, { id: before.id, epoch: 3, sequence: 1 });
-  assert.equal(place(late), 'PRODUCER_FENCED');
-  assert.equal(place(await submitted(cluster, 3, stampOf(before, 1))), 'PRODUCER_FENCED');
+  assert.equal(outcomeOf(late), 'PRODUCER_FENCED');
+  assert.equal(outcomeOf(await submitted(cluster, 3, stampOf(before, 1))), 'PRODUCER_FENCED');
   assert.ok(opening.value !== undefined);
-  assert.equal(place(await submitted(cluster, 3, stampOf(opening.value, 1))), '1.2');
-  assert.equal(place(await submitted(cluster, 3, stampOf(opening.value, 2))), '2.3');
+  assert.equal(outcomeOf(await submitted(cluster, 3, stampOf(opening.value, 1))), '1.2');
+  assert.equal(outcomeOf(await submitted(cluster, 3, stampOf(opening.value, 2))), '2.3');
 });
 
 test('of two concurrent opens of a producer name, the later one wins', async () => {
   const cluster = await elected();
-  const [one, other] = [fateOf(cluster.stream(1).openProducer('x')), fateOf(cluster.stream(1).openProducer('x'))];
+  const [one, other] = [
+    trackPromise(cluster.stream(1).openProducer('x')),
+    trackPromise(cluster.stream(1).openProducer('x')),
+  ];
   await cluster.settle();
   assert.equal(one.code, 'PRODUCER_FENCED');
   assert.deepEqual([other.value?.epoch, other.value?.sequence], [3, 0]);
@@ -228,14 +233,14 @@ test('opening a producer fails with DISK_NEARLY_FULL if a majority of disks is f
   for (const actor of [2, 3]) cluster.stream(actor).group.onDiskPressure('full');
   await cluster.advance(500);
   const before = cluster.stream(1).group.tail.index;
-  const late = fateOf(cluster.stream(1).openProducer('other'));
+  const late = trackPromise(cluster.stream(1).openProducer('other'));
   await cluster.settle();
   assert.deepEqual([late.code, cluster.stream(1).group.tail.index], ['DISK_NEARLY_FULL', before]);
 });
 
 test('only the leader opens producers', async () => {
   const cluster = await elected();
-  const misled = fateOf(cluster.stream(2).openProducer('other'));
+  const misled = trackPromise(cluster.stream(2).openProducer('other'));
   await cluster.settle();
   assert.equal(misled.code, 'NOT_LEADER');
 });

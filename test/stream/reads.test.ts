@@ -4,7 +4,7 @@ import { actorId, LIMITS, type LogIndex, logIndex } from '../../src/base/index.j
 import { ReadIndexes } from '../../src/raft-group/requests/read-indexes.js';
 import { IndexWaiters, RoleWaiters } from '../../src/raft-group/requests/waiters.js';
 import { batchesOf, eventsOf, packBody } from '../../src/wire/index.js';
-import { type Fate, fateOf } from '../support/fakes/group-parts.js';
+import { type PromiseState, trackPromise } from '../support/fakes/group-parts.js';
 import { ManualClock } from '../support/fakes/manual-clock.js';
 import { batch, SETTINGS, TestCluster } from '../support/fakes/test-cluster.js';
 
@@ -19,11 +19,11 @@ const handled = (): Promise<void> => new Promise((resolve) => setImmediate(resol
 test('confirmReadIndex covers writes that were acknowledged through another node', async () => {
   const cluster = await elected();
   for (const actor of [1, 2, 3]) {
-    const receipt = fateOf(cluster.stream(actor).submit(batch()));
+    const receipt = trackPromise(cluster.stream(actor).submit(batch()));
     await cluster.settle();
     assert.equal(receipt.state, 'resolved');
     for (const reader of [1, 2, 3]) {
-      const confirmed = fateOf(cluster.stream(reader).group.confirmReadIndex());
+      const confirmed = trackPromise(cluster.stream(reader).group.confirmReadIndex());
       await cluster.settle();
       assert.ok(
         (confirmed.value ?? 0) >= (receipt.value?.index ?? Number.POSITIVE_INFINITY),
@@ -38,11 +38,11 @@ test('confirmReadIndex waits until the index is committed locally', async () => 
   const cluster = await elected();
   // Node 3 receives no appends or commit index, but does get its read index response.
   cluster.loses = ({ to, message }) => to === 3 && (message?.type === 'append' || message?.type === 'heartbeat');
-  fateOf(cluster.stream(1).submit(batch()));
+  trackPromise(cluster.stream(1).submit(batch()));
   await cluster.settle();
   const behind = cluster.stream(3).group.commitIndex;
   assert.ok(behind < cluster.stream(1).group.commitIndex);
-  const confirmed = fateOf(cluster.stream(3).group.confirmReadIndex());
+  const confirmed = trackPromise(cluster.stream(3).group.confirmReadIndex());
   await cluster.settle();
   assert.equal(cluster.stream(3).group.commitIndex, behind);
   assert.equal(confirmed.state, 'pending');
@@ -54,10 +54,10 @@ test('confirmReadIndex waits until the index is committed locally', async () => 
 test('confirmReadIndex retries with the new leader after a leader change', async () => {
   const cluster = await elected();
   cluster.cut(1);
-  const own = fateOf(cluster.stream(1).group.confirmReadIndex());
+  const own = trackPromise(cluster.stream(1).group.confirmReadIndex());
   await cluster.settle();
   await cluster.elect(2);
-  const receipt = fateOf(cluster.stream(2).submit(batch()));
+  const receipt = trackPromise(cluster.stream(2).submit(batch()));
   await cluster.settle();
   assert.equal(own.state, 'pending', 'the deposed leader confirms nothing');
   cluster.heal();
@@ -69,7 +69,7 @@ test('confirmReadIndex fails with NO_LEADER if no majority responds in time', as
   const cluster = await elected();
   cluster.crash(2);
   cluster.crash(3);
-  const fate = fateOf(cluster.stream(1).group.confirmReadIndex());
+  const fate = trackPromise(cluster.stream(1).group.confirmReadIndex());
   await cluster.advance(LIMITS.readIndexTimeoutMs - 100);
   assert.equal(fate.state, 'pending');
   await cluster.advance(500);
@@ -80,14 +80,14 @@ test('waitCommitted resolves at the commit, and rejects if its signal is aborted
   const cluster = await elected();
   const next = logIndex(cluster.stream(2).group.commitIndex + 1);
   const leaves = new AbortController();
-  const left = fateOf(cluster.stream(2).group.waitCommitted(next, leaves.signal));
-  const gone = fateOf(cluster.stream(2).group.waitCommitted(next, AbortSignal.abort()));
-  const stays = fateOf(cluster.stream(2).group.waitCommitted(next));
-  const known = fateOf(cluster.stream(2).group.waitCommitted(logIndex(1)));
+  const left = trackPromise(cluster.stream(2).group.waitCommitted(next, leaves.signal));
+  const gone = trackPromise(cluster.stream(2).group.waitCommitted(next, AbortSignal.abort()));
+  const stays = trackPromise(cluster.stream(2).group.waitCommitted(next));
+  const known = trackPromise(cluster.stream(2).group.waitCommitted(logIndex(1)));
   leaves.abort();
   await cluster.settle();
   assert.deepEqual([left.code, gone.code, stays.state, known.state], ['CANCELLED', 'CANCELLED', 'pending', 'resolved']);
-  fateOf(cluster.stream(1).submit(batch()));
+  trackPromise(cluster.stream(1).submit(batch()));
   await cluster.commitIsKnown();
   assert.equal(stays.state, 'resolved');
 });
@@ -96,7 +96,7 @@ test('a tail fails with NO_LEADER if its node has no leader for longer than an e
   const cluster = await elected();
   const { group, arrivals } = cluster.stream(2);
   const { signal } = new AbortController();
-  const next = (): Fate<void> => fateOf(arrivals.reached(logIndex(group.commitIndex + 1), signal));
+  const next = (): PromiseState<void> => trackPromise(arrivals.reached(logIndex(group.commitIndex + 1), signal));
   const tail = next();
   cluster.cut(2);
   await cluster.advanceUntil('it misses its leader', 3000, () => group.leader === undefined);
@@ -110,7 +110,7 @@ test('a tail fails with NO_LEADER if its node has no leader for longer than an e
   cluster.heal();
   await cluster.advanceUntil('it follows again', 3000, () => group.leader !== undefined);
   const goesOn = next();
-  fateOf(cluster.stream(1).submit(batch()));
+  trackPromise(cluster.stream(1).submit(batch()));
   await cluster.commitIsKnown();
   assert.equal(goesOn.state, 'resolved');
 });
@@ -118,8 +118,8 @@ test('a tail fails with NO_LEADER if its node has no leader for longer than an e
 test('a tail fails with NO_LEADER if its node can receive from the leader but not send to it', async () => {
   const cluster = await elected();
   const { group, arrivals } = cluster.stream(2);
-  const next = (): Fate<void> =>
-    fateOf(arrivals.reached(logIndex(group.commitIndex + 1), new AbortController().signal));
+  const next = (): PromiseState<void> =>
+    trackPromise(arrivals.reached(logIndex(group.commitIndex + 1), new AbortController().signal));
   const tail = next();
   group.onLink(actorId(1), 'closed');
   await cluster.advance(SETTINGS.electionTimeoutMs + 100);
@@ -134,9 +134,9 @@ test('waiters are removed when their signal is aborted', async () => {
   const roles = new RoleWaiters();
   const leaves = new AbortController();
   const fates = [
-    fateOf(waiters.reached(logIndex(5), leaves.signal)),
-    fateOf(roles.changed(leaves.signal)),
-    fateOf(roles.changed()),
+    trackPromise(waiters.reached(logIndex(5), leaves.signal)),
+    trackPromise(roles.changed(leaves.signal)),
+    trackPromise(roles.changed()),
   ];
   assert.equal(waiters.size + roles.size, 3);
   leaves.abort();
@@ -154,14 +154,14 @@ test('waiters are removed when their signal is aborted', async () => {
 
 // Read index requests, of which only one is in flight at a time
 
-interface Asking {
+interface ReadIndexFixture {
   readonly clock: ManualClock;
   readonly asked: number[];
   readonly reads: ReadIndexes;
   readonly pass: (ms: number) => Promise<void>;
 }
 
-function asking(firstRequestId = 0): Asking {
+function readIndexFixture(firstRequestId = 0): ReadIndexFixture {
   const clock = new ManualClock();
   const asked: number[] = [];
   const core = { readIndex: (requestId: number) => asked.push(requestId) > 0 };
@@ -181,9 +181,9 @@ function asking(firstRequestId = 0): Asking {
 }
 
 test('reads that arrive while a read index request is in flight share the next request', async () => {
-  const { asked, reads } = asking();
-  const first = fateOf(reads.confirm());
-  const rest = [1, 2, 3].map(() => fateOf(reads.confirm()));
+  const { asked, reads } = readIndexFixture();
+  const first = trackPromise(reads.confirm());
+  const rest = [1, 2, 3].map(() => trackPromise(reads.confirm()));
   reads.settled(asked[0] ?? 0, logIndex(5));
   await handled();
   assert.equal(first.value, 5);
@@ -202,8 +202,8 @@ test('reads that arrive while a read index request is in flight share the next r
 });
 
 test('retries a read index request and accepts a late response to an earlier attempt', async () => {
-  const { asked, reads, pass } = asking();
-  const fate = fateOf(reads.confirm());
+  const { asked, reads, pass } = readIndexFixture();
+  const fate = trackPromise(reads.confirm());
   for (let again = 0; again < 3; again++) await pass(200);
   assert.equal(asked.length, 4);
   reads.settled(asked[1] ?? 0, logIndex(9));
@@ -216,11 +216,11 @@ test('retries a read index request and accepts a late response to an earlier att
 });
 
 test('a response to an earlier read index request does not confirm a later read', async () => {
-  const { asked, reads, pass } = asking();
-  fateOf(reads.confirm());
+  const { asked, reads, pass } = readIndexFixture();
+  trackPromise(reads.confirm());
   await pass(200);
   reads.settled(asked[0] ?? 0, logIndex(5));
-  const later = fateOf(reads.confirm());
+  const later = trackPromise(reads.confirm());
   reads.settled(asked[1] ?? 0, logIndex(5));
   await handled();
   assert.equal(later.state, 'pending');
@@ -230,8 +230,8 @@ test('a response to an earlier read index request does not confirm a later read'
 });
 
 test('ignores read index responses to requests from before a restart', async () => {
-  const { asked, reads } = asking(7000);
-  const fate = fateOf(reads.confirm());
+  const { asked, reads } = readIndexFixture(7000);
+  const fate = trackPromise(reads.confirm());
   for (const requestId of [0, 1, 2, 6999]) reads.settled(requestId, logIndex(5));
   await handled();
   assert.equal(fate.state, 'pending');
@@ -239,8 +239,8 @@ test('ignores read index responses to requests from before a restart', async () 
 });
 
 test('a response without a confirmed index does not confirm a read', async () => {
-  const { asked, reads, pass } = asking();
-  const fate = fateOf(reads.confirm());
+  const { asked, reads, pass } = readIndexFixture();
+  const fate = trackPromise(reads.confirm());
   const none: LogIndex = logIndex(0);
   reads.settled(asked[0] ?? 0, none);
   await pass(LIMITS.readIndexTimeoutMs);
@@ -248,14 +248,14 @@ test('a response without a confirmed index does not confirm a read', async () =>
 });
 
 test('limits pending confirmed reads and rejects them when the node stops', async () => {
-  const { clock, reads } = asking();
-  fateOf(reads.confirm());
-  const waiting = Array.from({ length: LIMITS.pendingReadIndexes }, () => fateOf(reads.confirm()));
-  const refused = fateOf(reads.confirm());
+  const { clock, reads } = readIndexFixture();
+  trackPromise(reads.confirm());
+  const waiting = Array.from({ length: LIMITS.pendingReadIndexes }, () => trackPromise(reads.confirm()));
+  const refused = trackPromise(reads.confirm());
   await handled();
   assert.equal(refused.code, 'TOO_MANY_REQUESTS');
   reads.stop();
-  const late = fateOf(reads.confirm());
+  const late = trackPromise(reads.confirm());
   await handled();
   assert.deepEqual(new Set(waiting.map(({ code }) => code)), new Set(['SHUTTING_DOWN']));
   assert.equal(late.code, 'SHUTTING_DOWN');
@@ -266,7 +266,7 @@ test('a restarted leader serves committed records, not the stale ones still on i
   const cluster = new TestCluster();
   await cluster.advance(2000, 1);
   const submit = (actor: number, text: string) =>
-    fateOf(cluster.stream(actor).submit(packBody([{ namespace: '/a', data: Buffer.from(text) }])));
+    trackPromise(cluster.stream(actor).submit(packBody([{ namespace: '/a', data: Buffer.from(text) }])));
   submit(1, 'kept');
   await cluster.settle();
   await cluster.advance(200);

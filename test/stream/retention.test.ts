@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NO_BOUND, type SettingsChanges } from '../../src/machine/stream/index.js';
-import { fateOf } from '../support/fakes/group-parts.js';
+import { trackPromise } from '../support/fakes/group-parts.js';
 import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 
 /** Returns a cluster led by node 1, with ten events in ten records. */
@@ -100,7 +100,7 @@ test('a confirmed read waits until the new start of the stream is applied locall
   await cluster.advance(1100);
   assert.equal(cluster.stream(3).group.commitIndex, cluster.stream(1).group.commitIndex);
   assert.deepEqual(firsts(cluster), [7, 7, 1]);
-  const confirmed = fateOf(cluster.stream(3).group.confirmReadIndex());
+  const confirmed = trackPromise(cluster.stream(3).group.confirmReadIndex());
   await cluster.settle();
   assert.equal(confirmed.state, 'pending');
   storage.release();
@@ -118,7 +118,7 @@ test('retention proposes nothing if there is nothing to remove', async () => {
 
 test('a follower rejects a settings change with NOT_LEADER', async () => {
   const cluster = await filled();
-  const refused = fateOf(cluster.stream(2).changeSettings({ maxEvents: 1 }));
+  const refused = trackPromise(cluster.stream(2).changeSettings({ maxEvents: 1 }));
   await cluster.settle();
   assert.equal(refused.code, 'NOT_LEADER');
 });

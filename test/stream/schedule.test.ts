@@ -9,7 +9,7 @@ import {
   versionRequiredByRecord,
   versionRequiredByState,
 } from '../../src/machine/stream/index.js';
-import { type Stream, UNDIVIDED } from '../../src/stream/index.js';
+import { type Stream, UNSLICED } from '../../src/stream/index.js';
 import { packBody } from '../../src/wire/index.js';
 import { GROUP_SETTINGS } from '../support/fakes/consumer-group.js';
 import { GROUP, TestCluster } from '../support/fakes/test-cluster.js';
@@ -55,7 +55,7 @@ class Harness {
       const stored: Event[] = [];
       const last = {};
       for (const at of events.keys())
-        stored.push(present(await this.stream.events.get(counter(firstCounter + at), UNDIVIDED, last), 'it is stored'));
+        stored.push(present(await this.stream.events.get(counter(firstCounter + at), UNSLICED, last), 'it is stored'));
       return stored;
     };
     return await this.run(read());
@@ -90,7 +90,7 @@ class Harness {
     const found: Event[] = [];
     let from: ScheduleKey | undefined;
     do {
-      const { events, next } = await this.run(this.stream.schedule.list({ from }, UNDIVIDED));
+      const { events, next } = await this.run(this.stream.schedule.list({ from }, UNSLICED));
       found.push(...events);
       from = next;
     } while (from !== undefined);

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { logIndex } from '../../src/base/index.js';
-import { fateOf } from '../support/fakes/group-parts.js';
+import { trackPromise } from '../support/fakes/group-parts.js';
 import { batch, SETTINGS, TestCluster } from '../support/fakes/test-cluster.js';
 
 const { electionTimeoutMs } = SETTINGS;
@@ -21,7 +21,7 @@ test('batches that arrive while the leader is silent are forwarded to the next l
   const cluster = await ledByNode1();
   cluster.cut(1);
   await cluster.advance(OVERDUE_MS);
-  const fates = [1, 2, 3].map((count) => fateOf(cluster.stream(3).submit(batch(count))));
+  const fates = [1, 2, 3].map((count) => trackPromise(cluster.stream(3).submit(batch(count))));
   await cluster.advance(SUCCESSOR_MS - OVERDUE_MS);
   assert.deepEqual(
     fates.map(({ value }) => value?.firstCounter),
@@ -33,7 +33,7 @@ test('batches held for a silent leader are forwarded to it once it responds agai
   const cluster = await ledByNode1();
   cluster.loses = ({ from }) => from === 1;
   await cluster.advance(OVERDUE_MS);
-  const fate = fateOf(cluster.stream(3).submit(batch()));
+  const fate = trackPromise(cluster.stream(3).submit(batch()));
   cluster.loses = () => false;
   await cluster.advance(2 * SETTINGS.heartbeatIntervalMs);
   assert.equal(fate.value?.term, cluster.stream(1).group.term);
@@ -44,10 +44,10 @@ test('held batches fail with NO_LEADER if no leader appears, and later ones fail
   const cluster = await ledByNode1();
   cluster.cut(3);
   await cluster.advance(OVERDUE_MS);
-  const fate = fateOf(cluster.stream(3).submit(batch()));
+  const fate = trackPromise(cluster.stream(3).submit(batch()));
   await cluster.advance(2 * electionTimeoutMs);
   assert.equal(fate.code, 'NO_LEADER');
-  const late = fateOf(cluster.stream(3).submit(batch()));
+  const late = trackPromise(cluster.stream(3).submit(batch()));
   await cluster.settle();
   assert.equal(late.code, 'NO_LEADER');
   assert.deepEqual(await cluster.eventsOf(1), []);
@@ -56,7 +56,7 @@ test('held batches fail with NO_LEADER if no leader appears, and later ones fail
 test('a read that the old leader did not confirm is retried as soon as there is a new leader', async () => {
   const cluster = await ledByNode1();
   cluster.cut(1);
-  const read = fateOf(cluster.stream(3).group.confirmReadIndex());
+  const read = trackPromise(cluster.stream(3).group.confirmReadIndex());
   const { group } = cluster.stream(2);
   await cluster.advanceUntil('node 2 leads', SUCCESSOR_MS, () => group.role === 'leader', 2, 3);
   await cluster.commitIsKnown();
@@ -66,7 +66,7 @@ test('a read that the old leader did not confirm is retried as soon as there is 
 test('tails fail with NO_LEADER on a node that can receive from the new leader but not send to it', async () => {
   const cluster = await ledByNode1();
   const next = logIndex(cluster.stream(1).group.commitIndex + 1);
-  const tail = fateOf(cluster.stream(1).arrivals.reached(next, new AbortController().signal));
+  const tail = trackPromise(cluster.stream(1).arrivals.reached(next, new AbortController().signal));
   cluster.loses = ({ from }) => from === 1;
   await cluster.advance(1.5 * electionTimeoutMs);
   assert.notEqual(cluster.stream(1).group.leader, 1);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError } from '../../src/base/index.js';
 import { type ChannelChange, channelCommand } from '../../src/machine/stream/index.js';
-import { type Fate, fateOf } from '../support/fakes/group-parts.js';
+import { type PromiseState, trackPromise } from '../support/fakes/group-parts.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
 const FILTER = { globs: ['/a'], exclude: [], types: [], where: [], ignoreCase: false };
@@ -24,11 +24,11 @@ async function withChannel(): Promise<TestCluster> {
 }
 
 /** Subscribes to the only channel on a node, with a read that runs until it is aborted. */
-function subscribe(cluster: TestCluster, actor: number, signal = new AbortController().signal): Fate<never> {
+function subscribe(cluster: TestCluster, actor: number, signal = new AbortController().signal): PromiseState<never> {
   const { state, subscribers } = cluster.stream(actor);
   const [channel] = state.channels;
   assert.ok(channel !== undefined);
-  return fateOf(subscribers.run(channel, signal, untilAborted));
+  return trackPromise(subscribers.run(channel, signal, untilAborted));
 }
 
 function untilAborted(signal: AbortSignal): Promise<never> {

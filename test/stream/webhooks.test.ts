@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import type { GroupSettings, Webhook } from '../../src/machine/stream/index.js';
-import type { WebhookAnswer, WebhookTransport } from '../../src/stream/index.js';
+import type { WebhookResponse, WebhookTransport } from '../../src/stream/index.js';
 import { GROUP_SETTINGS, WEBHOOK } from '../support/fakes/consumer-group.js';
 import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 
@@ -12,14 +12,14 @@ interface Sent {
   readonly event: number;
   readonly url: string;
   readonly signal: AbortSignal;
-  readonly answer: (status: number, answer?: Partial<WebhookAnswer>) => void;
+  readonly answer: (status: number, answer?: Partial<WebhookResponse>) => void;
 }
 
 /** Records webhook requests, to which the test responds. */
 class Target implements WebhookTransport {
   readonly sent: Sent[] = [];
 
-  post({ event, webhook }: Parameters<WebhookTransport['post']>[0], signal: AbortSignal): Promise<WebhookAnswer> {
+  post({ event, webhook }: Parameters<WebhookTransport['post']>[0], signal: AbortSignal): Promise<WebhookResponse> {
     return new Promise((resolve) => {
       this.sent.push({
         event: Number(event.id.slice(0, 20)),
@@ -49,7 +49,7 @@ async function withWebhook(settings: Partial<GroupSettings> = {}, webhook: Parti
     webhook: { ...WEBHOOK, incarnation: cluster.stream(1).group.incarnation, ...webhook },
   });
   await cluster.commitIsKnown();
-  const answer = async (status: number, rest?: Partial<WebhookAnswer>): Promise<void> => {
+  const answer = async (status: number, rest?: Partial<WebhookResponse>): Promise<void> => {
     target.sent.at(-1)?.answer(status, rest);
     await cluster.commitIsKnown();
   };

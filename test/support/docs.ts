@@ -58,11 +58,15 @@ export async function followPage(
   assert.ok(entries.length > 2);
   const options = { cwd: folder, env: { FLOTILLA_CLIENT_PORT: String(node.port) } };
   for (const [, line = '', output = ''] of entries)
-    await enter(line.replace('npx flotilla', command).replace(/\bcurl /, 'curl -sS --fail '), output, options);
+    await runDocumentedCommand(
+      line.replace('npx flotilla', command).replace(/\bcurl /, 'curl -sS --fail '),
+      output,
+      options,
+    );
 }
 
 /** If the expected output ends in `^C`, sends SIGINT once the preceding output has been printed. */
-async function enter(
+async function runDocumentedCommand(
   line: string,
   output: string,
   options: { readonly cwd: string; readonly env: Readonly<Record<string, string>> },
@@ -75,8 +79,8 @@ async function enter(
   }
   const { code, stdout, stderr } = await process.result();
   assert.deepEqual({ code, stderr }, { code: 0, stderr: '' }, line);
-  const printed = timeless(stdout);
-  if (!patternOf(timeless(expected)).test(printed)) assert.equal(printed, timeless(expected), line);
+  const printed = maskTimestamps(stdout);
+  if (!patternOf(maskTimestamps(expected)).test(printed)) assert.equal(printed, maskTimestamps(expected), line);
 }
 
 function patternOf(output: string): RegExp {
@@ -84,6 +88,6 @@ function patternOf(output: string): RegExp {
   return new RegExp(`^${texts.join('[^]*')}$`);
 }
 
-function timeless(text: string): string {
+function maskTimestamps(text: string): string {
   return text.replace(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z/g, 'TIME');
 }

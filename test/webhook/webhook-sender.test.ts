@@ -4,7 +4,7 @@ import type { lookup } from 'node:dns';
 import { afterEach, describe, it } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import type { Webhook } from '../../src/machine/stream/index.js';
-import type { WebhookAnswer } from '../../src/stream/index.js';
+import type { WebhookResponse } from '../../src/stream/index.js';
 import { AddressGuard, checkHeaders, newSecret, parseNetwork, WebhookSender } from '../../src/webhook/index.js';
 import type { EventJson } from '../../src/wire/index.js';
 import { Receiver, verified } from '../support/clients/receiver.js';
@@ -32,7 +32,7 @@ function send(
   webhook: Partial<Webhook> = {},
   guard = guardOf('127.0.0.1'),
   sender = new WebhookSender({ guard, userAgent: 'flotilla/test' }),
-): Promise<WebhookAnswer> {
+): Promise<WebhookResponse> {
   const whole: Webhook = {
     url,
     format: 'json',

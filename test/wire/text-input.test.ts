@@ -6,7 +6,7 @@ import { Readable } from 'node:stream';
 import { test } from 'node:test';
 import { jsonText, linesOf, readLines } from '../../cli/events/lines.js';
 import { readTextFile } from '../../cli/io/text-file.js';
-import { LineCutter } from '../../src/http/events/json-texts.js';
+import { LineSplitter } from '../../src/http/events/json-texts.js';
 import { resolveConfig } from '../../src/node/config/index.js';
 import { asUtf8, decodeText, elementTexts, newEventFromJson } from '../../src/wire/index.js';
 import { fc } from '../support/fast-check.js';
@@ -39,7 +39,7 @@ test('the CLI and HTTP find the same NDJSON lines in any encoding, line ending a
         ofCli.map(({ lineNumber, value }) => [lineNumber, value]),
         expected,
       );
-      const cutter = new LineCutter();
+      const cutter = new LineSplitter();
       const ofHttp = [];
       for await (const chunk of inChunks(bytes, size)) ofHttp.push(...cutter.take(chunk));
       const texts = [...ofHttp, ...cutter.end()].filter(({ isBlank }) => !isBlank);

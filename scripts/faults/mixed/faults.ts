@@ -3,7 +3,7 @@ import { connect } from 'node:net';
 import { join, relative } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClusterNode } from '../../../test/support/processes/cluster-node.js';
-import { pick, type Scene } from './scene.js';
+import { type FaultContext, pick } from './fault-context.js';
 import { restoreStaleFile } from './stale-file.js';
 import { BUSY_STREAMS } from './workload.js';
 
@@ -11,7 +11,7 @@ export const OPEN_FILES = 1024;
 const FEW_OPEN_FILES = 512;
 
 /** Each fault ends with all nodes running, and returns details for the report. */
-export const FAULTS: Readonly<Record<string, (scene: Scene) => Promise<object>>> = {
+export const FAULTS: Readonly<Record<string, (scene: FaultContext) => Promise<object>>> = {
   async kill({ victim, random }) {
     await restart([victim], () => sleep(random() * 3000));
     return { actor: victim.actor };
@@ -66,7 +66,7 @@ async function restart<Result>(nodes: readonly ClusterNode[], meanwhile: () => P
  * Flips a random bit in a segment. Corruption can go unnoticed for minutes, so each Raft group is only ever corrupted
  * on one node, which keeps a majority intact.
  */
-function flipBit({ cluster, random, streams }: Scene, { actor }: ClusterNode): string | undefined {
+function flipBit({ cluster, random, streams }: FaultContext, { actor }: ClusterNode): string | undefined {
   const groups = Array.from({ length: 1 + (random() < 0.7 ? BUSY_STREAMS : streams) }, (_, group) => group);
   const group = pick(
     random,

@@ -7,8 +7,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { DURATION_UNITS, parseQuantity, seededRandom } from '../../../src/base/index.js';
 import { Cluster } from '../../../test/support/processes/cluster.js';
+import { pick } from './fault-context.js';
 import { FAULTS, OPEN_FILES } from './faults.js';
-import { pick } from './scene.js';
 import { BUSY_STREAMS, Workload } from './workload.js';
 
 interface MixedOptions {

@@ -6,7 +6,7 @@ import { verifyNode } from '../../../src/offline/index.js';
 import type { ClusterNode } from '../../../test/support/processes/cluster-node.js';
 import { until } from '../../../test/support/until.js';
 import { fingerprint } from '../../damage/node-folder.js';
-import { pick, type Scene } from './scene.js';
+import { type FaultContext, pick } from './fault-context.js';
 import { BUSY_STREAMS, SETTLE_MS } from './workload.js';
 
 /** Long enough for two nodes to elect leaders and overwrite events that both lack. */
@@ -16,7 +16,7 @@ const WITHOUT_WITNESS_MS = 5000;
  * Restores a file or directory, alone or with its marker, from before the victim's last start. Only the victim and a
  * witness have the events in between, and the witness returns last. `stale` lists the restored paths.
  */
-export async function restoreStaleFile(scene: Scene): Promise<object> {
+export async function restoreStaleFile(scene: FaultContext): Promise<object> {
   const { cluster, victim, random, workload } = scene;
   const others = cluster.nodes.filter((node) => node !== victim);
   const lagging = pick(random, others);
@@ -54,7 +54,7 @@ export async function restoreStaleFile(scene: Scene): Promise<object> {
 }
 
 /** Picks the journal half of the time, because it holds the newest events of all busy streams. */
-function choosePaths({ random }: Scene, folder: string): string[] {
+function choosePaths({ random }: FaultContext, folder: string): string[] {
   const [journalDraw, markerDraw] = [random(), random()];
   const group = `groups/${Math.floor(random() * (1 + BUSY_STREAMS))}`;
   const kindOf = (path: string): string => path.replaceAll(/\d+/g, '#');
@@ -80,7 +80,7 @@ function differs(copy: string, current: string): boolean {
   return !readFileSync(copy).equals(readFileSync(current));
 }
 
-async function areIntact({ cluster: { dataDir } }: Scene, nodes: readonly ClusterNode[]): Promise<boolean> {
+async function areIntact({ cluster: { dataDir } }: FaultContext, nodes: readonly ClusterNode[]): Promise<boolean> {
   for (const node of nodes) {
     if (node.storedGroups().some((name) => name.endsWith('.quarantined'))) return false;
     if ((await verifyNode({ dataDir, actor: node.actor }, () => undefined)).damages.length > 0) return false;

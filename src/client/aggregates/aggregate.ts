@@ -1,7 +1,7 @@
 import { type ErrorCode, FlotillaError, invalidArgument } from '../../base/index.js';
 import { wordOf } from '../arguments.js';
-import type { ClientContext } from '../connection/attempts.js';
-import { readInTurn } from '../connection/read-in-turn.js';
+import { resumableRead } from '../connection/resumable-read.js';
+import type { ClientContext } from '../connection/retry-state.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import { optionsCheck } from '../option-check.js';
 import type { AppendOptions } from '../produce/append-options.js';
@@ -234,7 +234,7 @@ export class Aggregate<State, Out, In> {
             version = counter;
           });
     const read = fromSnapshot ?? new EventRead(context, options);
-    for await (const event of new EventIterator(readInTurn(context, () => read))) {
+    for await (const event of new EventIterator(resumableRead(context, () => read))) {
       scope.include(event.namespace);
       if (scope.readGlobs !== globs) break;
       state = this.evolve(state, this.form.decode(event));

@@ -1,6 +1,6 @@
 import { FlotillaError } from '../../base/index.js';
-import type { ClientContext } from '../connection/attempts.js';
-import { pause, unlessStopped } from '../connection/signals.js';
+import type { ClientContext } from '../connection/retry-state.js';
+import { abortable, pause } from '../connection/signals.js';
 
 /** The initial upper limit of the random retry delay. It doubles with each conflict, up to the maximum. */
 const BACKOFF_MIN_MS = 2;
@@ -57,7 +57,7 @@ export class Contender {
     const expired = new Promise<never>((_, reject) => {
       this.timer = setTimeout(() => reject(this.timedOut()), this.remainingMs);
     });
-    await unlessStopped(Promise.race([previous, expired]), this.signal, 'CANCELLED');
+    await abortable(Promise.race([previous, expired]), this.signal, 'CANCELLED');
     clearTimeout(this.timer);
     this.timer = setTimeout(() => this.leave(), TURN_MS);
   }

@@ -1,14 +1,14 @@
 import { FlotillaError } from '../../base/index.js';
 import { proto } from '../../wire/index.js';
 import { streamInfoFrom } from '../admin.js';
-import { askInTurn } from '../connection/ask-in-turn.js';
-import type { ClientContext } from '../connection/attempts.js';
+import { callWithRetry } from '../connection/call-with-retry.js';
+import type { ClientContext } from '../connection/retry-state.js';
 import { warnOnce } from '../warnings.js';
 
 /** Nodes older than 0.2.0 report retention only in a separate call. This limits how often it is made just to warn. */
-const ASK_INTERVAL_MS = 1000;
+const CHECK_INTERVAL_MS = 1000;
 
-const askedMs = new WeakMap<ClientContext, number>();
+const lastCheckMs = new WeakMap<ClientContext, number>();
 
 /**
  * Warns, or throws POSITION_REMOVED if `isRequired`, when retention may have removed some of an aggregate's events.
@@ -20,7 +20,7 @@ export async function checkHistory(
   isRequired: boolean,
   signal: AbortSignal | undefined,
 ): Promise<void> {
-  const firstCounter = reported || (await (isRequired ? askFirstCounter : sampleFirstCounter)(context, signal));
+  const firstCounter = reported || (await (isRequired ? fetchFirstCounter : sampleFirstCounter)(context, signal));
   if (firstCounter <= 1) return;
   const problem = `retention has removed events from stream "${context.stream}", so an aggregate may be incomplete`;
   if (isRequired) throw new FlotillaError('POSITION_REMOVED', problem);
@@ -28,9 +28,9 @@ export async function checkHistory(
   warnOnce(`${problem}; ${advice}`, `retention ${context.incarnation.first}`);
 }
 
-async function askFirstCounter(context: ClientContext, signal: AbortSignal | undefined): Promise<number> {
+async function fetchFirstCounter(context: ClientContext, signal: AbortSignal | undefined): Promise<number> {
   const request = { stream: context.stream };
-  const response = await askInTurn(context, proto.StreamServiceDefinition, 'getStream', request, {
+  const response = await callWithRetry(context, proto.StreamServiceDefinition, 'getStream', request, {
     isRead: true,
     signal,
   });
@@ -40,13 +40,13 @@ async function askFirstCounter(context: ClientContext, signal: AbortSignal | und
 
 async function sampleFirstCounter(context: ClientContext, signal: AbortSignal | undefined): Promise<number> {
   const nowMs = performance.now();
-  if (nowMs - (askedMs.get(context) ?? Number.NEGATIVE_INFINITY) < ASK_INTERVAL_MS) return 0;
-  askedMs.set(context, nowMs);
+  if (nowMs - (lastCheckMs.get(context) ?? Number.NEGATIVE_INFINITY) < CHECK_INTERVAL_MS) return 0;
+  lastCheckMs.set(context, nowMs);
   try {
-    return await askFirstCounter(context, signal);
+    return await fetchFirstCounter(context, signal);
   } catch (error) {
     // This check only produces a warning, so its failure must not fail the load.
-    if (error instanceof FlotillaError && !error.retryable) askedMs.set(context, Number.POSITIVE_INFINITY);
+    if (error instanceof FlotillaError && !error.retryable) lastCheckMs.set(context, Number.POSITIVE_INFINITY);
     return 0;
   }
 }

@@ -1,6 +1,6 @@
 import { parseEventId } from '../../event/index.js';
 import type { proto } from '../../wire/index.js';
-import type { ClientContext } from '../connection/attempts.js';
+import type { ClientContext } from '../connection/retry-state.js';
 import type { Event } from '../read/event.js';
 import { EventRead } from '../read/event-read.js';
 import type { ReadOptions } from '../read/read-options.js';

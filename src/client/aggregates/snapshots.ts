@@ -3,8 +3,8 @@ import { checkProjectionName } from '../../event/index.js';
 import { isUnknownMethod } from '../../rpc/index.js';
 import { proto, unpackState } from '../../wire/index.js';
 import { checkText } from '../arguments.js';
-import { askInTurn, askOnce, repeatable } from '../connection/ask-in-turn.js';
-import type { ClientContext } from '../connection/attempts.js';
+import { callNode, callWithRetry, idempotent } from '../connection/call-with-retry.js';
+import type { ClientContext } from '../connection/retry-state.js';
 import type { CallOptions } from '../connection/signals.js';
 import { optionsCheck } from '../option-check.js';
 import { warnOnce } from '../warnings.js';
@@ -93,7 +93,7 @@ export class Snapshots<State> {
     try {
       const request = { stream: context.stream, snapshotKey: key, state: bytes, ...coverage };
       const call = { timeoutMs: Math.min(context.timeoutMs, LIMITS.aggregateSnapshotSaveMs), signal };
-      const { overLimit } = await askOnce(context, address, AGGREGATES, 'saveSnapshot', request, call);
+      const { overLimit } = await callNode(context, address, AGGREGATES, 'saveSnapshot', request, call);
       if (overLimit) this.warn('was not saved', OVER_LIMIT);
     } catch (error) {
       const { code, retryable, uncertain } = toFlotillaError(error);
@@ -123,7 +123,7 @@ export class Snapshots<State> {
 
 export async function discardSnapshots(context: ClientContext, options: CallOptions): Promise<void> {
   try {
-    await askInTurn(context, AGGREGATES, 'discardSnapshots', { stream: context.stream }, repeatable(options));
+    await callWithRetry(context, AGGREGATES, 'discardSnapshots', { stream: context.stream }, idempotent(options));
   } catch (error) {
     if (!isUnknownMethod(toFlotillaError(error))) throw error;
     throw new FlotillaError('UPGRADE_NEEDED', 'the node cannot discard snapshots; upgrade to 0.3.0 or later');

@@ -18,7 +18,7 @@ export class StateCopy<State> {
 
   /** A shared instance whose public fields have changed since the copy was made. */
   get mutatedInstance(): object | undefined {
-    for (const [instance, look] of this.instances ?? []) if (lookOf(instance) !== look) return instance;
+    for (const [instance, look] of this.instances ?? []) if (fingerprintOf(instance) !== look) return instance;
     return undefined;
   }
 
@@ -36,7 +36,7 @@ export class StateCopy<State> {
     const copy = this.copies.get(value) ?? shallowCopyOf(value);
     if (copy === undefined) {
       this.instances ??= new Map();
-      if (this.instances.size < WATCHED_INSTANCES) this.instances.set(value, lookOf(value));
+      if (this.instances.size < WATCHED_INSTANCES) this.instances.set(value, fingerprintOf(value));
     } else if (copy !== value) this.copies.set(value, copy);
     return copy ?? value;
   }
@@ -59,7 +59,7 @@ export class StateCopy<State> {
 /** Limits the cost of a state that consists of many instances. */
 const WATCHED_INSTANCES = 4;
 
-function lookOf(instance: object): string {
+function fingerprintOf(instance: object): string {
   return inspect(instance, { depth: 3, getters: true, breakLength: Number.POSITIVE_INFINITY });
 }
 

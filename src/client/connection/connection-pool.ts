@@ -6,7 +6,7 @@ import { proto } from '../../wire/index.js';
 import { connected } from './connected.js';
 import { FirstContact } from './first-contact.js';
 import type { Hosts } from './hosts.js';
-import { keepLearning } from './member-discovery.js';
+import { refreshMembersDuring } from './member-discovery.js';
 import { Multiplexer } from './multiplexer.js';
 import { openDedicatedCall, type ProduceCall, type ProduceCallEvents } from './produce-call.js';
 import { ProduceMultiplexer } from './produce-multiplexer.js';
@@ -89,7 +89,7 @@ export class ConnectionPool {
     const stream = connection.duplex('multiplex');
     const multiplexer = new Multiplexer(address, stream);
     slot.multiplexer = multiplexer;
-    keepLearning(this.context, connection, stream);
+    refreshMembersDuring(this.context, connection, stream);
     // The timeout starts on the next event loop turn, because the application may spend this one issuing thousands of
     // calls.
     const ready = nextTurn().then(() => connected(connection, stream, connectTimeoutMs));

@@ -1,9 +1,9 @@
 import type { proto } from '../../wire/index.js';
-import type { ClientContext } from './attempts.js';
-import { LEARN_PERIOD_MS, tryToLearn } from './member-discovery.js';
+import { MEMBER_REFRESH_MS, tryRefreshMembers } from './member-discovery.js';
+import type { ClientContext } from './retry-state.js';
 
 /** Fetches the member list from the nodes that the client connects to, so that it can fail over to other members. */
-export class LearnedMembers {
+export class MemberDiscovery {
   private readonly context: ClientContext;
   private learnAgainMs = 0;
 
@@ -13,9 +13,9 @@ export class LearnedMembers {
 
   async connected(address: string): Promise<void> {
     if (performance.now() < this.learnAgainMs) return;
-    this.learnAgainMs = performance.now() + LEARN_PERIOD_MS;
+    this.learnAgainMs = performance.now() + MEMBER_REFRESH_MS;
     const connection = this.context.pool.connection(address, 'calls');
-    if (await tryToLearn(this.context, connection)) return;
+    if (await tryRefreshMembers(this.context, connection)) return;
     this.context.pool.dropIfBroken(connection);
     // Let the next call retry the discovery.
     this.learnAgainMs = 0;

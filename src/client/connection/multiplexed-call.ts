@@ -4,7 +4,7 @@ import type { proto } from '../../wire/index.js';
 /** A reader that is this many responses behind is probably stalled. */
 const BEHIND_RESPONSES = 4;
 
-export interface CallTerms {
+export interface MultiplexedCallOptions {
   readonly action: Extract<proto.CallCommand['action'], { $case: 'get' | 'read' }>;
   /** How many bytes of responses the node may send ahead of the reader. */
   readonly windowBytes: number;
@@ -22,7 +22,7 @@ export interface CallCarrier {
 export class MultiplexedCall {
   /** Zero until the call is sent, because the node requires ascending ids. */
   id = 0;
-  readonly terms: CallTerms;
+  readonly terms: MultiplexedCallOptions;
   /** Called once, when no more responses can arrive. */
   onEnd: (() => void) | undefined;
   private readonly carrier: CallCarrier;
@@ -32,7 +32,7 @@ export class MultiplexedCall {
   private failure: FlotillaError | undefined;
   private wake: (() => void) | undefined;
 
-  constructor(terms: CallTerms, carrier: CallCarrier) {
+  constructor(terms: MultiplexedCallOptions, carrier: CallCarrier) {
     this.terms = terms;
     this.carrier = carrier;
   }

@@ -2,7 +2,7 @@ import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
 import type { ClientDuplex } from '../../rpc/index.js';
 import { failureFromProto, type proto } from '../../wire/index.js';
 import { CallBacklog } from './call-backlog.js';
-import { type CallCarrier, type CallTerms, MultiplexedCall } from './multiplexed-call.js';
+import { type CallCarrier, MultiplexedCall, type MultiplexedCallOptions } from './multiplexed-call.js';
 
 type Stream = ClientDuplex<proto.MultiplexRequest, proto.MultiplexResponse>;
 
@@ -50,7 +50,7 @@ export class Multiplexer implements CallCarrier {
     }
   }
 
-  start(terms: CallTerms): MultiplexedCall {
+  start(terms: MultiplexedCallOptions): MultiplexedCall {
     const call = new MultiplexedCall(terms, this);
     if (!this.backlog.push(call))
       throw new FlotillaError('TOO_MANY_REQUESTS', 'too many reads are waiting; await some before starting more');

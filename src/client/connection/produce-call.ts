@@ -20,7 +20,7 @@ export interface ProduceCall {
 }
 
 /** How long a node has to end a closed call before it is cancelled. */
-const GOODBYE_MS = 1000;
+const CLOSE_GRACE_MS = 1000;
 
 /** Opens a Produce call on a dedicated connection. */
 export async function openDedicatedCall(
@@ -58,7 +58,7 @@ export async function openDedicatedCall(
       if (isOver) return;
       isOver = true;
       call.end();
-      const goodbye = setTimeout(() => call.cancel(), GOODBYE_MS);
+      const goodbye = setTimeout(() => call.cancel(), CLOSE_GRACE_MS);
       void call.ended.then(() => clearTimeout(goodbye));
       client.close();
     },

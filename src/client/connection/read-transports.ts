@@ -7,10 +7,10 @@ import {
   type RpcService,
 } from '../../rpc/index.js';
 import { decodeMessage, proto } from '../../wire/index.js';
-import type { ClientContext } from './attempts.js';
 import { connected } from './connected.js';
 import type { Lane } from './connection-pool.js';
-import { keepLearning } from './member-discovery.js';
+import { refreshMembersDuring } from './member-discovery.js';
+import type { ClientContext } from './retry-state.js';
 import { cancelOnAbort, linkSignals } from './signals.js';
 
 /** One attempt at a read, on one node. */
@@ -96,7 +96,7 @@ export function plainResponses<Service extends RpcService, Name extends MethodNa
   const connection = context.pool.connection(address, lane);
   const { signal, release } = linkSignals([context.closing, ...signals]);
   const call = connection.serverStreamOf(service, method, request, { signal });
-  keepLearning(context, connection, call);
+  refreshMembersDuring(context, connection, call);
   const responses = call[Symbol.asyncIterator]();
   let overdue: NodeJS.Timeout | undefined;
   let hasBegun = false;

@@ -20,12 +20,12 @@ export function signalOf(options: CallOptions, check = checkCallOptions): AbortS
 }
 
 /** Throws CANCELLED if the signal is already aborted. */
-export function requireUnstopped(signal: AbortSignal | undefined): void {
+export function throwIfAborted(signal: AbortSignal | undefined): void {
   if (signal?.aborted === true) throw new FlotillaError('CANCELLED', STOPPED);
 }
 
 /** Waits for the promise, but rejects with `code` if the signal is aborted first. */
-export async function unlessStopped<Answer>(
+export async function abortable<Answer>(
   answer: Promise<Answer>,
   signal: AbortSignal | undefined,
   code: 'CANCELLED' | 'OUTCOME_UNKNOWN',

@@ -2,8 +2,8 @@ import { inspect } from 'node:util';
 import { escapeControls, invalidArgument, LIMITS } from '../../base/index.js';
 import { proto } from '../../wire/index.js';
 import { checkText } from '../arguments.js';
-import { askInTurn, repeatable } from '../connection/ask-in-turn.js';
-import { type ClientContext, clientClosed } from '../connection/attempts.js';
+import { callWithRetry, idempotent } from '../connection/call-with-retry.js';
+import { type ClientContext, clientClosed } from '../connection/retry-state.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import { optionsCheck, withoutApplied } from '../option-check.js';
 import type { EventInput } from '../produce/event-input.js';
@@ -74,21 +74,21 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
     const { stream, incarnation } = this.context;
     const start = startOf(this.options.start, incarnation.first);
     const request = { stream, name: this.name, settings: settingsOf(this.options), start };
-    return infoOf(await askInTurn(this.context, GROUP, 'createGroup', request, repeatable(options)));
+    return infoOf(await callWithRetry(this.context, GROUP, 'createGroup', request, idempotent(options)));
   }
 
   /** Returns the consumer group's settings and progress. */
   async info(options: CallOptions = {}): Promise<GroupInfo> {
     const request = { stream: this.context.stream, name: this.name };
     const asking = { isRead: true, signal: signalOf(options) };
-    return infoOf(await askInTurn(this.context, GROUP, 'getGroup', request, asking));
+    return infoOf(await callWithRetry(this.context, GROUP, 'getGroup', request, asking));
   }
 
   /** Changes the given settings. Running jobs keep their events unless the filter or the order changes. */
   async set(changes: Omit<GroupOptions, 'start'>, options: CallOptions = {}): Promise<GroupInfo> {
     checkGroupChanges(changes, 'changes', this.context.stream);
     const request = { stream: this.context.stream, name: this.name, settings: settingsOf(changes) };
-    return infoOf(await askInTurn(this.context, GROUP, 'setGroup', request, repeatable(options)));
+    return infoOf(await callWithRetry(this.context, GROUP, 'setGroup', request, idempotent(options)));
   }
 
   /**
@@ -101,7 +101,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
     if (start === undefined) throw invalidArgument('start: is missing; use beginning, end, { after } or { since }');
     const { stream, incarnation } = this.context;
     const request = { stream, name: this.name, start: startOf(start, incarnation.first) };
-    return infoOf(await askInTurn(this.context, GROUP, 'resetGroup', request, repeatable(options)));
+    return infoOf(await callWithRetry(this.context, GROUP, 'resetGroup', request, idempotent(options)));
   }
 
   /**
@@ -122,14 +122,14 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
 
   private async changePause(method: 'pauseGroup' | 'resumeGroup', options: CallOptions): Promise<GroupInfo> {
     const request = { stream: this.context.stream, name: this.name };
-    const asking = { ...repeatable(options), feature: 'pausing consumer groups' };
-    return infoOf(await askInTurn(this.context, GROUP, method, request, asking));
+    const asking = { ...idempotent(options), feature: 'pausing consumer groups' };
+    return infoOf(await callWithRetry(this.context, GROUP, method, request, asking));
   }
 
   /** Deletes the consumer group. Its consumers fail with NOT_FOUND. */
   async delete(options: CallOptions = {}): Promise<void> {
     const request = { stream: this.context.stream, name: this.name };
-    await askInTurn(this.context, GROUP, 'deleteGroup', request, { signal: signalOf(options) });
+    await callWithRetry(this.context, GROUP, 'deleteGroup', request, { signal: signalOf(options) });
   }
 
   /** Lists parked events, earliest parked first. */

@@ -30,7 +30,7 @@ export function deliveryLoop<Out, In>(
   options: LoopOptions,
 ): AsyncGenerator<Delivery<Out, In>, void, undefined> {
   const stop = new AbortController();
-  const loop = handOut(run, options, stop);
+  const loop = yieldDeliveries(run, options, stop);
   const leave = loop.return.bind(loop);
   // A generator that is waiting for an event would handle `return` only after that event.
   return Object.assign(loop, {
@@ -41,7 +41,7 @@ export function deliveryLoop<Out, In>(
   });
 }
 
-async function* handOut<Out, In>(
+async function* yieldDeliveries<Out, In>(
   run: Run<Out, In>,
   { prefetch = 1, signal: ending, stopTimeoutMs }: LoopOptions,
   stop: AbortController,

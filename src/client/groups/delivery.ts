@@ -1,5 +1,5 @@
 import { toFlotillaError } from '../../base/index.js';
-import { type CallOptions, requireUnstopped, signalOf, unlessStopped } from '../connection/signals.js';
+import { abortable, type CallOptions, signalOf, throwIfAborted } from '../connection/signals.js';
 import { type OptionsCheck, optionsCheck } from '../option-check.js';
 import { type AppendOptions, checkAppendOptions } from '../produce/append-options.js';
 import type { EventInput } from '../produce/event-input.js';
@@ -24,13 +24,13 @@ export interface Delivered {
   readonly event: Event;
 }
 
-export type Refusal = { readonly afterMs?: number; readonly error?: string } | { readonly parkedFor: string };
+export type Nack = { readonly afterMs?: number; readonly error?: string } | { readonly parkedFor: string };
 
 /** The operations that settle or extend one delivery. */
-export interface Answers {
+export interface DeliveryActions {
   readonly signal: AbortSignal;
   acknowledge(): Promise<void>;
-  refuse(refusal: Refusal): Promise<void>;
+  refuse(refusal: Nack): Promise<void>;
   extend(): Promise<void>;
   respond(events: readonly EventInput[], options?: AppendOptions): Promise<Receipt>;
 }
@@ -44,13 +44,13 @@ export class Delivery<Out = Event, In = EventInput> {
   readonly attempt: number;
   /** True if a settlement was sent and has not been rejected. */
   isSettled = false;
-  private readonly answers: Answers;
+  private readonly answers: DeliveryActions;
   private readonly source: Event;
   private readonly form: EventForm<Out, In>;
   private decoded: Out | undefined;
 
   /** @internal */
-  constructor(answers: Answers, { attempt, event }: Delivered, form: EventForm<Out, In>) {
+  constructor(answers: DeliveryActions, { attempt, event }: Delivered, form: EventForm<Out, In>) {
     this.answers = answers;
     this.attempt = attempt;
     this.source = event;
@@ -97,8 +97,8 @@ export class Delivery<Out = Event, In = EventInput> {
   /** Restarts the acknowledgement timeout. */
   async extend(options: CallOptions = {}): Promise<void> {
     const signal = signalOf(options);
-    requireUnstopped(signal);
-    await unlessStopped(this.answers.extend(), signal, 'OUTCOME_UNKNOWN');
+    throwIfAborted(signal);
+    await abortable(this.answers.extend(), signal, 'OUTCOME_UNKNOWN');
   }
 
   /**
@@ -119,11 +119,11 @@ export class Delivery<Out = Event, In = EventInput> {
     check?: OptionsCheck,
   ): Promise<Result> {
     const signal = options === undefined ? undefined : signalOf(options, check);
-    requireUnstopped(signal);
-    if (this.isSettled) return await unlessStopped(answer(), signal, 'OUTCOME_UNKNOWN');
+    throwIfAborted(signal);
+    if (this.isSettled) return await abortable(answer(), signal, 'OUTCOME_UNKNOWN');
     this.isSettled = true;
     try {
-      return await unlessStopped(answer(), signal, 'OUTCOME_UNKNOWN');
+      return await abortable(answer(), signal, 'OUTCOME_UNKNOWN');
     } catch (error) {
       // After a definite rejection, the delivery is still unsettled.
       this.isSettled = toFlotillaError(error).uncertain;
@@ -133,7 +133,7 @@ export class Delivery<Out = Event, In = EventInput> {
 }
 
 /** A computed delay may be fractional, or negative if its target time has passed. */
-function retryOf({ afterMs }: RetryOptions): Refusal {
+function retryOf({ afterMs }: RetryOptions): Nack {
   if (afterMs === undefined) return {};
   const delayMs = Number.isFinite(afterMs) ? Math.max(0, afterMs) : afterMs;
   return { afterMs: Math.max(1, durationOf(delayMs, 'afterMs', Number.MAX_SAFE_INTEGER)) };

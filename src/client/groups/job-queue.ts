@@ -1,8 +1,8 @@
 import { BoundedQueue, FlotillaError, LIMITS } from '../../base/index.js';
+import { type ConsumerSession, leaseExpired } from './consumer-session.js';
 import type { Delivered } from './delivery.js';
 import type { GroupInfo } from './group-info.js';
 import { Job } from './job.js';
-import { leaseExpired, type Membership } from './membership.js';
 
 export interface JobQueueOptions {
   readonly concurrency: number;
@@ -22,7 +22,7 @@ const SLACK_MS = LIMITS.leaseGraceMs / 2;
 /** A worker's waiting and running jobs, across connections. A handler keeps its slot and namespace until it returns. */
 export class JobQueue {
   private readonly options: JobQueueOptions;
-  private membership: Membership | undefined;
+  private membership: ConsumerSession | undefined;
   private order: GroupInfo['order'] = 'namespace';
   /** Limited by the credit that the worker grants. */
   private readonly waiting = new BoundedQueue<Job>(Number.POSITIVE_INFINITY);
@@ -46,7 +46,7 @@ export class JobQueue {
     return this.running.size === 0;
   }
 
-  joined(membership: Membership, order: GroupInfo['order']): void {
+  joined(membership: ConsumerSession, order: GroupInfo['order']): void {
     this.membership = membership;
     this.order = order;
     this.busy.clear();
@@ -54,7 +54,7 @@ export class JobQueue {
     this.proceed();
   }
 
-  add(deliveries: readonly Delivered[], membership: Membership): void {
+  add(deliveries: readonly Delivered[], membership: ConsumerSession): void {
     const nowMs = performance.now();
     const confirmedMs = membership.wasBlocked ? Number.NEGATIVE_INFINITY : nowMs;
     const dueMs = nowMs + membership.ackTimeoutMs / 2;
@@ -129,7 +129,7 @@ export class JobQueue {
   }
 
   /** Renews the leases of waiting jobs, so that a handler has its whole timeout even if it blocks the process. */
-  private async renew(membership: Membership): Promise<void> {
+  private async renew(membership: ConsumerSession): Promise<void> {
     this.isRenewing = true;
     const jobs = this.waiting.drain();
     for (const job of jobs) this.waiting.push(job);

@@ -2,13 +2,13 @@ import { FlotillaError, toFlotillaError } from '../../base/index.js';
 import type { AppendOptions } from '../produce/append-options.js';
 import type { EventInput } from '../produce/event-input.js';
 import type { Receipt } from '../produce/receipt.js';
-import type { Answers, Delivered, Refusal } from './delivery.js';
-import { leaseExpired, type Membership } from './membership.js';
+import { type ConsumerSession, leaseExpired } from './consumer-session.js';
+import type { Delivered, DeliveryActions, Nack } from './delivery.js';
 
 /** A worker's record of one delivery, from its arrival until its handler returns. */
-export class Job implements Answers {
+export class Job implements DeliveryActions {
   readonly delivered: Delivered;
-  readonly membership: Membership;
+  readonly membership: ConsumerSession;
   /** When the lease was last known to be fresh. */
   confirmedMs: number;
   /** When a running job times out, or a waiting one is released. */
@@ -21,7 +21,7 @@ export class Job implements Answers {
   private acknowledged: Promise<unknown> | undefined = undefined;
   private controller: AbortController | undefined = undefined;
 
-  constructor(delivered: Delivered, membership: Membership, confirmedMs: number, dueMs: number) {
+  constructor(delivered: Delivered, membership: ConsumerSession, confirmedMs: number, dueMs: number) {
     this.delivered = delivered;
     this.membership = membership;
     this.confirmedMs = confirmedMs;
@@ -50,7 +50,7 @@ export class Job implements Answers {
   }
 
   /** Queues the automatic acknowledgement after a handler returns. It is batched with others. */
-  acknowledgeTogether(): ReturnType<Membership['answer']> {
+  acknowledgeTogether(): ReturnType<ConsumerSession['answer']> {
     this.answer = 'sent';
     return this.membership.answer('done', this.delivered.id);
   }
@@ -65,7 +65,7 @@ export class Job implements Answers {
     await (this.acknowledged ?? this.settle(send, true));
   }
 
-  async refuse(refusal: Refusal): Promise<void> {
+  async refuse(refusal: Nack): Promise<void> {
     await this.settle(() => this.membership.refuse(this.delivered.id, refusal), false);
   }
 

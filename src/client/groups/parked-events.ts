@@ -1,9 +1,9 @@
 import { FlotillaError, invalidArgument } from '../../base/index.js';
 import { eventFromProto, proto } from '../../wire/index.js';
-import { askInTurn } from '../connection/ask-in-turn.js';
-import type { ClientContext } from '../connection/attempts.js';
-import { type ResumableRead, readInTurn } from '../connection/read-in-turn.js';
+import { callWithRetry } from '../connection/call-with-retry.js';
 import { plainResponses, type ReadAttempt, type Responses } from '../connection/read-transports.js';
+import { type ResumableRead, resumableRead } from '../connection/resumable-read.js';
+import type { ClientContext } from '../connection/retry-state.js';
 import { optionsCheck } from '../option-check.js';
 import { countOf } from '../read/bounds.js';
 import { type Event, plainEvent } from '../read/event.js';
@@ -53,7 +53,7 @@ export async function* parkedEvents(
   group: string,
   options: ParkedOptions,
 ): AsyncGenerator<ParkedEvent, void, undefined> {
-  for await (const events of readInTurn(context, () => new ParkedRead(context.stream, group, options)))
+  for await (const events of resumableRead(context, () => new ParkedRead(context.stream, group, options)))
     for (const { event, attempts, reason, copyId, parkedMs } of events) {
       if (event === undefined) throw new FlotillaError('INTERNAL', 'the node responded without an event');
       const parkedAt = new Date(parkedMs);
@@ -73,7 +73,7 @@ export async function unpark(
     throw invalidArgument('glob: is empty; omit it to select all parked events');
   const { dryRun = false, signal } = options;
   const request = { stream: context.stream, group, ...selectionOf(options), dryRun };
-  return (await askInTurn(context, GROUP, method, request, { isRead: dryRun, signal })).count;
+  return (await callWithRetry(context, GROUP, method, request, { isRead: dryRun, signal })).count;
 }
 
 /** Lists parked events. After a failover, it resumes after the last event received. */

@@ -1,15 +1,15 @@
 import { inspect } from 'node:util';
 import { LIMITS } from '../../base/index.js';
 import { shorten } from '../../event/index.js';
-import { Attempts, type ClientContext } from '../connection/attempts.js';
+import { type ClientContext, RetryState } from '../connection/retry-state.js';
 import { onAbort, pause } from '../connection/signals.js';
 import { traceDelivery } from '../tracing/process-span.js';
 import { registeredTelemetry } from '../tracing/telemetry.js';
 import type { EventForm } from '../typed/event-form.js';
+import { ConsumerSession, connectionLost, type Failures, leaseExpired } from './consumer-session.js';
 import { Delivery } from './delivery.js';
 import type { Job } from './job.js';
 import { JobQueue } from './job-queue.js';
-import { connectionLost, type Failures, leaseExpired, Membership } from './membership.js';
 
 export interface WorkerOptions<Out, In> {
   readonly handler: (delivery: Delivery<Out, In>) => unknown;
@@ -43,9 +43,9 @@ export class Worker<Out, In> {
   private readonly stopping = new AbortController();
   /** Aborted when a stopping worker's handlers have finished or the stop timeout has expired. */
   private readonly drained = new AbortController();
-  private membership: Membership | undefined;
+  private membership: ConsumerSession | undefined;
   /** The last session that a leader confirmed. */
-  private joined: Membership | undefined;
+  private joined: ConsumerSession | undefined;
   private acknowledging: Acknowledgements<Out, In> | undefined;
   private failure: { readonly error: unknown } | undefined;
 
@@ -105,13 +105,13 @@ export class Worker<Out, In> {
   private async follow(): Promise<void> {
     const { context, name: group } = this.group;
     const { signal } = this.stopping;
-    const attempts = new Attempts(context, { isRead: true, signal });
+    const attempts = new RetryState(context, { isRead: true, signal });
     /** Nodes that did not respond. If the leader is one of them, another node relays the session. */
     const silent = new Set<string>();
     let isRelayed = false;
     let incarnation = '';
     while (!signal.aborted) {
-      const membership = new Membership(context, attempts.address);
+      const membership = new ConsumerSession(context, attempts.address);
       this.membership = membership;
       const join = { group, leaderOnly: context.followLeader && !isRelayed, incarnation };
       const failure = await membership.follow(join, attempts.overdueMs(), {

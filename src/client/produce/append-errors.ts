@@ -3,7 +3,7 @@ import type { Batch } from './batch.js';
 
 export const STOPPED = 'the call was aborted by its signal';
 
-export function stoppedUnsent(): FlotillaError {
+export function abortedBeforeSend(): FlotillaError {
   return new FlotillaError('CANCELLED', `not appended: ${STOPPED}`);
 }
 

@@ -2,26 +2,26 @@ import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
 import type { ConditionTerms, NewEvent } from '../../event/index.js';
 import type { proto } from '../../wire/index.js';
 import { applyOnUnknown } from '../compat/unknown-outcome.js';
-import { type ClientContext, clientClosed } from '../connection/attempts.js';
-import { AnswerWatch } from './answer-watch.js';
-import { STOPPED, stoppedUnsent, tooLateToSend, unknownOutcome } from './append-errors.js';
+import { type ClientContext, clientClosed } from '../connection/retry-state.js';
+import { abortedBeforeSend, STOPPED, tooLateToSend, unknownOutcome } from './append-errors.js';
 import { type Batch, PendingCall } from './batch.js';
 import { CompressionGate } from './compression-gate.js';
-import { LeaderNews } from './leader-news.js';
-import { LinkKeeper } from './link-keeper.js';
-import type { Numbering } from './numbering.js';
+import { CongestionWindow } from './congestion-window.js';
+import { LeaderHints } from './leader-hints.js';
 import { type Deferred, deferred, PendingBatches } from './pending-batches.js';
 import { type ProduceLink, type ProduceLinkEvents, RpcProduceLink } from './produce-link.js';
+import { ProducerConnection } from './producer-connection.js';
 import type { Receipt } from './receipt.js';
 import {
-  isOfAnotherIncarnation,
-  isRefusal,
-  LEADS_NO_MORE,
-  NOT_THERE,
-  OUT_OF_TURN,
+  isIncarnationMismatch,
+  isPermanentRejection,
+  LEADERSHIP_LOST,
+  NEVER_APPENDED,
+  OUT_OF_ORDER,
   UNKNOWN_PRODUCER,
-} from './refusals.js';
-import { SendPace } from './send-pace.js';
+} from './rejections.js';
+import { ResponseTimer } from './response-timer.js';
+import type { Sequencer } from './sequencer.js';
 import { SignalledCalls } from './signalled-calls.js';
 
 /**
@@ -34,13 +34,13 @@ import { SignalledCalls } from './signalled-calls.js';
  */
 export class BatchSender implements ProduceLinkEvents {
   readonly pending: PendingBatches;
-  readonly numbering: Numbering;
+  readonly numbering: Sequencer;
   private readonly context: ClientContext;
-  private readonly keeper: LinkKeeper;
-  private readonly answers: AnswerWatch;
-  private readonly news = new LeaderNews();
+  private readonly keeper: ProducerConnection;
+  private readonly answers: ResponseTimer;
+  private readonly news = new LeaderHints();
   private readonly signalled = new SignalledCalls((calls) => this.stopped(calls));
-  private readonly pace: SendPace;
+  private readonly pace: CongestionWindow;
   private readonly compression: CompressionGate | undefined;
   /** Set when batches lose their sequence numbers. To preserve order, sending pauses until none are in flight. */
   private awaitsAnswers = false;
@@ -52,14 +52,14 @@ export class BatchSender implements ProduceLinkEvents {
   /** Created by `close`, and resolved once every call has settled. */
   private closing: Deferred<void> | undefined;
 
-  constructor(context: ClientContext, callsPerBatch: number, numberingOf: (pending: PendingBatches) => Numbering) {
+  constructor(context: ClientContext, callsPerBatch: number, numberingOf: (pending: PendingBatches) => Sequencer) {
     this.context = context;
     this.pending = new PendingBatches({ callsPerBatch, onEmpty: () => this.emptied() });
     this.numbering = numberingOf(this.pending);
     const widest = this.numbering.isOrdered ? LIMITS.clientBatchesInFlight : LIMITS.clientIndependentInFlight;
-    this.pace = new SendPace(widest, context.timeoutMs);
+    this.pace = new CongestionWindow(widest, context.timeoutMs);
     this.compression = context.compression ? new CompressionGate(context, () => this.schedule()) : undefined;
-    this.keeper = new LinkKeeper({
+    this.keeper = new ProducerConnection({
       openLink: (address, timeoutMs) => RpcProduceLink.open(address, timeoutMs, context, this),
       onReady: () => this.schedule(),
       onFailedAttempt: (error) => this.connectingFailed(error),
@@ -67,7 +67,7 @@ export class BatchSender implements ProduceLinkEvents {
       firstContact: context.pool.firstContact,
       ...context,
     });
-    this.answers = new AnswerWatch(
+    this.answers = new ResponseTimer(
       () => this.pace.overdueMs(this.keeper.overdueMs, performance.now()),
       () => this.overdue(),
     );
@@ -85,7 +85,7 @@ export class BatchSender implements ProduceLinkEvents {
   ): Promise<Receipt> {
     if (this.context.closing.aborted) throw clientClosed();
     if (this.closing !== undefined) throw new FlotillaError('CANCELLED', 'the producer is closed');
-    if (signal?.aborted === true) throw stoppedUnsent();
+    if (signal?.aborted === true) throw abortedBeforeSend();
     const { timeoutMs } = this.context;
     const call = new PendingCall(events, bytes, performance.now() + timeoutMs, conditions);
     this.pending.add(call);
@@ -123,11 +123,11 @@ export class BatchSender implements ProduceLinkEvents {
 
   onFailure(link: ProduceLink, requestId: number, error: FlotillaError): void {
     if (error.uncertain && this.goesToSuccessor(link)) return;
-    if (LEADS_NO_MORE.has(error.code) && this.leavesLateLeader(link)) return;
+    if (LEADERSHIP_LOST.has(error.code) && this.leavesLateLeader(link)) return;
     const batch = this.answered(requestId);
     if (batch === undefined) return;
     this.pace.refused(error, performance.now());
-    const isOutOfTurn = OUT_OF_TURN.has(error.code) && this.numbering.hasEarlier(batch);
+    const isOutOfTurn = OUT_OF_ORDER.has(error.code) && this.numbering.hasEarlier(batch);
     if (batch.number !== undefined && (error.uncertain || error.retryable || isOutOfTurn)) {
       this.lastError = error;
       if (error.uncertain) this.markUncertain(batch, error);
@@ -156,7 +156,7 @@ export class BatchSender implements ProduceLinkEvents {
     this.answers.end();
     this.lastError = error;
     const lost = this.pending.takeInFlight();
-    if (isRefusal(error)) this.refusedStream(lost, error);
+    if (isPermanentRejection(error)) this.refusedStream(lost, error);
     else this.lostAnswers(lost, error);
     this.keeper.lost(link, error, answers);
   }
@@ -252,7 +252,7 @@ export class BatchSender implements ProduceLinkEvents {
     // An error returned by one node is more informative than another node being unreachable.
     if (error.code === 'UNREACHABLE') this.lastError ??= error;
     else this.lastError = error;
-    if (isRefusal(error)) this.refusedStream([], error);
+    if (isPermanentRejection(error)) this.refusedStream([], error);
   }
 
   /** Handles batches whose responses were lost and that will be resent. */
@@ -285,13 +285,13 @@ export class BatchSender implements ProduceLinkEvents {
 
   /** Handles a batch rejected for its content or its sequence number. Returns true if the batch will be resent. */
   private refused(batch: Batch, error: FlotillaError): boolean {
-    if (isOfAnotherIncarnation(error) && !this.numbering.isNamed) {
+    if (isIncarnationMismatch(error) && !this.numbering.isNamed) {
       // All pending calls were meant for the old incarnation. Calls made after this error go to the new one.
       this.rejectAll(error);
-      this.numbering.beginAnew();
+      this.numbering.resetIdentity();
       return false;
     }
-    if (batch.maybeProposed && !NOT_THERE.has(error.code)) {
+    if (batch.maybeProposed && !NEVER_APPENDED.has(error.code)) {
       // With any other code, a rejected retry does not prove that the first attempt failed.
       this.pending.reject(batch, this.unknown(batch, `the retry was rejected: ${error.message}`, error));
       this.givenUp([batch]);
@@ -322,7 +322,7 @@ export class BatchSender implements ProduceLinkEvents {
     const errorFor = (batch: Batch | undefined): FlotillaError =>
       batch !== undefined && (batch.maybeProposed || batch.requestId !== 0)
         ? this.unknown(batch, STOPPED, this.lastError)
-        : stoppedUnsent();
+        : abortedBeforeSend();
     for (const call of calls) this.pending.giveUp(call, errorFor);
     this.hasGivenUp = true;
     this.schedule();

@@ -1,18 +1,18 @@
 import { counter, FlotillaError, LIMITS } from '../../base/index.js';
 import { type ConditionTerms, isCompressed, type NewEvent, parseEventId, plainLengthOf } from '../../event/index.js';
 import { compressBody, type PackedBody, packBody, type proto } from '../../wire/index.js';
-import { JointConditions } from './joint-conditions.js';
+import { MergedConditions } from './merged-conditions.js';
 import type { BatchNumber } from './producer-identity.js';
 import { Receipt } from './receipt.js';
 
 /** A placeholder until the promise executor runs. Shared to avoid an allocation per call. */
-const NOT_YET = (): void => undefined;
+const NOOP = (): void => undefined;
 
 /**
  * The number of parts that a batch is split into after CONDITION_FAILED. Each of 256 calls gets its result within three
  * more attempts.
  */
-const BROKEN_PARTS = 8;
+const CONDITION_SPLIT_PARTS = 8;
 
 /** A pending `produce` or `append` call. Its events are appended atomically. */
 export class PendingCall {
@@ -25,8 +25,8 @@ export class PendingCall {
   settled = false;
   /** Undefined until the call is assigned to a batch. */
   batch: Batch | undefined;
-  private resolvePromise: (receipt: Receipt) => void = NOT_YET;
-  private rejectPromise: (error: FlotillaError) => void = NOT_YET;
+  private resolvePromise: (receipt: Receipt) => void = NOOP;
+  private rejectPromise: (error: FlotillaError) => void = NOOP;
 
   constructor(
     events: readonly NewEvent[],
@@ -91,7 +91,7 @@ export class Batch {
   get conditions(): readonly ConditionTerms[] {
     const own = this.calls[0]?.conditions ?? [];
     if (own.length === 0 || this.calls.length === 1) return own;
-    return JointConditions.of(this.calls);
+    return MergedConditions.of(this.calls);
   }
 
   get lone(): boolean {
@@ -155,7 +155,7 @@ export class Batch {
     const isBroken = code === 'CONDITION_FAILED';
     const named = isBroken ? undefined : /\bevents\[(\d+)\]/.exec(message)?.[1];
     const blamed = named === undefined ? -1 : this.callOf(Number(named));
-    const ends = blamed === -1 ? cutsOf(this.calls.length, isBroken ? BROKEN_PARTS : 2) : [blamed, blamed + 1];
+    const ends = blamed === -1 ? cutsOf(this.calls.length, isBroken ? CONDITION_SPLIT_PARTS : 2) : [blamed, blamed + 1];
     return [0, ...ends]
       .map((begin, part) => this.calls.slice(begin, ends[part]))
       .filter(({ length }) => length > 0)

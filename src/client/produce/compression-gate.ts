@@ -1,6 +1,6 @@
 import { LIMITS } from '../../base/index.js';
 import { proto } from '../../wire/index.js';
-import type { ClientContext } from '../connection/attempts.js';
+import type { ClientContext } from '../connection/retry-state.js';
 
 /** The first cluster version that stores compressed batches. */
 const REQUIRED_VERSION = 4;

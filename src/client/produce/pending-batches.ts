@@ -1,6 +1,6 @@
 import { BoundedQueue, FlotillaError, LIMITS } from '../../base/index.js';
 import { Batch, type PendingCall } from './batch.js';
-import { JointConditions } from './joint-conditions.js';
+import { MergedConditions } from './merged-conditions.js';
 
 /** Builds the error for an abandoned call. `batch` is undefined if the call was never sent. */
 export type ErrorFor = (batch: Batch | undefined) => FlotillaError;
@@ -218,7 +218,7 @@ export class PendingBatches {
   /** Builds a batch from the queued calls, up to the size limit. A larger call gets a separate batch. */
   private closeBatch(): Batch | undefined {
     const calls: PendingCall[] = [];
-    const conditions = new JointConditions();
+    const conditions = new MergedConditions();
     let bytes = 0;
     let events = 0;
     for (let call = this.waiting.peek(); call !== undefined; call = this.waiting.peek()) {

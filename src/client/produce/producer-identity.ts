@@ -1,8 +1,8 @@
 import { LIMITS } from '../../base/index.js';
 import { checkProducerName } from '../../event/index.js';
 import { proto } from '../../wire/index.js';
-import { askInTurn } from '../connection/ask-in-turn.js';
-import type { ClientContext } from '../connection/attempts.js';
+import { callWithRetry } from '../connection/call-with-retry.js';
+import type { ClientContext } from '../connection/retry-state.js';
 
 /** A batch's producer identity and sequence number. */
 export interface BatchNumber {
@@ -43,7 +43,7 @@ export class ProducerIdentity {
   static async open(context: ClientContext, name: string, signal: AbortSignal | undefined): Promise<ProducerIdentity> {
     if (name !== '') checkProducerName(name, 'name');
     const request = { stream: context.stream, name };
-    const opened = await askInTurn(context, proto.EventServiceDefinition, 'openProducer', request, {
+    const opened = await callWithRetry(context, proto.EventServiceDefinition, 'openProducer', request, {
       signal,
       attemptMs: LIMITS.clientOpenAttemptMs,
       // Opening is idempotent, so retry after an unknown outcome. Also retry UPGRADE_NEEDED briefly, because a newly

@@ -2,8 +2,8 @@ import { LIMITS } from '../../base/index.js';
 import { type NewEvent, parseEventId } from '../../event/index.js';
 import { checkOptions, checkText } from '../arguments.js';
 import { checkMaxEventBytes } from '../compat/deprecated-options.js';
-import type { ClientContext } from '../connection/attempts.js';
-import { type CallOptions, signalOf, unlessStopped } from '../connection/signals.js';
+import type { ClientContext } from '../connection/retry-state.js';
+import { abortable, type CallOptions, signalOf } from '../connection/signals.js';
 import type { Event } from '../read/event.js';
 import { traceSend } from '../tracing/send-span.js';
 import { registeredTelemetry } from '../tracing/telemetry.js';
@@ -11,10 +11,10 @@ import { UnresolvedSends } from '../tracing/unresolved-sends.js';
 import { type AppendOptions, conditionsOf } from './append-options.js';
 import { BatchSender } from './batch-sender.js';
 import { checkCallSize, type EventInput, toNewEvent, toNewEvents } from './event-input.js';
-import { IndependentNumbering } from './independent-numbering.js';
-import { OrderedNumbering } from './numbering.js';
+import { IndependentSequencer } from './independent-sequencer.js';
 import type { ProducerIdentity } from './producer-identity.js';
 import type { Receipt } from './receipt.js';
+import { OrderedSequencer } from './sequencer.js';
 
 /**
  * An idempotent producer: retries create no duplicates, even across lost connections, leader changes and cluster
@@ -39,7 +39,7 @@ export class Producer implements AsyncDisposable {
     this.onClosed = onClosed;
     this.unresolved = identity.isOpened ? new UnresolvedSends() : undefined;
     const callsPerBatch = identity.isOpened ? 1 : LIMITS.eventsPerBatch;
-    this.sender = new BatchSender(context, callsPerBatch, (pending) => new OrderedNumbering(identity, pending));
+    this.sender = new BatchSender(context, callsPerBatch, (pending) => new OrderedSequencer(identity, pending));
   }
 
   /** The sequence number of a named producer's last confirmed batch, or 0 before the first. Each call is one batch. */
@@ -104,7 +104,7 @@ export class Producer implements AsyncDisposable {
   drained(options: CallOptions = {}): Promise<void> | undefined {
     const signal = signalOf(options);
     const drained = this.senders.find(({ pending }) => !pending.writable)?.pending.drained();
-    return drained === undefined ? undefined : unlessStopped(drained, signal, 'CANCELLED');
+    return drained === undefined ? undefined : abortable(drained, signal, 'CANCELLED');
   }
 
   /** Stops accepting calls, waits for pending ones and disconnects. The stream keeps the producer's state. */
@@ -138,7 +138,7 @@ export class Producer implements AsyncDisposable {
   }
 
   private conditionalSender(): BatchSender {
-    this.conditional ??= new BatchSender(this.context, LIMITS.eventsPerBatch, () => new IndependentNumbering());
+    this.conditional ??= new BatchSender(this.context, LIMITS.eventsPerBatch, () => new IndependentSequencer());
     return this.conditional;
   }
 }

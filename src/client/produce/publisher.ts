@@ -2,9 +2,9 @@ import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
 import type { NewEvent } from '../../event/index.js';
 import { RpcClient } from '../../rpc/index.js';
 import { packBody, proto } from '../../wire/index.js';
-import { requireAnswer } from '../connection/ask-in-turn.js';
-import { Attempts, type ClientContext } from '../connection/attempts.js';
+import { probeNode } from '../connection/call-with-retry.js';
 import { KEEPALIVE } from '../connection/connection-pool.js';
+import { type ClientContext, RetryState } from '../connection/retry-state.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import { traceSend } from '../tracing/send-span.js';
 import { checkCallSize, type EventInput, toNewEvents } from './event-input.js';
@@ -58,14 +58,15 @@ export class Publisher {
 
   /** Retries only if the attempt definitely had no effect, so that no listener receives an event twice. */
   private async send(request: proto.PublishRequest, signal: AbortSignal | undefined): Promise<number> {
-    const attempts = new Attempts(this.context, { signal });
+    const attempts = new RetryState(this.context, { signal });
     for (;;) {
       try {
         // A publish to an unresponsive host would have an unknown outcome and could not be retried, so probe the host
         // first.
-        if (!this.context.cluster.isMet) await requireAnswer(this.context, attempts, { signal });
+        if (!this.context.cluster.isMet) await probeNode(this.context, attempts, { signal });
         // A short timeout helps only if the next call can go to another node.
-        const timeoutMs = this.context.hosts.all.length > 1 ? attempts.changeMs(PATIENCE) : this.context.timeoutMs;
+        const timeoutMs =
+          this.context.hosts.all.length > 1 ? attempts.changeMs(TIMEOUT_FACTOR) : this.context.timeoutMs;
         const call = { timeoutMs, signal };
         const { nodes } = await this.clientTo(attempts.address).unary('publish', request, call);
         attempts.contact();
@@ -94,4 +95,4 @@ function withoutDurable(input: EventInput): EventInput {
  * The publish timeout as a multiple of the usual one, because the leader waits for unresponsive nodes. See
  * `LIMITS.hearingMs`.
  */
-const PATIENCE = 3;
+const TIMEOUT_FACTOR = 3;

@@ -1,5 +1,5 @@
 import { FlotillaError, invalidArgument } from '../../base/index.js';
-import { CallbackFailure } from '../connection/read-in-turn.js';
+import { CallbackFailure } from '../connection/resumable-read.js';
 import type { Start } from './feed.js';
 import type { Lease } from './lease.js';
 import type { CheckpointStore } from './projection-options.js';

@@ -1,8 +1,8 @@
 import { actorId, counter, FlotillaError, LIMITS } from '../../base/index.js';
 import { formatEventId } from '../../event/index.js';
 import type { proto } from '../../wire/index.js';
-import type { ClientContext } from '../connection/attempts.js';
-import { readInTurn } from '../connection/read-in-turn.js';
+import { resumableRead } from '../connection/resumable-read.js';
+import type { ClientContext } from '../connection/retry-state.js';
 import type { Event } from '../read/event.js';
 import { EventRead } from '../read/event-read.js';
 import { counterOf, type Status } from './projection-info.js';
@@ -112,7 +112,7 @@ export class Feed {
 
   private async read(context: ClientContext, tail: PositionedTail): Promise<void> {
     try {
-      for await (const events of readInTurn(context, () => tail)) {
+      for await (const events of resumableRead(context, () => tail)) {
         for (const event of events) {
           this.bytes += event.data.byteLength;
           this.events.push(event);

@@ -2,10 +2,10 @@ import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import { FlotillaError, LIMITS, messageOf, oneLine } from '../../base/index.js';
 import type { proto } from '../../wire/index.js';
-import { askInTurn } from '../connection/ask-in-turn.js';
-import { type ClientContext, clientClosed } from '../connection/attempts.js';
-import { CallbackFailure } from '../connection/read-in-turn.js';
-import { onAbort, pause, unlessStopped } from '../connection/signals.js';
+import { callWithRetry } from '../connection/call-with-retry.js';
+import { CallbackFailure } from '../connection/resumable-read.js';
+import { type ClientContext, clientClosed } from '../connection/retry-state.js';
+import { abortable, onAbort, pause } from '../connection/signals.js';
 import { traceBatch } from '../tracing/process-span.js';
 import type { EventForm } from '../typed/event-form.js';
 import { type Checkpoints, callApplication, FlotillaCheckpoints, StoreCheckpoints } from './checkpoints.js';
@@ -66,7 +66,7 @@ export class Instance<Out, Transaction> {
       timer = setTimeout(() => abandon.abort(), LIMITS.projectionStopMs);
     });
     const unlink = onAbort([signal, context.closing], () => stop.abort());
-    const done = unlessStopped(this.loop(), abandon.signal, 'CANCELLED');
+    const done = abortable(this.loop(), abandon.signal, 'CANCELLED');
     const running = RUNNING.get(context) ?? new Map();
     RUNNING.set(context, running.set(stop, done));
     try {
@@ -122,7 +122,7 @@ export class Instance<Out, Transaction> {
     const request = { stream: context.stream, name, filter, create: !hasJoined, instance, leaseMs };
     // Repeating the call only starts another epoch, so it is retried like a read.
     const asking = { isRead: true, feature: hasJoined ? undefined : FEATURE, signal: this.abandon.signal };
-    const status = statusOf(await askInTurn(context, PROJECTION, 'acquireProjection', request, asking));
+    const status = statusOf(await callWithRetry(context, PROJECTION, 'acquireProjection', request, asking));
     this.hasJoined = true;
     return status.instance === instance ? new Lease(context, status, leaseMs) : undefined;
   }

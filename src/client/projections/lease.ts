@@ -1,7 +1,7 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import type { proto } from '../../wire/index.js';
-import { askInTurn } from '../connection/ask-in-turn.js';
-import type { ClientContext } from '../connection/attempts.js';
+import { callWithRetry } from '../connection/call-with-retry.js';
+import type { ClientContext } from '../connection/retry-state.js';
 import { pause } from '../connection/signals.js';
 import { PROJECTION, type Status, statusOf } from './projection-info.js';
 
@@ -107,7 +107,7 @@ export class Lease {
     try {
       // The call is idempotent, so it is retried like a read.
       const asking = { isRead: true, signal: this.closed.signal };
-      const status = statusOf(await askInTurn(context, PROJECTION, 'updateProjection', request, asking));
+      const status = statusOf(await callWithRetry(context, PROJECTION, 'updateProjection', request, asking));
       const isRefused = commit !== undefined && status.checkpoint !== commit.checkpoint;
       if (status.epoch !== epoch || status.instance !== instance || isRefused)
         throw new Superseded(`this instance of projection "${name}" is no longer active`);

@@ -1,9 +1,9 @@
 import { FlotillaError } from '../../base/index.js';
 import { parseEventId } from '../../event/index.js';
 import { proto } from '../../wire/index.js';
-import { askInTurn } from '../connection/ask-in-turn.js';
-import type { ClientContext } from '../connection/attempts.js';
-import { readInTurn } from '../connection/read-in-turn.js';
+import { callWithRetry } from '../connection/call-with-retry.js';
+import { resumableRead } from '../connection/resumable-read.js';
+import type { ClientContext } from '../connection/retry-state.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import type { Event } from '../read/event.js';
 import { EventRead } from '../read/event-read.js';
@@ -45,7 +45,7 @@ export async function getStatus(
 ): Promise<Status> {
   const asking = { isRead: true, feature: waitFor === '' ? FEATURE : undefined, signal };
   return statusOf(
-    await askInTurn(context, PROJECTION, 'getProjection', { stream: context.stream, name, waitFor }, asking),
+    await callWithRetry(context, PROJECTION, 'getProjection', { stream: context.stream, name, waitFor }, asking),
   );
 }
 
@@ -57,7 +57,7 @@ export async function unhandledEvent(
 ): Promise<Event | undefined> {
   const startAfter = status.checkpoint || undefined;
   const read = new EventRead(context, { startAfter, limit: 1, consistency: 'confirmed', ...status.filter, ...range });
-  for await (const [event] of readInTurn(context, () => read)) return event;
+  for await (const [event] of resumableRead(context, () => read)) return event;
   return undefined;
 }
 
@@ -77,7 +77,13 @@ export async function infoOf(context: ClientContext, status: Status, signal?: Ab
 export async function projectionsOf(context: ClientContext, options: CallOptions): Promise<ProjectionInfo[]> {
   const signal = signalOf(options);
   const asking = { isRead: true, feature: FEATURE, signal };
-  const { projections } = await askInTurn(context, PROJECTION, 'listProjections', { stream: context.stream }, asking);
+  const { projections } = await callWithRetry(
+    context,
+    PROJECTION,
+    'listProjections',
+    { stream: context.stream },
+    asking,
+  );
   const infos: ProjectionInfo[] = [];
   for (const projection of projections) infos.push(await infoOf(context, statusOf({ projection }), signal));
   return infos;

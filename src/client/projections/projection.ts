@@ -1,8 +1,8 @@
 import { invalidArgument } from '../../base/index.js';
 import { checkProjectionName, formatEventId, parseEventId } from '../../event/index.js';
 import { checkText, wordOf } from '../arguments.js';
-import { askInTurn } from '../connection/ask-in-turn.js';
-import type { ClientContext } from '../connection/attempts.js';
+import { callWithRetry } from '../connection/call-with-retry.js';
+import type { ClientContext } from '../connection/retry-state.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import type { Event } from '../read/event.js';
 import { FILTER_KINDS, filterOf } from '../read/filter-options.js';
@@ -99,13 +99,13 @@ export class Projection<Out = Event> {
   async delete(options: CallOptions = {}): Promise<void> {
     const { context, name } = this.definition;
     const asking = { feature: FEATURE, signal: signalOf(options) };
-    await askInTurn(context, PROJECTION, 'deleteProjection', { stream: context.stream, name }, asking);
+    await callWithRetry(context, PROJECTION, 'deleteProjection', { stream: context.stream, name }, asking);
   }
 
   private async reset(startAfter: string, allowPartial: boolean, signal: AbortSignal | undefined): Promise<void> {
     const { context, name, filter } = this.definition;
     const request = { stream: context.stream, name, filter, startAfter, allowPartial };
-    await askInTurn(context, PROJECTION, 'resetProjection', request, { feature: FEATURE, signal });
+    await callWithRetry(context, PROJECTION, 'resetProjection', request, { feature: FEATURE, signal });
   }
 }
 

@@ -1,5 +1,5 @@
 import { FlotillaError } from '../../base/index.js';
-import { BackOff, type ClientContext } from '../connection/attempts.js';
+import { BackOff, type ClientContext } from '../connection/retry-state.js';
 import { pause } from '../connection/signals.js';
 import { counterOf, getStatus, type Status, unhandledEvent } from './projection-info.js';
 import type { ProjectionWaitOptions } from './projection-options.js';

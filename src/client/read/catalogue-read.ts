@@ -1,14 +1,14 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import { type CatalogueCopy, proto } from '../../wire/index.js';
-import type { ClientContext } from '../connection/attempts.js';
-import { type ResumableRead, readInTurn } from '../connection/read-in-turn.js';
 import { plainResponses, type ReadAttempt, type Responses } from '../connection/read-transports.js';
+import { type ResumableRead, resumableRead } from '../connection/resumable-read.js';
+import type { ClientContext } from '../connection/retry-state.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 
 export type { CatalogueCopy };
 
 export async function readCatalogue(context: ClientContext, options: CallOptions): Promise<CatalogueCopy> {
-  for await (const copy of readInTurn(context, () => new CatalogueRead(signalOf(options)))) return copy;
+  for await (const copy of resumableRead(context, () => new CatalogueRead(signalOf(options)))) return copy;
   throw new FlotillaError('INTERNAL', 'the catalogue transfer ended before its last chunk');
 }
 

@@ -1,9 +1,9 @@
 import { FlotillaError } from '../../base/index.js';
 import { parseEventId } from '../../event/index.js';
 import { eventFromProto, nonDurableFromProto, type proto } from '../../wire/index.js';
-import type { ClientContext, Leniency } from '../connection/attempts.js';
-import { CallbackFailure, type ResumableRead } from '../connection/read-in-turn.js';
 import { eventResponses, type ReadAttempt, type Responses } from '../connection/read-transports.js';
+import { CallbackFailure, type ResumableRead } from '../connection/resumable-read.js';
+import type { ClientContext, RetryOverride } from '../connection/retry-state.js';
 import { type Event, eventsOfBatches, eventsOfPacks, nonDurableEvent, plainEvent } from './event.js';
 import { type ReadOptions, requestOf } from './read-options.js';
 
@@ -161,7 +161,7 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
     }
   }
 
-  afterFailure({ code }: FlotillaError): Leniency | 'at once' {
+  afterFailure({ code }: FlotillaError): RetryOverride | 'at once' {
     if (code === 'POSITION_REMOVED' && this.asked.backwards && this.hasStarted) {
       // A backward read skips nothing here: either its lower bound was deleted, or all of its remaining events were.
       if (this.floor > 0 && !this.isFloorRemoved) this.isFloorRemoved = true;

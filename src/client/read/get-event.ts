@@ -3,8 +3,8 @@ import { formatEventId, parseEventId } from '../../event/index.js';
 import { isUnknownMethod } from '../../rpc/index.js';
 import { decodeMessage, eventFromProto, proto } from '../../wire/index.js';
 import { checkText } from '../arguments.js';
-import { askOnce } from '../connection/ask-in-turn.js';
-import { Attempts, type ClientContext } from '../connection/attempts.js';
+import { callNode } from '../connection/call-with-retry.js';
+import { type ClientContext, RetryState } from '../connection/retry-state.js';
 import { type CallOptions, cancelOnAbort, signalOf } from '../connection/signals.js';
 import { type Event, plainEvent } from './event.js';
 
@@ -14,7 +14,7 @@ export async function getEvent(context: ClientContext, id: string, options: Call
   const { stream, incarnation } = context;
   const request = { stream, id: formatEventId(parseEventId(id, 'id')), incarnation: incarnation.first };
   const signal = signalOf(options);
-  const attempts = new Attempts(context, { isRead: true, signal });
+  const attempts = new RetryState(context, { isRead: true, signal });
   for (;;) {
     try {
       const event = await getFrom(context, attempts, request, signal);
@@ -30,7 +30,7 @@ export async function getEvent(context: ClientContext, id: string, options: Call
 
 async function getFrom(
   context: ClientContext,
-  attempts: Attempts,
+  attempts: RetryState,
   request: proto.GetRequest,
   signal: AbortSignal | undefined,
 ): Promise<proto.Event | undefined> {
@@ -48,5 +48,5 @@ async function getFrom(
       if (!isUnknownMethod(toFlotillaError(error))) throw error;
     }
   }
-  return (await askOnce(context, address, proto.EventServiceDefinition, 'get', request, { timeoutMs, signal })).event;
+  return (await callNode(context, address, proto.EventServiceDefinition, 'get', request, { timeoutMs, signal })).event;
 }

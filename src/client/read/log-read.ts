@@ -8,8 +8,8 @@ import {
   proto,
   tailAfter,
 } from '../../wire/index.js';
-import type { ResumableRead } from '../connection/read-in-turn.js';
 import { plainResponses, type ReadAttempt, type Responses } from '../connection/read-transports.js';
+import type { ResumableRead } from '../connection/resumable-read.js';
 import { optionsCheck } from '../option-check.js';
 
 export interface LogOptions {

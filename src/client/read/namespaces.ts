@@ -2,8 +2,8 @@ import { invalidArgument } from '../../base/index.js';
 import { compileGlob } from '../../event/index.js';
 import { proto } from '../../wire/index.js';
 import { checkOptions } from '../arguments.js';
-import type { ResumableRead } from '../connection/read-in-turn.js';
 import { plainResponses, type ReadAttempt, type Responses } from '../connection/read-transports.js';
+import type { ResumableRead } from '../connection/resumable-read.js';
 import { optionsCheck } from '../option-check.js';
 
 /** Statistics for one namespace. */

@@ -2,9 +2,9 @@ import { FlotillaError, invalidArgument } from '../../base/index.js';
 import { formatEventId, parseEventId } from '../../event/index.js';
 import { proto } from '../../wire/index.js';
 import { checkText } from '../arguments.js';
-import type { ClientContext } from '../connection/attempts.js';
-import { type ResumableRead, readInTurn } from '../connection/read-in-turn.js';
 import { plainResponses, type ReadAttempt, type Responses } from '../connection/read-transports.js';
+import { type ResumableRead, resumableRead } from '../connection/resumable-read.js';
+import type { ClientContext } from '../connection/retry-state.js';
 import { optionsCheck } from '../option-check.js';
 
 export interface TraceOptions {
@@ -48,7 +48,7 @@ export interface Trace {
 /** Rejects with NOT_FOUND if the stream has no event with this id, or POSITION_REMOVED if the event was deleted. */
 export async function traceEvent(context: ClientContext, id: string, options: TraceOptions): Promise<Trace> {
   const read = new TraceRead(context, id, options);
-  for await (const part of readInTurn(context, () => read)) read.add(part);
+  for await (const part of resumableRead(context, () => read)) read.add(part);
   return read.trace;
 }
 

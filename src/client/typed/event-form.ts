@@ -9,7 +9,7 @@ export interface EventForm<Out, In> {
   encode(inputs: readonly In[]): readonly EventInput[];
 }
 
-export const AS_IT_IS: EventForm<Event, EventInput> = {
+export const UNTYPED_FORM: EventForm<Event, EventInput> = {
   decode: (event) => event,
   encode: (inputs) => inputs,
 };

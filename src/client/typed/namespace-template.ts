@@ -20,16 +20,16 @@ export type MaySelect<Glob extends string, Template extends string> = string ext
     ? true
     : Glob extends `${infer Part}/${infer Rest}`
       ? Template extends `${infer Other}/${infer OtherRest}`
-        ? [MayBe<Part, Other>, MaySelect<Rest, OtherRest>] extends [true, true]
+        ? [MayMatchComponent<Part, Other>, MaySelect<Rest, OtherRest>] extends [true, true]
           ? true
           : false
         : false
       : Template extends `${string}/${string}`
         ? false
-        : MayBe<Glob, Template>;
+        : MayMatchComponent<Glob, Template>;
 
 /** Whether one path component of a glob can match one of a template. */
-type MayBe<Part extends string, Other extends string> = string extends Part
+type MayMatchComponent<Part extends string, Other extends string> = string extends Part
   ? true
   : Part extends `${string}${'*' | '?' | '['}${string}`
     ? true
@@ -51,7 +51,7 @@ export class NamespaceTemplate {
     this.text = text;
     this.parts = text.split('/').map((part) => partOf(part, text));
     const names = this.parts.flatMap((part) => ('parameter' in part ? [part.parameter] : []));
-    if (new Set(names).size < names.length) throw refused(text, 'a parameter appears twice');
+    if (new Set(names).size < names.length) throw invalidTemplate(text, 'a parameter appears twice');
   }
 
   /** The glob that matches the template's namespaces. */
@@ -89,9 +89,12 @@ function partOf(text: string, template: string): Part {
   const parameter = /^\{([A-Za-z]\w*)\}$/.exec(text)?.[1];
   if (parameter !== undefined) return { parameter };
   if (!/[{}*?[]/.test(text)) return { literal: text };
-  throw refused(template, 'a parameter must be a name in braces, such as {id}, that fills a whole path component');
+  throw invalidTemplate(
+    template,
+    'a parameter must be a name in braces, such as {id}, that fills a whole path component',
+  );
 }
 
-function refused(template: string, why: string): Error {
+function invalidTemplate(template: string, why: string): Error {
   return invalidArgument(`the template ${excerpt(template)} is invalid: ${why}`);
 }

@@ -1,7 +1,7 @@
 import { Aggregate, type AggregateOptions, type Evolve } from '../aggregates/aggregate.js';
 import type { AggregateScope } from '../aggregates/scope.js';
 import { discardSnapshots } from '../aggregates/snapshots.js';
-import type { ClientContext } from '../connection/attempts.js';
+import type { ClientContext } from '../connection/retry-state.js';
 import type { CallOptions } from '../connection/signals.js';
 import { ConsumerGroup } from '../groups/consumer-group.js';
 import { checkGroupOptions, type GroupOptions } from '../groups/group-options.js';

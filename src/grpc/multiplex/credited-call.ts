@@ -1,19 +1,19 @@
 import { FlotillaError } from '../../base/index.js';
 import type { ResponseStream } from '../../rpc/index.js';
 import { encodeMessage, proto } from '../../wire/index.js';
-import type { AnswerQueue } from './answer-queue.js';
+import type { ResponseQueue } from './response-queue.js';
 
 /** One multiplexed call. A read that runs out of credit pauses without holding up the other calls of its stream. */
 export class CreditedCall implements ResponseStream<proto.ReadResponse> {
   readonly id: number;
   readonly controller: AbortController;
-  private readonly answers: AnswerQueue<proto.CallAnswer>;
+  private readonly answers: ResponseQueue<proto.CallAnswer>;
   private creditBytes = 0;
   private credited: Promise<void> | undefined;
   private wake: (() => void) | undefined;
   private cancellation: Promise<never> | undefined;
 
-  constructor(id: number, answers: AnswerQueue<proto.CallAnswer>, controller: AbortController) {
+  constructor(id: number, answers: ResponseQueue<proto.CallAnswer>, controller: AbortController) {
     this.id = id;
     this.answers = answers;
     this.controller = controller;

@@ -2,9 +2,9 @@ import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promi
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import type { CallContext, DuplexStream, NestedCalls } from '../../rpc/index.js';
 import { failureToProto, type proto } from '../../wire/index.js';
-import { AnswerQueue } from './answer-queue.js';
 import { checkCommandCount, checkNewCallId } from './commands.js';
 import { ProduceCall, type ProduceCarrier, tooManyBatches } from './produce-call.js';
+import { ResponseQueue } from './response-queue.js';
 
 /** The handler of EventService.Produce. */
 export type ProduceHandler = (
@@ -22,14 +22,14 @@ interface SessionOptions {
 const PRODUCE = '/flotilla.v1.EventService/Produce';
 
 /** The estimated size of a response. */
-const ANSWER_BYTES = 256;
+const RESPONSE_BYTES = 256;
 
 const CALL_ENDED = new FlotillaError('CANCELLED', 'the call has ended');
 
 /** Runs the calls of one MultiplexProduce stream. */
 export class MultiplexProduceSession implements ProduceCarrier {
   private readonly options: SessionOptions;
-  private readonly answers: AnswerQueue<proto.ProduceAnswer>;
+  private readonly answers: ResponseQueue<proto.ProduceAnswer>;
   private readonly calls = new Map<number, ProduceCall>();
   private readonly running = new Set<Promise<void>>();
   private lastId = 0;
@@ -42,9 +42,9 @@ export class MultiplexProduceSession implements ProduceCarrier {
     // Receipts bypass the budget for unsent responses, so that slow readers cannot delay them.
     const responses = { send: options.stream.send, whenOpen: () => undefined };
     // `receive` reports a broken stream.
-    this.answers = new AnswerQueue(
+    this.answers = new ResponseQueue(
       responses,
-      () => ANSWER_BYTES,
+      () => RESPONSE_BYTES,
       () => undefined,
     );
   }

@@ -2,10 +2,10 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type Caller, FlotillaError, LIMITS } from '../../base/index.js';
 import type { CallContext, Handlers, NestedCalls, ResponseStream } from '../../rpc/index.js';
 import { encodeMessage, failureToProto, proto } from '../../wire/index.js';
-import { AnswerQueue } from './answer-queue.js';
 import { checkCommandCount, checkNewCallId } from './commands.js';
 import { CreditedCall } from './credited-call.js';
 import { MultiplexProduceSession, type ProduceHandler } from './multiplex-produce-session.js';
+import { ResponseQueue } from './response-queue.js';
 
 type ReadContext = Pick<CallContext, 'caller' | 'signal'>;
 
@@ -24,7 +24,7 @@ const METHODS = { get: '/flotilla.v1.EventService/Get', read: '/flotilla.v1.Even
 const READS_PER_TURN = 16;
 
 /** An upper estimate of the encoded size of a `CallAnswer`, excluding its response and error message. */
-const ANSWER_OVERHEAD_BYTES = 32;
+const RESPONSE_OVERHEAD_BYTES = 32;
 
 const NO_RESPONSE = new Uint8Array(0);
 
@@ -52,7 +52,7 @@ class MultiplexSession {
   private readonly handlers: ReadHandlers;
   private readonly caller: Caller;
   private readonly nested: NestedCalls<proto.MultiplexResponse>;
-  private readonly answers: AnswerQueue<proto.CallAnswer>;
+  private readonly answers: ResponseQueue<proto.CallAnswer>;
   private readonly calls = new Map<number, CreditedCall>();
   /** Controllers of calls that succeeded. Creating an AbortSignal is a large part of the cost of a get. */
   private readonly spareControllers: AbortController[] = [];
@@ -70,7 +70,7 @@ class MultiplexSession {
     this.handlers = handlers;
     this.caller = caller;
     this.nested = nested;
-    this.answers = new AnswerQueue(nested.responses, sizeOf, (error) => {
+    this.answers = new ResponseQueue(nested.responses, sizeOf, (error) => {
       this.close();
       onBroken(error);
     });
@@ -172,5 +172,5 @@ class MultiplexSession {
 }
 
 function sizeOf({ response, failure }: proto.CallAnswer): number {
-  return ANSWER_OVERHEAD_BYTES + response.byteLength + (failure?.message.length ?? 0);
+  return RESPONSE_OVERHEAD_BYTES + response.byteLength + (failure?.message.length ?? 0);
 }

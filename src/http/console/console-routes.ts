@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { FlotillaError } from '../../base/index.js';
 import { packageFile } from '../../rpc/server.js';
-import type { Answer, Route } from '../routes/route.js';
+import type { Route, RouteResponse } from '../routes/route.js';
 
 const FONT_TYPE = 'font/woff2';
 
@@ -38,18 +38,18 @@ export function consoleRoutes(): Route[] {
 }
 
 function fileRoute(path: string, name: string, contentType: string): Route {
-  let cached: Answer | undefined;
-  const run = async (): Promise<Answer> => {
+  let cached: RouteResponse | undefined;
+  const run = async (): Promise<RouteResponse> => {
     cached ??= await load(name, contentType);
     return cached;
   };
   return { method: 'GET', path, run };
 }
 
-async function load(name: string, contentType: string): Promise<Answer> {
+async function load(name: string, contentType: string): Promise<RouteResponse> {
   try {
     const bytes = await readFile(packageFile(`dist/console/${name}`));
-    const body: Answer['body'] = contentType === FONT_TYPE ? async (send) => send(bytes) : bytes.toString();
+    const body: RouteResponse['body'] = contentType === FONT_TYPE ? async (send) => send(bytes) : bytes.toString();
     return { status: 200, contentType, headers: HEADERS, body };
   } catch (cause) {
     // `packageFile` asserts that the file exists, and a failed assertion would stop the node.

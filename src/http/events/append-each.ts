@@ -1,20 +1,20 @@
 import { FlotillaError, invalidArgument } from '../../base/index.js';
 import { formatEventId } from '../../event/index.js';
 import type { EventUseCases, NewBatch, ProduceAnswer, ProducerStream } from '../../service/index.js';
-import type { Answer, Request, Send } from '../routes/route.js';
+import type { Request, RouteResponse, Send } from '../routes/route.js';
 import { problemOf } from '../server/problem.js';
 import { eventIn } from './event-texts.js';
 import { type JsonText, NDJSON_TYPE } from './json-texts.js';
 
 /** Appends each event as a separate batch, and streams one result line per event while the upload continues. */
-export function appendEach(events: EventUseCases, { names, body, caller }: Request, type: string): Answer {
+export function appendEach(events: EventUseCases, { names, body, caller }: Request, type: string): RouteResponse {
   const { stream = '' } = names;
   const heldBytes = new Map<string, number>();
   const receive: ProducerStream['receive'] = (onBatch) =>
     body.eachText(type, (text) => {
       const requestId = String(text.number);
       heldBytes.set(requestId, text.bytes);
-      return onBatch({ requestId, batch: loneBatch(text, type, stream) });
+      return onBatch({ requestId, batch: singleEventBatch(text, type, stream) });
     });
   const run = async (send: Send): Promise<void> => {
     let isBegun = false;
@@ -41,7 +41,7 @@ function lineOf(result: Readonly<Record<string, unknown>>): string {
 }
 
 /** Builds a single-event batch. Errors are returned, not thrown, so that other events are unaffected. */
-function loneBatch(text: JsonText, type: string, stream: string): NewBatch | FlotillaError {
+function singleEventBatch(text: JsonText, type: string, stream: string): NewBatch | FlotillaError {
   try {
     const { event, isDurable } = eventIn(text, type);
     if (!isDurable) throw invalidArgument('durable: atomic=false requires durable events');

@@ -11,7 +11,7 @@ import {
 } from '../../service/index.js';
 import { decodeHeader, isCloudEvent, newEventFromHeaders, repeatedKey, type SentEvent } from '../../wire/index.js';
 import { checkValue, type Schema } from '../openapi/schema.js';
-import { type Answer, json, type Request } from '../routes/route.js';
+import { json, type Request, type RouteResponse } from '../routes/route.js';
 import { appendEach } from './append-each.js';
 import { EVENT_TYPES, eventIn } from './event-texts.js';
 import type { JsonText } from './json-texts.js';
@@ -33,7 +33,7 @@ export interface AppendQuery {
 }
 
 /** Appends the events in the body, either as one atomic batch or individually. */
-export async function append(events: EventUseCases, request: Request, query: AppendQuery): Promise<Answer> {
+export async function append(events: EventUseCases, request: Request, query: AppendQuery): Promise<RouteResponse> {
   const conditions = conditionsIn(request.headers);
   const key = request.headers['idempotency-key'];
   if (query.atomic === false) {
@@ -54,7 +54,7 @@ export async function append(events: EventUseCases, request: Request, query: App
   try {
     return json(201, receiptToJson(await events.append(request.caller, { stream, conditions, content, ...stamped })));
   } catch (error) {
-    throw key === undefined ? error : inTermsOfKeys(error);
+    throw key === undefined ? error : asIdempotencyError(error);
   }
 }
 
@@ -149,7 +149,7 @@ const KEY_FAILURES: { readonly [Code in ErrorCode]?: string } = {
 };
 
 /** Rewords producer errors in terms of the idempotency key, because the caller is unaware of the producer. */
-function inTermsOfKeys(error: unknown): unknown {
+function asIdempotencyError(error: unknown): unknown {
   const why = error instanceof FlotillaError ? KEY_FAILURES[error.code] : undefined;
   if (!(error instanceof FlotillaError) || why === undefined) return error;
   return new FlotillaError(error.code, `idempotency-key: ${why}`, { cause: error });

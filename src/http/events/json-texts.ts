@@ -26,7 +26,7 @@ const SPACE = 0x20;
 const isSpace = (byte: number): boolean => byte === SPACE || byte === LINE_FEED || byte === 0x0d || byte === 0x09;
 
 /** Splits a streamed body into JSON texts that are parsed separately, so a large body never blocks the event loop. */
-export interface JsonCutter {
+export interface JsonSplitter {
   /** Yields the texts that end in this chunk. Throws MESSAGE_TOO_LARGE if one is too long, or INVALID_ARGUMENT. */
   take(piece: Uint8Array): Generator<JsonText, void, void>;
   /** Yields the final text, if any, at the end of the body. */
@@ -80,7 +80,7 @@ export class PendingText {
 const PENDING_BYTES = 4096;
 
 /** Splits NDJSON into lines. Consecutive blank lines yield one item, because they compress to almost nothing. */
-export class LineCutter implements JsonCutter {
+export class LineSplitter implements JsonSplitter {
   private readonly pending = new PendingText();
 
   *take(piece: Uint8Array): Generator<JsonText, void, void> {
@@ -109,7 +109,7 @@ export class LineCutter implements JsonCutter {
 }
 
 /** Yields a single JSON value, or the elements of an array. Other syntax errors are left to `JSON.parse`. */
-export class ValueCutter implements JsonCutter {
+export class ValueSplitter implements JsonSplitter {
   private readonly pending = new PendingText();
   /** The number of open brackets and braces, including the outer array. */
   private depth = 0;

@@ -1,10 +1,10 @@
 import { invalidArgument, LIMITS, messageOf } from '../../base/index.js';
 import { type Event, type EventId, formatEventId } from '../../event/index.js';
 import type { EventUseCases, ReadRequest, ReadSink } from '../../service/index.js';
-import type { Heard } from '../../stream/index.js';
+import type { ListenerDelivery } from '../../stream/index.js';
 import { eventsToText, nonDurableToJson, parsePointInTime } from '../../wire/index.js';
 import type { QueryOf } from '../openapi/schema.js';
-import { type Answer, JsonList, prefixed, type Request, type Send } from '../routes/route.js';
+import { JsonList, prefixed, type Request, type RouteResponse, type Send } from '../routes/route.js';
 import { preferred } from '../server/headers.js';
 import { CLOUD_EVENTS_TYPE } from './event-texts.js';
 import { type Gap, type TailSink, tailAcrossGaps } from './gaps.js';
@@ -63,7 +63,7 @@ export function isEventSource(headers: Request['headers']): boolean {
 }
 
 /** Reads events in the format that the `Accept` header selects. */
-export function read(events: EventUseCases, request: Request, query: ReadQuery): Answer {
+export function read(events: EventUseCases, request: Request, query: ReadQuery): RouteResponse {
   const format = preferred(request.headers.accept, FORMATS);
   if (format === EVENT_STREAM_TYPE) return eventStream(events, request, query);
   if (query.onGap === 'continue') throw invalidArgument(`onGap: continue requires "accept: ${EVENT_STREAM_TYPE}"`);
@@ -202,7 +202,7 @@ async function sendCloudEvents(
  * Streams existing and future events as server-sent events. A browser's `EventSource` reconnects with its original
  * query and the id of the last event that it received.
  */
-function eventStream(events: EventUseCases, request: Request, query: ReadQuery): Answer {
+function eventStream(events: EventUseCases, request: Request, query: ReadQuery): RouteResponse {
   const lastId = request.headers['last-event-id'];
   const isResumed = typeof lastId === 'string' && lastId !== '';
   const begin = { ...readOf(request.names, query), tail: true, nonDurable: true };
@@ -223,7 +223,7 @@ function eventStream(events: EventUseCases, request: Request, query: ReadQuery):
         case 'started':
           ({ endId } = part);
           // An id without data is not an event. It sets the position at which a browser resumes.
-          return send(isFromNow ? `id: ${endId ? formatEventId(endId) : NO_EVENT}\n\n` : BEAT);
+          return send(isFromNow ? `id: ${endId ? formatEventId(endId) : NO_EVENT}\n\n` : HEARTBEAT);
         case 'events':
           return send(isInState ? part.events.map(messageOfState).join('') : messagesOf(part.events));
         case 'caught-up':
@@ -239,7 +239,7 @@ function eventStream(events: EventUseCases, request: Request, query: ReadQuery):
   });
   const body = (send: Send): Promise<void> =>
     tailAcrossGaps(events, request.caller, terms, sinkOf(send), request.signal);
-  return { status: 200, contentType: EVENT_STREAM_TYPE, body, heartbeat: BEAT };
+  return { status: 200, contentType: EVENT_STREAM_TYPE, body, heartbeat: HEARTBEAT };
 }
 
 /** The position of a reader that started with `fromNow` on an empty stream. */
@@ -260,7 +260,7 @@ function messageOfState(event: Event): string {
 }
 
 /** An SSE comment, sent as a heartbeat. */
-const BEAT = ':\n\n';
+const HEARTBEAT = ':\n\n';
 
 /** Caches encoded messages. Tails with the same filter receive the same array of events. */
 const MESSAGES = new WeakMap<readonly Event[], Uint8Array>();
@@ -272,7 +272,7 @@ function messagesOf(events: readonly Event[]): Uint8Array {
 }
 
 /** Uses named SSE events, which do not trigger `onmessage`. They have no ids, so the resume position is unchanged. */
-function textOfNonDurable({ events, dropped }: Heard): string {
+function textOfNonDurable({ events, dropped }: ListenerDelivery): string {
   const before = dropped === 0 ? '' : `event: dropped\ndata: {"count":${dropped}}\n\n`;
   return (
     before + events.map((event) => `event: non-durable\ndata: ${JSON.stringify(nonDurableToJson(event))}\n\n`).join('')

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { packageFile } from '../../rpc/server.js';
-import type { Answer, Route } from '../routes/route.js';
+import type { Route, RouteResponse } from '../routes/route.js';
 
 /** The API reference page. It needs only one script and sends requests only to this server. */
 const PAGE = `<!doctype html>
@@ -38,18 +38,18 @@ const POLICY = [
 
 /** The interactive HTTP API reference and the gRPC reference. Neither loads external resources. */
 export function docsRoutes(): Route[] {
-  const page = (body: string): Answer => ({
+  const page = (body: string): RouteResponse => ({
     status: 200,
     contentType: 'text/html; charset=utf-8',
     headers: { 'Content-Security-Policy': POLICY },
     body,
   });
-  const script = async (): Promise<Answer> => ({
+  const script = async (): Promise<RouteResponse> => ({
     status: 200,
     contentType: 'text/javascript; charset=utf-8',
     body: SELECT_SERVER + (await readFile(createRequire(import.meta.url).resolve('rapidoc'), 'utf8')),
   });
-  const protocol = async (): Promise<Answer> => page(await readFile(packageFile('docs/protocol.html'), 'utf8'));
+  const protocol = async (): Promise<RouteResponse> => page(await readFile(packageFile('docs/protocol.html'), 'utf8'));
   return [
     { method: 'GET', path: '/v1/docs', run: async () => page(PAGE) },
     { method: 'GET', path: '/v1/protocol', run: protocol },

@@ -1,5 +1,5 @@
 import type { Operation } from '../routes/route.js';
-import { PROBLEM } from './answer-schemas.js';
+import { PROBLEM } from './response-schemas.js';
 
 interface Call extends Operation {
   readonly method: string;

@@ -1,7 +1,7 @@
 import { JSON_TYPE, NDJSON_TYPE } from '../events/json-texts.js';
 import type { Operation, Route } from '../routes/route.js';
-import { NOTHING } from './answer-schemas.js';
 import { ERROR_RESPONSES, ERROR_SCHEMAS, errorResponsesOf } from './error-responses.js';
+import { NOTHING } from './response-schemas.js';
 import type { Schema } from './schema.js';
 
 const ABOUT =

@@ -82,18 +82,18 @@ function checkKeys(schema: Schema, value: Record<string, unknown>, field: string
   const { properties, required = [], additionalProperties } = schema;
   if (properties === undefined && additionalProperties === undefined) return;
   const missing = required.find((key) => !Object.hasOwn(value, key));
-  if (missing !== undefined) throw invalidArgument(`${placeOf(field, missing)}: is missing`);
+  if (missing !== undefined) throw invalidArgument(`${fieldPath(field, missing)}: is missing`);
   for (const [key, item] of Object.entries(value)) {
     const known = properties !== undefined && Object.hasOwn(properties, key) ? properties[key] : additionalProperties;
     if (known === undefined)
       throw invalidArgument(
         `${field}: ${excerpt(key)} is unknown; valid keys: ${Object.keys(properties ?? {}).join(', ')}`,
       );
-    value[key] = check(known, item, placeOf(field, key));
+    value[key] = check(known, item, fieldPath(field, key));
   }
 }
 
-function placeOf(field: string, key: string): string {
+function fieldPath(field: string, key: string): string {
   return field === BODY ? key : `${field}.${key}`;
 }
 

@@ -2,7 +2,7 @@ import { ACTIONS_AND_ROLES, formatRateLimit, LIMITS } from '../../base/index.js'
 import type { ApiKey, User } from '../../machine/cluster/index.js';
 import type { Revocation, Service } from '../../service/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
-import * as answers from '../openapi/answer-schemas.js';
+import * as answers from '../openapi/response-schemas.js';
 import type { Schema, ValueOf } from '../openapi/schema.js';
 import { apiRoute, json, type Route } from './route.js';
 import { linkedPage, nextPath, PAGE_QUERY } from './stream-routes.js';
@@ -104,7 +104,7 @@ export function keyRoutes({ access }: Service): Route[] {
       },
       async ({ caller, body }) => {
         const { permissions, rateLimits = [], ...key } = await body.json(NEW_KEY);
-        const request = { ...key, permissions: permissions.map(whole), rateLimits };
+        const request = { ...key, permissions: permissions.map(withPermissionDefaults), rateLimits };
         const { apiKey, secret } = await access.createApiKey(caller, request);
         return json(201, { ...accountToJson(apiKey), secret });
       },
@@ -155,7 +155,7 @@ export function userRoutes({ access }: Service): Route[] {
       },
       async ({ caller, body }) => {
         const { permissions, rateLimits = [], ...user } = await body.json(NEW_USER);
-        const request = { ...user, permissions: permissions.map(whole), rateLimits };
+        const request = { ...user, permissions: permissions.map(withPermissionDefaults), rateLimits };
         const created = await access.createUser(caller, request);
         return json(201, accountToJson(created));
       },
@@ -212,7 +212,7 @@ export function tokenRoutes({ tokens }: Service): Route[] {
       },
       async ({ caller, body, address }) => {
         const { permissions, ...asked } = await body.json(NEW_TOKEN);
-        const request = { ...asked, permissions: permissions?.map(whole) };
+        const request = { ...asked, permissions: permissions?.map(withPermissionDefaults) };
         const { token, expiresMs } = await tokens.createToken(caller, request, address);
         return json(201, { token, expires: new Date(expiresMs).toISOString() });
       },
@@ -221,7 +221,12 @@ export function tokenRoutes({ tokens }: Service): Route[] {
 }
 
 /** Fills in omitted lists as empty, which means unrestricted. */
-function whole({ actions, streams = [], namespaces = [], groups = [] }: ValueOf<typeof PERMISSIONS.items>) {
+function withPermissionDefaults({
+  actions,
+  streams = [],
+  namespaces = [],
+  groups = [],
+}: ValueOf<typeof PERMISSIONS.items>) {
   return { actions, streams, namespaces, groups };
 }
 

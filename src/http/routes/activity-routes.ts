@@ -1,5 +1,5 @@
 import type { Service } from '../../service/index.js';
-import { listOf, object } from '../openapi/answer-schemas.js';
+import { listOf, object } from '../openapi/response-schemas.js';
 import { apiRoute, json, type Route } from './route.js';
 
 const BUCKET = object({

@@ -1,5 +1,5 @@
 import type { Service } from '../../service/index.js';
-import * as answers from '../openapi/answer-schemas.js';
+import * as answers from '../openapi/response-schemas.js';
 import { apiRoute, json, type Route } from './route.js';
 
 export function clusterRoutes({ cluster }: Service): Route[] {

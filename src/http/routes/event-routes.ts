@@ -6,8 +6,8 @@ import { append } from '../events/append.js';
 import { CLOUD_EVENT_TYPE, CLOUD_EVENTS_TYPE } from '../events/event-texts.js';
 import { JSON_TYPE, NDJSON_TYPE } from '../events/json-texts.js';
 import { EVENT_STREAM_TYPE, EVENTS_QUERY, read } from '../events/read.js';
-import * as answers from '../openapi/answer-schemas.js';
 import { CLOUD_EVENT, EVENT, NEW_EVENT } from '../openapi/event-json-schema.js';
+import * as answers from '../openapi/response-schemas.js';
 import { apiRoute, JsonList, json, type Route, type Send } from './route.js';
 
 const TRACE_QUERY = {

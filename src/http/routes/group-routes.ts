@@ -6,11 +6,11 @@ import type { ParkedEvent } from '../../stream/index.js';
 import { eventToJson } from '../../wire/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
 import { timeOf } from '../events/read.js';
-import * as answers from '../openapi/answer-schemas.js';
+import * as answers from '../openapi/response-schemas.js';
 import type { QueryOf, Schema, ValueOf } from '../openapi/schema.js';
 import { ANSWERS, deliveryToJson, settlementOf } from './deliveries.js';
 import { apiRoute, json, type Request, type Route } from './route.js';
-import { linkedPage, listAnswer, nextPath, PAGE_QUERY } from './stream-routes.js';
+import { linkedPage, listResponse, nextPath, PAGE_QUERY } from './stream-routes.js';
 
 const TEXTS = { type: 'array', items: { type: 'string' } } as const;
 const COUNT = { type: 'integer', minimum: 1 } as const;
@@ -212,7 +212,7 @@ export function groupRoutes({ groups }: Service): Route[] {
     ),
     resetRoute(groups),
     ...pauseRoutes(groups),
-    ...memberRoutes(groups),
+    ...consumerRoutes(groups),
     ...parkedRoutes(groups),
   ];
 }
@@ -252,7 +252,7 @@ function resetRoute(groups: Service['groups']): Route {
 }
 
 /** Routes for consumers that cannot keep a stream open. They pull in one request and acknowledge in another. */
-function memberRoutes(groups: Service['groups']): Route[] {
+function consumerRoutes(groups: Service['groups']): Route[] {
   return [
     apiRoute(
       'POST',
@@ -314,7 +314,12 @@ function parkedRoutes(groups: Service['groups']): Route[] {
         };
         const path = nextPath(publicPath, text);
         const keyOf = ({ copyId }: ParkedEvent): string => formatEventId(copyId);
-        return listAnswer('parked', groups.parked(caller, terms, signal), { limit, toJson: parkedToJson, keyOf, path });
+        return listResponse('parked', groups.parked(caller, terms, signal), {
+          limit,
+          toJson: parkedToJson,
+          keyOf,
+          path,
+        });
       },
     ),
     apiRoute(

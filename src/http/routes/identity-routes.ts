@@ -1,5 +1,5 @@
 import { requireAnyPermission } from '../../service/index.js';
-import { listOf, object, PERMISSION } from '../openapi/answer-schemas.js';
+import { listOf, object, PERMISSION } from '../openapi/response-schemas.js';
 import { apiRoute, json, type Route } from './route.js';
 
 const IDENTITY = object(

@@ -1,6 +1,6 @@
 import { LIMITS } from '../../base/index.js';
 import { namespaceChildren, type Service } from '../../service/index.js';
-import { object, page } from '../openapi/answer-schemas.js';
+import { object, page } from '../openapi/response-schemas.js';
 import { apiRoute, json, type Route } from './route.js';
 import { nextPath, PAGE_QUERY } from './stream-routes.js';
 

@@ -34,7 +34,7 @@ export interface Send {
   readonly whenOpen: () => Promise<void> | undefined;
 }
 
-export interface Answer {
+export interface RouteResponse {
   readonly status: number;
   readonly contentType: string;
   /** Additional headers. */
@@ -86,7 +86,7 @@ export interface Route {
   /** Marks a route whose response is constant, so it is served under any `Host`. */
   readonly isLiveness?: true;
   /** Resolves to undefined if the request was served as a WebSocket. */
-  readonly run: (request: Request) => Promise<Answer | undefined>;
+  readonly run: (request: Request) => Promise<RouteResponse | undefined>;
 }
 
 /** Creates an API route that parses its query with the schemas of its OpenAPI operation. */
@@ -94,7 +94,7 @@ export function apiRoute<const P extends Parameters = Record<never, never>>(
   method: Method,
   path: string,
   operation: Operation & { readonly query?: P },
-  run: (request: Request, query: QueryOf<P>) => Promise<Answer>,
+  run: (request: Request, query: QueryOf<P>) => Promise<RouteResponse>,
 ): Route {
   const parameters = operation.query ?? ({} as P);
   const isQueryOnly = operation.query !== undefined && operation.body === undefined;
@@ -105,7 +105,7 @@ export function apiRoute<const P extends Parameters = Record<never, never>>(
   return { method, path, operation, run: checked };
 }
 
-export function json(status: number, value: unknown, contentType = JSON_TYPE): Answer {
+export function json(status: number, value: unknown, contentType = JSON_TYPE): RouteResponse {
   return { status, contentType, body: `${stringifyJson(value)}\n` };
 }
 
@@ -142,12 +142,12 @@ export function prefixed(prefix: string, piece: string | Uint8Array): string | U
   return typeof piece === 'string' ? prefix + piece : Buffer.concat([Buffer.from(prefix), piece]);
 }
 
-interface Place {
+interface PathRoutes {
   readonly segments: readonly string[];
   readonly routes: Map<string, Route>;
 }
 
-export interface Found {
+export interface RouteMatch {
   readonly names: Readonly<Record<string, string>>;
   /** Routes by method. */
   readonly routes: ReadonlyMap<string, Route>;
@@ -155,7 +155,7 @@ export interface Found {
 
 /** Finds the routes for a path. The path parameters that it returns are still percent-encoded. */
 export class Router {
-  private readonly places = new Map<string, Place>();
+  private readonly places = new Map<string, PathRoutes>();
 
   constructor(routes: readonly Route[]) {
     for (const route of routes) {
@@ -165,7 +165,7 @@ export class Router {
     }
   }
 
-  find(path: string): Found | undefined {
+  find(path: string): RouteMatch | undefined {
     const written = path.split('/');
     for (const { segments, routes } of this.places.values()) {
       const names = namesIn(segments, written);

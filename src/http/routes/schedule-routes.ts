@@ -1,7 +1,7 @@
 import { LIMITS } from '../../base/index.js';
 import type { Service } from '../../service/index.js';
 import { eventToJson } from '../../wire/index.js';
-import * as answers from '../openapi/answer-schemas.js';
+import * as answers from '../openapi/response-schemas.js';
 import { apiRoute, json, type Route } from './route.js';
 import { nextPath, PAGE_QUERY } from './stream-routes.js';
 

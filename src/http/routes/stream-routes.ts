@@ -3,16 +3,16 @@ import { excerpt, formatEventId } from '../../event/index.js';
 import { NO_BOUND, type SettingsChanges, type ValidationChanges } from '../../machine/stream/index.js';
 import type { NamespaceSummary, Service, StreamInfo } from '../../service/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
-import * as answers from '../openapi/answer-schemas.js';
+import * as answers from '../openapi/response-schemas.js';
 import type { Schema, ValueOf } from '../openapi/schema.js';
-import { type Answer, apiRoute, JsonList, json, type Request, type Route, type Send } from './route.js';
+import { apiRoute, JsonList, json, type Request, type Route, type RouteResponse, type Send } from './route.js';
 
-const BOUND = { type: ['integer', 'null'], minimum: 1, description: 'null for no limit' } as const;
+const LIMIT = { type: ['integer', 'null'], minimum: 1, description: 'null for no limit' } as const;
 
 const SETTINGS = {
-  maxEvents: BOUND,
-  maxBytes: BOUND,
-  maxAgeMs: BOUND,
+  maxEvents: LIMIT,
+  maxBytes: LIMIT,
+  maxAgeMs: LIMIT,
   deadLetters: { type: 'boolean', description: 'store invalid events under /$dead' },
   writer: { type: ['string', 'null'], description: 'the only named producer allowed to append; null allows all' },
 } as const satisfies Record<string, Schema>;
@@ -121,7 +121,7 @@ function namespacesRoute(streams: Service['streams']): Route {
       const { stream } = named(names);
       const parts = streams.namespaces(caller, { stream, limit, ...terms }, signal);
       const path = nextPath(publicPath, text);
-      return listAnswer('namespaces', parts, {
+      return listResponse('namespaces', parts, {
         limit,
         toJson: summaryToJson,
         keyOf: ({ namespace }) => namespace,
@@ -155,7 +155,7 @@ export function linkedPage<Item extends { readonly name: string }>(
 }
 
 /** Streams a list that arrives in parts, with the path of the next page if the limit was reached. */
-export function listAnswer<Item>(
+export function listResponse<Item>(
   name: string,
   parts: AsyncIterable<readonly Item[]>,
   {
@@ -170,7 +170,7 @@ export function listAnswer<Item>(
     readonly keyOf: (item: Item) => string;
     readonly path: (after: string) => string;
   },
-): Answer {
+): RouteResponse {
   const body = async (send: Send): Promise<void> => {
     const list = new JsonList(name, send);
     let count = 0;

@@ -3,7 +3,7 @@ import { GROUP_ORDERS, UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } fro
 import type { Service, WebhookInfo } from '../../service/index.js';
 import { backlogOf } from '../../service/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
-import * as answers from '../openapi/answer-schemas.js';
+import * as answers from '../openapi/response-schemas.js';
 import type { Schema } from '../openapi/schema.js';
 import { FILTER, named, START, startOf } from './group-routes.js';
 import { apiRoute, json, type Route } from './route.js';

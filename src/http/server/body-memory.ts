@@ -1,21 +1,21 @@
 import { LIMITS } from '../../base/index.js';
-import { Allowance } from '../../rpc/index.js';
+import { WeightedSemaphore } from '../../rpc/index.js';
 
-const REFUSAL = 'this node has reached its memory limit for HTTP request bodies; try again or use another node';
+const LIMIT_MESSAGE = 'this node has reached its memory limit for HTTP request bodies; try again or use another node';
 
 /**
  * A memory budget for request bodies. A buffered body frees nothing until it is complete, so bodies that share a budget
  * could deadlock. To prevent that, a few may overdraw it until their responses are sent.
  */
 interface Budget {
-  readonly bytes: Allowance;
-  readonly overdrafts: Allowance;
+  readonly bytes: WeightedSemaphore;
+  readonly overdrafts: WeightedSemaphore;
 }
 
 function budgetOf(bytes: number, overdrafts: number): Budget {
   return {
-    bytes: new Allowance({ amount: bytes, refusal: REFUSAL }),
-    overdrafts: new Allowance({ amount: overdrafts, refusal: REFUSAL }),
+    bytes: new WeightedSemaphore({ amount: bytes, refusal: LIMIT_MESSAGE }),
+    overdrafts: new WeightedSemaphore({ amount: overdrafts, refusal: LIMIT_MESSAGE }),
   };
 }
 
@@ -49,7 +49,7 @@ export class BodyShare {
   private readonly budgets: readonly Budget[];
   private readonly signal: AbortSignal;
   private readonly onClosed: () => void;
-  private readonly overdrafts: Allowance[] = [];
+  private readonly overdrafts: WeightedSemaphore[] = [];
   private heldBytes = 0;
   private isClosed = false;
 

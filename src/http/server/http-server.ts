@@ -14,11 +14,11 @@ import type { Logger } from '../../raft-group/index.js';
 import { limitHandshakes, type ServerCertificates } from '../../rpc/server.js';
 import { consoleRoutes } from '../console/console-routes.js';
 import { apiRoutes } from '../routes/api-routes.js';
-import { type Answer, json, type Route } from '../routes/route.js';
+import { json, type Route, type RouteResponse } from '../routes/route.js';
 import { acceptSocket } from '../websocket/json-socket.js';
 import { type HttpConnectionOptions, HttpConnections } from './http-connections.js';
 import { type Api, RequestHandler } from './request-handler.js';
-import { RequestTurns } from './request-turns.js';
+import { RequestScheduler } from './request-scheduler.js';
 
 /** Whether the node is ready to serve, with one sentence per reason if it is not. */
 export interface Readiness {
@@ -68,7 +68,7 @@ export class HttpServer {
     this.shares = connections.shares;
     const handler = new RequestHandler({ routes, api, origins, logger, connections });
     this.handler = handler;
-    const turns = new RequestTurns();
+    const turns = new RequestScheduler();
     this.server = boundedServer(certificates, (request, response) => {
       const sentAfterMs = handler.sentAfterMs(request.socket);
       turns.request(request, response, () => void handler.handle(request, response, sentAfterMs));
@@ -101,7 +101,7 @@ export class HttpServer {
       this.server.listen({ host: host === 'localhost' ? '127.0.0.1' : host, port });
       await once(this.server, 'listening');
     } catch (cause) {
-      throw new FlotillaError('INVALID_ARGUMENT', refusalOf(host, port, cause), { cause });
+      throw new FlotillaError('INVALID_ARGUMENT', listenErrorMessage(host, port, cause), { cause });
     }
     // A failed accept, such as when file descriptors run out, is logged and the node keeps running.
     this.server.on('error', (error) => this.logger.error({ error }, 'the HTTP server reported an error'));
@@ -177,8 +177,8 @@ function secureServer(certificates: ServerCertificates, options: ServerOptions, 
 }
 
 function healthRoutes({ readiness, exposition, requireMonitor }: HttpServerOptions): Route[] {
-  const metrics = sharedByTurn(exposition);
-  const live = async (): Promise<Answer> => json(200, { live: true });
+  const metrics = oncePerIteration(exposition);
+  const live = async (): Promise<RouteResponse> => json(200, { live: true });
   const mayMonitor = (authorization: string | undefined): boolean => {
     try {
       requireMonitor?.(authorization);
@@ -197,7 +197,7 @@ function healthRoutes({ readiness, exposition, requireMonitor }: HttpServerOptio
       run: async ({ headers }) => {
         const { warnings = [], ...probed } = readiness();
         // Warnings contain stream names, so they require authorization.
-        return readinessAnswer({ ...probed, warnings: mayMonitor(headers.authorization) ? warnings : [] });
+        return readinessResponse({ ...probed, warnings: mayMonitor(headers.authorization) ? warnings : [] });
       },
     },
     {
@@ -212,7 +212,7 @@ function healthRoutes({ readiness, exposition, requireMonitor }: HttpServerOptio
 }
 
 /** Shares one result among all calls in an event loop iteration, because computing it takes milliseconds. */
-function sharedByTurn<Result>(make: () => Promise<Result>): () => Promise<Result> {
+function oncePerIteration<Result>(make: () => Promise<Result>): () => Promise<Result> {
   let made: Promise<Result> | undefined;
   return () => {
     if (made === undefined)
@@ -224,19 +224,19 @@ function sharedByTurn<Result>(make: () => Promise<Result>): () => Promise<Result
   };
 }
 
-function readinessAnswer({ ready, reasons, warnings = [] }: Readiness): Answer {
+function readinessResponse({ ready, reasons, warnings = [] }: Readiness): RouteResponse {
   return json(ready ? 200 : 503, { ready, reasons, ...(warnings.length === 0 ? {} : { warnings }) });
 }
 
-const REFUSALS: Readonly<Record<string, string>> = {
+const LISTEN_ERRORS: Readonly<Record<string, string>> = {
   EADDRINUSE: 'the port is in use; free it or choose another with --http-port (0 disables HTTP)',
   EACCES: 'permission denied; choose a port above 1023 with --http-port',
   EADDRNOTAVAIL: "this host doesn't have the address; check --host",
   ENOTFOUND: "this host doesn't have the address; check --host",
 };
 
-function refusalOf(host: string, port: number, error: unknown): string {
+function listenErrorMessage(host: string, port: number, error: unknown): string {
   const code = error instanceof Error && 'code' in error ? String(error.code) : '';
-  const why = REFUSALS[code] ?? `${messageOf(error)}; check --host and --http-port`;
+  const why = LISTEN_ERRORS[code] ?? `${messageOf(error)}; check --host and --http-port`;
   return `can't serve HTTP on ${isIPv6(host) ? `[${host}]` : host}:${port}: ${why}`;
 }

@@ -4,7 +4,7 @@ import { FlotillaError } from '../../base/index.js';
 import { excerpt } from '../../event/index.js';
 
 /** How long a browser may cache a preflight response, in seconds. */
-const REMEMBERED_S = 600;
+const PREFLIGHT_MAX_AGE_S = 600;
 
 /** Enforces the CORS policy, which allows the node's own origin and those that an operator lists. */
 export class Origins {
@@ -25,7 +25,7 @@ export class Origins {
       'Access-Control-Allow-Methods': 'GET, POST, PATCH, DELETE',
       // Routes look at what they know, and CloudEvents have headers of any name.
       'Access-Control-Allow-Headers': headers['access-control-request-headers'] ?? '',
-      'Access-Control-Max-Age': REMEMBERED_S,
+      'Access-Control-Max-Age': PREFLIGHT_MAX_AGE_S,
     });
     response.end();
     return true;

@@ -15,16 +15,16 @@ export interface Problem extends Readonly<Record<string, unknown>> {
 export function problemOf(error: FlotillaError): Problem {
   const { code, message, leader, retryAfterMs } = error;
   const expired = error instanceof ExpiredDeliveries && { expired: error.ids };
-  return { status: ERRORS[code].http, code, detail: inJsonTerms(message), leader, retryAfterMs, ...expired };
+  return { status: ERRORS[code].http, code, detail: withJsonFieldNames(message), leader, retryAfterMs, ...expired };
 }
 
 /** Whether an error can be reported to the caller. Any other error is a bug in the node. */
-export function isRefusal(error: unknown): error is FlotillaError {
+export function isReportable(error: unknown): error is FlotillaError {
   return error instanceof FlotillaError && error.code !== 'INTERNAL';
 }
 
 /** Converts protobuf field names in a message to their JSON names: `start_after` to startAfter, `since_ms` to since. */
-function inJsonTerms(message: string): string {
+function withJsonFieldNames(message: string): string {
   return message
     .replace(/^(since|until)_ms(?=:)/, '$1')
     .replace(/^(?:settings\.)?[a-z]+(?:_[a-z]+)+(?=[:[.])/, (field) =>

@@ -3,7 +3,7 @@ import type { Writable } from 'node:stream';
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import { ResponseSender, type UnsentResponses } from '../../rpc/server.js';
 import { EVENT_STREAM_TYPE, isEventSource } from '../events/read.js';
-import type { Answer, Send } from '../routes/route.js';
+import type { RouteResponse, Send } from '../routes/route.js';
 import { acceptsGzip, gzipTo } from './compression.js';
 import type { Problem } from './problem.js';
 
@@ -37,7 +37,7 @@ export class Reply {
     this.takesGzip = request.method !== 'HEAD' && acceptsGzip(request.headers);
   }
 
-  async send({ status, contentType, headers, body, heartbeat }: Answer): Promise<void> {
+  async send({ status, contentType, headers, body, heartbeat }: RouteResponse): Promise<void> {
     if (typeof body === 'string') return this.sendText(status, contentType, body, headers);
     const { request, response, signal } = this;
     let output: Writable | undefined;

@@ -1,16 +1,16 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { excerpt } from '../../event/index.js';
-import type { ReadTurns } from '../../stream/index.js';
+import type { TimeSlicer } from '../../stream/index.js';
 import { decodeText, jsonSyntaxProblem, repeatedKey, Utf8Converter } from '../../wire/index.js';
 import {
   JSON_TYPE,
-  type JsonCutter,
+  type JsonSplitter,
   type JsonText,
-  LineCutter,
+  LineSplitter,
   NDJSON_TYPE,
   PendingText,
-  ValueCutter,
+  ValueSplitter,
 } from '../events/json-texts.js';
 import { BODY, checkValue, type Schema, type ValueOf } from '../openapi/schema.js';
 import type { BodyMemory, BodyShare } from './body-memory.js';
@@ -23,7 +23,7 @@ export interface RequestBodyOptions {
   readonly signal: AbortSignal;
   readonly memory: BodyMemory;
   /** Time slicing shared by all bodies that are parsed into events, so that none blocks the event loop. */
-  readonly turns: ReadTurns;
+  readonly turns: TimeSlicer;
 }
 
 type OnText = (text: JsonText) => Promise<void> | void;
@@ -89,9 +89,9 @@ export class RequestBody {
     return pending.bytes;
   }
 
-  /** Calls `onText` for each JSON text in the body, and waits if it returns a promise. See {@link JsonCutter}. */
+  /** Calls `onText` for each JSON text in the body, and waits if it returns a promise. See {@link JsonSplitter}. */
   async eachText(type: string, onText: OnText, bytesMax = Number.POSITIVE_INFINITY): Promise<void> {
-    const cutter: JsonCutter = type === NDJSON_TYPE ? new LineCutter() : new ValueCutter();
+    const cutter: JsonSplitter = type === NDJSON_TYPE ? new LineSplitter() : new ValueSplitter();
     for await (const piece of this.pieces(bytesMax, new Utf8Converter(BODY)))
       await this.inTurns(cutter.take(piece), onText);
     await this.inTurns(cutter.end(), onText);
@@ -127,7 +127,7 @@ export class RequestBody {
     const { pieces, windowBytes, close } = decoded(request);
     if (request.headers.expect !== undefined) response.writeContinue();
     const isEndless = bytesMax === Number.POSITIVE_INFINITY;
-    const { late, end } = isEndless ? NEVER_LATE : lateness(LIMITS.httpBodyMs);
+    const { late, end } = isEndless ? NO_TIMEOUT : bodyTimeout(LIMITS.httpBodyMs);
     // Corruption shows only at the end, so a compressed upload of up to one batch is decoded before any of it is used.
     let isVerifying = isEndless && windowBytes > 0 && 'content-length' in request.headers;
     const waiting: Uint8Array[] = [];
@@ -136,11 +136,11 @@ export class RequestBody {
     try {
       if (windowBytes > 0) await hold(windowBytes);
       for (let bytes = 0; ; ) {
-        const next = pieces.next().catch(refuse);
+        const next = pieces.next().catch(throwReadError);
         const { done, value } = await (late === undefined ? next : Promise.race([next, late]));
         const piece = done === true ? converter?.end() : (converter?.take(value) ?? value);
         if (piece === undefined || (done === true && piece.byteLength === 0)) return yield* waiting;
-        if (signal.aborted) gone();
+        if (signal.aborted) throwDisconnected();
         bytes += piece.byteLength;
         if (bytes > bytesMax) throw tooLarge();
         await hold(piece.byteLength);
@@ -156,25 +156,25 @@ export class RequestBody {
   }
 }
 
-function refuse(error: unknown): never {
+function throwReadError(error: unknown): never {
   if (isEncodingError(error))
     throw invalidArgument(`${BODY}: does not match its content-encoding: ${error.message}`, { cause: error });
-  return gone();
+  return throwDisconnected();
 }
 
-function gone(): never {
+function throwDisconnected(): never {
   throw new FlotillaError('CANCELLED', 'the caller disconnected');
 }
 
-interface Lateness {
+interface BodyTimeout {
   /** Rejects on timeout. Each `Promise.race` with it retains memory, so it is undefined for unbounded bodies. */
   readonly late: Promise<never> | undefined;
   readonly end: () => void;
 }
 
-const NEVER_LATE: Lateness = { late: undefined, end: () => undefined };
+const NO_TIMEOUT: BodyTimeout = { late: undefined, end: () => undefined };
 
-function lateness(ms: number): Lateness {
+function bodyTimeout(ms: number): BodyTimeout {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_, reject) => {
     const message = `${BODY}: not received within ${ms} ms; nothing was done`;

@@ -7,12 +7,12 @@ import {
   FlotillaError,
   invalidArgument,
   LIMITS,
-  NOBODY,
+  UNAUTHENTICATED_CALLER,
 } from '../../base/index.js';
 import type { Logger } from '../../raft-group/index.js';
 import { type OnConnected, UnsentResponses, whenExpired } from '../../rpc/server.js';
 import type { Service } from '../../service/index.js';
-import { ReadTurns } from '../../stream/index.js';
+import { TimeSlicer } from '../../stream/index.js';
 import { acceptsEventStream } from '../events/read.js';
 import { type Request, type Route, Router, type Upgrade } from '../routes/route.js';
 import { credentialIn } from '../websocket/json-socket.js';
@@ -20,7 +20,7 @@ import { BodyMemory } from './body-memory.js';
 import { checkHeaders } from './headers.js';
 import type { HttpConnections, RequestKind } from './http-connections.js';
 import { Origins } from './origins.js';
-import { isRefusal, type Problem, problemOf } from './problem.js';
+import { isReportable, type Problem, problemOf } from './problem.js';
 import { Reply } from './reply.js';
 import { RequestBody } from './request-body.js';
 import { decodeTarget, splitTarget } from './request-target.js';
@@ -78,7 +78,7 @@ export class RequestHandler {
   private readonly options: RequestHandlerOptions;
   private readonly router: Router;
   private readonly origins: Origins;
-  private readonly turns = new ReadTurns({ nowMs: () => performance.now(), soon: (run) => setImmediate(run) });
+  private readonly turns = new TimeSlicer({ nowMs: () => performance.now(), soon: (run) => setImmediate(run) });
   private readonly memory = new BodyMemory();
   private readonly unsent = new UnsentResponses(LIMITS.httpUnsentBytes);
   /** When each connection was opened or finished its last response. */
@@ -116,7 +116,7 @@ export class RequestHandler {
     if (this.origins.greet(request, response)) return;
     const target = splitTarget(url);
     const found = this.router.find(target[0]);
-    if (found === undefined) return reply.sendProblem({ status: 404, code: 'NOT_FOUND', detail: NOWHERE });
+    if (found === undefined) return reply.sendProblem({ status: 404, code: 'NOT_FOUND', detail: PATH_NOT_FOUND });
     const { names, routes } = found;
     const route = routes.get(method === 'HEAD' ? 'GET' : method);
     if (route === undefined) {
@@ -127,7 +127,7 @@ export class RequestHandler {
     try {
       if (route.isLiveness !== true) this.origins.requireAllowed(request, accept !== undefined);
     } catch (error) {
-      const by = { caller: NOBODY, peer: `${socket.remoteAddress}:${socket.remotePort}` };
+      const by = { caller: UNAUTHENTICATED_CALLER, peer: `${socket.remoteAddress}:${socket.remotePort}` };
       const code = this.fail(error, reply, route.path);
       if (route.operation !== undefined)
         this.options.api?.onAnswered(`/flotilla.v1.${route.operation.call}`, by, code, names);
@@ -147,7 +147,7 @@ export class RequestHandler {
     const parts = { headers, address, body, signal, sentAfterMs, ...decoded };
     if (route.operation === undefined)
       await this.options.connections.probe(socket, () =>
-        this.run(route, { ...parts, caller: NOBODY, upgrade: undefined }, reply),
+        this.run(route, { ...parts, caller: UNAUTHENTICATED_CALLER, upgrade: undefined }, reply),
       );
     else await this.call({ route, reply, parts, socket, accept });
     body.close();
@@ -163,7 +163,7 @@ export class RequestHandler {
       socket,
       kind: accept === undefined ? kindOf(route, parts.headers) : 'websockets',
       authorization: undefined,
-      caller: NOBODY,
+      caller: UNAUTHENTICATED_CALLER,
       cancelExpiry: () => undefined,
     };
     const onAnswered: Upgrade['onAnswered'] = (name, code) => {
@@ -215,7 +215,7 @@ export class RequestHandler {
   }
 
   private tellOf({ caller, socket }: Call): void {
-    if (caller === NOBODY || this.told.has(socket)) return;
+    if (caller === UNAUTHENTICATED_CALLER || this.told.has(socket)) return;
     this.told.add(socket);
     const onClosed = this.options.api?.onConnected?.(caller);
     if (onClosed !== undefined) socket.once('close', onClosed);
@@ -234,9 +234,11 @@ export class RequestHandler {
   private identify({ authorization, route, socket }: Call): Caller {
     try {
       const caller = this.options.api?.authenticate(authorization);
-      return caller === undefined ? NOBODY : { ...caller, address: `${socket.remoteAddress}:${socket.remotePort}` };
+      return caller === undefined
+        ? UNAUTHENTICATED_CALLER
+        : { ...caller, address: `${socket.remoteAddress}:${socket.remotePort}` };
     } catch (error) {
-      if (authorization === undefined && route.operation?.isOpen === true) return NOBODY;
+      if (authorization === undefined && route.operation?.isOpen === true) return UNAUTHENTICATED_CALLER;
       throw error;
     }
   }
@@ -263,11 +265,12 @@ export class RequestHandler {
   /** Keeps one caller from taking all connections of a kind. */
   private requireCapacity({ caller, kind, socket }: Call): void {
     const { account, principal } = caller;
-    if (caller !== NOBODY && account === undefined) return;
+    if (caller !== UNAUTHENTICATED_CALLER && account === undefined) return;
     const share = this.options.connections.shares[kind].limitFor(caller);
-    const most = caller === NOBODY ? Math.min(share, LIMITS.callsOfNobody) : share;
+    const most = caller === UNAUTHENTICATED_CALLER ? Math.min(share, LIMITS.callsOfNobody) : share;
     const own = [...this.calls].filter((call) => call.kind === kind && call.caller.principal === principal);
-    const ofAddress = caller === NOBODY ? own.filter((call) => call.socket.remoteAddress === socket.remoteAddress) : [];
+    const ofAddress =
+      caller === UNAUTHENTICATED_CALLER ? own.filter((call) => call.socket.remoteAddress === socket.remoteAddress) : [];
     if (own.length <= most && ofAddress.length <= LIMITS.callsOfNobodyPerAddress) return;
     throw new FlotillaError(
       'TOO_MANY_REQUESTS',
@@ -277,7 +280,7 @@ export class RequestHandler {
 
   private fail(error: unknown, reply: Reply, path?: string): ErrorCode {
     const { logger, api } = this.options;
-    const problem = isRefusal(error) ? problemOf(error) : undefined;
+    const problem = isReportable(error) ? problemOf(error) : undefined;
     if (problem === undefined) api?.onDefect(error);
     // A disconnect can surface as any error, so report it as a cancellation.
     if (reply.signal.aborted) return 'CANCELLED';
@@ -307,4 +310,4 @@ function authorizationIn({ authorization, ...headers }: Request['headers']): str
   return authorization ?? (credential && `Bearer ${credential}`);
 }
 
-const NOWHERE = 'path not found; see /livez, /readyz, /metrics and the API reference at /v1/docs';
+const PATH_NOT_FOUND = 'path not found; see /livez, /readyz, /metrics and the API reference at /v1/docs';

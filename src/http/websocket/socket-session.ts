@@ -1,11 +1,18 @@
-import { type Caller, type ErrorCode, FlotillaError, invalidArgument, LIMITS, NOBODY } from '../../base/index.js';
+import {
+  type Caller,
+  type ErrorCode,
+  FlotillaError,
+  invalidArgument,
+  LIMITS,
+  UNAUTHENTICATED_CALLER,
+} from '../../base/index.js';
 import type { Service } from '../../service/index.js';
 import { elementTexts, parseRecord, sentEventFromJson, valueText } from '../../wire/index.js';
 import { contentOf, receiptToJson } from '../events/append.js';
 import { READ_QUERY, readOf } from '../events/read.js';
 import { checkValue, type Schema, type ValueOf } from '../openapi/schema.js';
 import { ANSWERS, settlementOf } from '../routes/deliveries.js';
-import { isRefusal } from '../server/problem.js';
+import { isReportable } from '../server/problem.js';
 import type { JsonSocket } from './json-socket.js';
 import { GroupSubscription, type Subscription, TailSubscription } from './subscriptions.js';
 
@@ -70,7 +77,7 @@ export class SocketSession {
   async run(): Promise<void> {
     const { socket } = this.options;
     const late = setTimeout(() => socket.refuse('authentication required'), LIMITS.socketLoginMs);
-    if (this.caller !== NOBODY) clearTimeout(late);
+    if (this.caller !== UNAUTHENTICATED_CALLER) clearTimeout(late);
     try {
       await Promise.race([this.receive(late), this.failed]);
     } finally {
@@ -88,9 +95,9 @@ export class SocketSession {
         const message = Object.fromEntries(parseRecord(text, 'message'));
         about = Object.fromEntries(['id', 'ref'].flatMap((name) => textAt(message, name)));
         await this.take(message['op'], message, text);
-        if (this.caller !== NOBODY) clearTimeout(late);
+        if (this.caller !== UNAUTHENTICATED_CALLER) clearTimeout(late);
       } catch (error) {
-        if (!isRefusal(error)) throw error;
+        if (!isReportable(error)) throw error;
         await socket.fail(error, about);
       }
     }
@@ -104,7 +111,7 @@ export class SocketSession {
       this.caller = await this.answered('EventService/Socket', async () => this.options.authenticate(credential));
       return await this.options.socket.send({ op: 'authenticated' });
     }
-    if (this.caller === NOBODY) {
+    if (this.caller === UNAUTHENTICATED_CALLER) {
       this.options.onAnswered('EventService/Socket', 'UNAUTHENTICATED');
       throw new FlotillaError('UNAUTHENTICATED', 'op: send authenticate first');
     }
@@ -169,7 +176,7 @@ export class SocketSession {
     try {
       await run();
     } catch (error) {
-      if (!isRefusal(error)) throw error;
+      if (!isReportable(error)) throw error;
       if (!signal.aborted) return await socket.fail(error, { id });
     } finally {
       this.subscriptions.delete(id);

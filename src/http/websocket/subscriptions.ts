@@ -9,7 +9,7 @@ import { deliveryToJson } from '../routes/deliveries.js';
 import type { JsonSocket } from './json-socket.js';
 
 /** The content of an `ack` message. */
-export interface Answers extends Omit<Settlement, 'batch'> {
+export interface AckMessage extends Omit<Settlement, 'batch'> {
   /** Additional credit for a tail, whose events are not acknowledged individually. */
   readonly count: number;
   /** A correlation id that is echoed in the response. */
@@ -21,7 +21,7 @@ export interface Subscription {
   /** Resolves when `signal` is aborted. Rejects if the subscription cannot continue. */
   run(signal: AbortSignal): Promise<void>;
   /** Handles an `ack` message. Throws INVALID_ARGUMENT if it does not fit this kind of subscription. */
-  answer(answers: Answers): unknown;
+  answer(answers: AckMessage): unknown;
 }
 
 export interface SubscriptionOptions {
@@ -74,7 +74,7 @@ export class TailSubscription implements Subscription {
     await tailAcrossGaps(service.events, caller, this.request, sink, signal);
   }
 
-  answer({ count, acknowledged, refused, extended }: Answers): void {
+  answer({ count, acknowledged, refused, extended }: AckMessage): void {
     if (count === 0 || acknowledged.length + refused.length + extended.length > 0)
       throw invalidArgument('count: is required; only consumer groups acknowledge individual events');
     this.credit += count;
@@ -138,7 +138,7 @@ export class GroupSubscription implements Subscription {
     });
   }
 
-  answer({ count, ref: requestId, acknowledged, refused, extended, cancelsCredit = false }: Answers): unknown {
+  answer({ count, ref: requestId, acknowledged, refused, extended, cancelsCredit = false }: AckMessage): unknown {
     const credit = acknowledged.length + refused.length;
     this.isStopping ||= cancelsCredit;
     if (count > 0 || (credit + extended.length === 0 && !cancelsCredit))

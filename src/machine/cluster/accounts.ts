@@ -60,7 +60,7 @@ export function wrongPassword(): FlotillaError {
 }
 
 /** Returns an error if the name is taken or the account limit is reached. */
-export function refusalOfAccount(
+export function rejectionOfAccount(
   what: 'API key' | 'user',
   all: readonly AccountName[],
   { name }: AccountName,

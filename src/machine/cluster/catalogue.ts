@@ -1,4 +1,4 @@
-import { type ActorId, firstWhere, type GroupId, type Seat } from '../../base/index.js';
+import { type ActorId, firstWhere, type GroupId, type NodeInstance } from '../../base/index.js';
 import type { InitialSettings } from '../stream/index.js';
 
 /** A stream and the Raft group that it runs on. */
@@ -28,7 +28,7 @@ export interface Placement {
    * The Raft configuration before the first record, which the founders' replicas start with. Empty for a restored
    * stream.
    */
-  readonly founders: readonly Seat[];
+  readonly founders: readonly NodeInstance[];
   /**
    * Replicas that were added later and start without that configuration. This includes a founder that lost its replica
    * and was assigned a new one.
@@ -73,6 +73,6 @@ export function isHeldBy({ placement }: CatalogueEntry, actor: ActorId): boolean
 }
 
 /** Whether a stream's Raft configuration might list a member. Removing the member only has to wait for such streams. */
-export function mayName(entry: CatalogueEntry, actor: ActorId): boolean {
+export function mayListMember(entry: CatalogueEntry, actor: ActorId): boolean {
   return isHeldBy(entry, actor) || entry.placement?.former?.includes(actor) === true;
 }

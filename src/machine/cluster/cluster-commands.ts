@@ -1,4 +1,4 @@
-import type { ActorId, GroupId, Member, Seat, Voucher } from '../../base/index.js';
+import type { ActorId, GroupId, Member, NodeInstance, Voucher } from '../../base/index.js';
 import { encodeContent } from '../content.js';
 import type { Command } from '../state-machine.js';
 import type { AccountName, Accounts, ApiKey, NewPassword, NewSecret, User } from './accounts.js';
@@ -62,15 +62,15 @@ export interface Balancing {
   readonly unreachable?: readonly ActorId[];
 }
 
-export interface AwayMember extends Seat {
+export interface AwayMember extends NodeInstance {
   readonly isAway: boolean;
 }
 
-export interface DrainedMember extends Seat {
+export interface DrainedMember extends NodeInstance {
   readonly isDrained: boolean;
 }
 
-export interface TakenIn {
+export interface AddedMember {
   readonly member: Member;
   readonly voucher: Voucher;
 }
@@ -78,13 +78,13 @@ export interface TakenIn {
 /** The content of each kind of record. */
 export interface ClusterContents {
   readonly cluster: Founding;
-  readonly member: TakenIn & Balancing;
+  readonly member: AddedMember & Balancing;
   /** Changes a member's address. */
   readonly 'member-address': Member;
   /** Starts removing a member from all Raft configurations. */
-  readonly 'member-leaving': Seat & Balancing;
+  readonly 'member-leaving': NodeInstance & Balancing;
   /** Completes the removal once no Raft configuration lists the member. */
-  readonly 'member-left': Seat;
+  readonly 'member-left': NodeInstance;
   /** Marks a member as unreachable for a long time, or as reachable again. */
   readonly 'member-away': AwayMember & Balancing;
   /** Bars a member from leading, or allows it again. */
@@ -150,7 +150,7 @@ export function clusterCommand<Kind extends ClusterKind>(
   return { kind, actor, payloadBytes: payload.byteLength, eventCount: 0, isUnconditional, content, payload };
 }
 
-export function memberCommand(actor: ActorId, content: TakenIn & Balancing, predecessor?: string): MemberCommand {
+export function memberCommand(actor: ActorId, content: AddedMember & Balancing, predecessor?: string): MemberCommand {
   const command = clusterCommand('member', actor, content);
   return predecessor === undefined ? command : { ...command, predecessor };
 }

@@ -1,10 +1,10 @@
-import { FlotillaError, invalidArgument, LIMITS, type LogIndex, type Member, sameSeat } from '../../base/index.js';
-import type { Admission, CommandPlace, Decision, MachineKind } from '../state-machine.js';
-import { type AccountName, accountNamed, refusalOfAccount, wrongPassword } from './accounts.js';
+import { FlotillaError, invalidArgument, LIMITS, type LogIndex, type Member, sameInstance } from '../../base/index.js';
+import type { Admission, CommandPosition, Decision, MachineKind } from '../state-machine.js';
+import { type AccountName, accountNamed, rejectionOfAccount, wrongPassword } from './accounts.js';
 import { type NewStream, streamNamed, streamOf } from './catalogue.js';
 import type { ClusterCommand, ClusterState, MemberCommand, RestoredStream } from './cluster-commands.js';
 import { ClusterMachine } from './cluster-machine.js';
-import { standingOf } from './placement.js';
+import { availabilityOf } from './placement.js';
 
 const APPEND: Decision = { kind: 'append' };
 
@@ -15,11 +15,11 @@ export class ClusterAdmission implements Admission<ClusterCommand, ClusterMachin
 
   decide(command: ClusterCommand, { state }: ClusterMachine): Decision {
     if (this.open !== undefined) return { kind: 'wait', index: this.open };
-    const error = refusalOf(command, state);
+    const error = rejectionOf(command, state);
     return error === undefined ? APPEND : { kind: 'refuse', error, isCertain: false };
   }
 
-  appended(_command: ClusterCommand, { index }: CommandPlace): void {
+  appended(_command: ClusterCommand, { index }: CommandPosition): void {
     this.open = index;
   }
 
@@ -28,13 +28,13 @@ export class ClusterAdmission implements Admission<ClusterCommand, ClusterMachin
   }
 }
 
-function refusalOf(command: ClusterCommand, state: ClusterState): FlotillaError | undefined {
+function rejectionOf(command: ClusterCommand, state: ClusterState): FlotillaError | undefined {
   switch (command.kind) {
     case 'member':
-      return refusalOfMember(command, state);
+      return rejectionOfMember(command, state);
     case 'member-leaving': {
       const { actor } = command.content;
-      if (!state.members.some((member) => sameSeat(member, command.content)))
+      if (!state.members.some((member) => sameInstance(member, command.content)))
         return invalidArgument(`actor ${actor} is not a member`);
       const others = state.members.filter((member) => member.actor !== actor);
       if (others.some(({ isLeaving }) => isLeaving !== true)) return undefined;
@@ -43,7 +43,7 @@ function refusalOf(command: ClusterCommand, state: ClusterState): FlotillaError 
         : new FlotillaError('MEMBERSHIP_CHANGING', 'the other members are being removed; try again');
     }
     case 'stream':
-      return refusalOfStream(command.content, state);
+      return rejectionOfStream(command.content, state);
     case 'stream-deleted': {
       const entry = streamOf(state, command.content.group);
       if (entry === undefined) return new FlotillaError('NOT_FOUND', 'the stream is already deleted');
@@ -52,50 +52,50 @@ function refusalOf(command: ClusterCommand, state: ClusterState): FlotillaError 
         : undefined;
     }
     case 'stream-restored':
-      return refusalOfRestored(command.content, state);
+      return rejectionOfRestore(command.content, state);
     case 'api-key':
-      return refusalOfAccount('API key', state.apiKeys, command.content);
+      return rejectionOfAccount('API key', state.apiKeys, command.content);
     case 'api-key-secret':
     case 'api-key-revoked':
       return accountNamed(state.apiKeys, command.content.name) === undefined
         ? new FlotillaError('NOT_FOUND', `API key ${JSON.stringify(command.content.name)} not found`)
         : undefined;
     case 'user':
-      return refusalOfAccount('user', state.users, command.content);
+      return rejectionOfAccount('user', state.users, command.content);
     case 'user-password': {
       const { name, replaces } = command.content;
       if (replaces !== undefined)
         return accountNamed(state.users, name)?.passwordHash === replaces ? undefined : wrongPassword();
-      return refusalOfAbsent(state, command.content);
+      return rejectionOfUnknownUser(state, command.content);
     }
     case 'user-deleted':
-      return refusalOfAbsent(state, command.content);
+      return rejectionOfUnknownUser(state, command.content);
     default:
       return undefined;
   }
 }
 
-function refusalOfAbsent({ users }: ClusterState, { name }: AccountName): FlotillaError | undefined {
+function rejectionOfUnknownUser({ users }: ClusterState, { name }: AccountName): FlotillaError | undefined {
   if (accountNamed(users, name) !== undefined) return undefined;
   return new FlotillaError('NOT_FOUND', `user ${JSON.stringify(name)} not found`);
 }
 
-function refusalOfStream({ name }: NewStream, state: ClusterState): FlotillaError | undefined {
+function rejectionOfStream({ name }: NewStream, state: ClusterState): FlotillaError | undefined {
   const holder = streamNamed(state, name);
   if (holder !== undefined) return new FlotillaError('ALREADY_EXISTS', `stream "${holder.name}" already exists`);
   if (state.streams.length < LIMITS.streams) return undefined;
   return new FlotillaError('LIMIT_REACHED', `a cluster has at most ${LIMITS.streams} streams: delete one first`);
 }
 
-function refusalOfRestored({ group, isWhole }: RestoredStream, state: ClusterState): FlotillaError | undefined {
+function rejectionOfRestore({ group, isWhole }: RestoredStream, state: ClusterState): FlotillaError | undefined {
   const restoredBy = streamOf(state, group)?.restoredBy;
   if (restoredBy === undefined) return new FlotillaError('NOT_FOUND', 'the stream is no longer being restored');
   // The restoring node has the only copy, and may already have been told to stop if it is leaving.
-  if (!isWhole || standingOf(state.members).staying.includes(restoredBy)) return undefined;
+  if (!isWhole || availabilityOf(state.members).staying.includes(restoredBy)) return undefined;
   return new FlotillaError('NOT_READY', `actor ${restoredBy} is being removed: restore the stream at another node`);
 }
 
-function refusalOfMember({ content, predecessor }: MemberCommand, state: ClusterState): FlotillaError | undefined {
+function rejectionOfMember({ content, predecessor }: MemberCommand, state: ClusterState): FlotillaError | undefined {
   const { member, voucher } = content;
   const holder = state.members.find(({ actor }) => actor === member.actor);
   if (holder !== undefined && holder.instance !== member.instance && holder.instance !== predecessor)

@@ -7,8 +7,8 @@ import {
   type LogIndex,
   logIndex,
   type Member,
-  type Seat,
-  sameSeat,
+  type NodeInstance,
+  sameInstance,
 } from '../../base/index.js';
 import { decodeContent, encodeContent } from '../content.js';
 import { FIRST_VERSION, type StreamRecordKind, VERSION_4 } from '../record-kinds.js';
@@ -16,6 +16,7 @@ import type { CommittedRecord, StateMachine } from '../state-machine.js';
 import { type ApiKey, accountNamed, type NewSecret } from './accounts.js';
 import { type CatalogueEntry, type NewStream, streamOf } from './catalogue.js';
 import {
+  type AddedMember,
   type AwayMember,
   type Balancing,
   type ClusterContents,
@@ -26,7 +27,6 @@ import {
   type Founding,
   type KeyPins,
   type RestoredStream,
-  type TakenIn,
   UNPINNED,
 } from './cluster-commands.js';
 import { balanced, placeFor, withLeaders, withoutFormer } from './placement.js';
@@ -91,7 +91,7 @@ function changed(state: ClusterState, { kind, payload }: CommittedRecord): Clust
     case 'cluster':
       return founded(state, contentOf(kind, payload));
     case 'member':
-      return balancedAfter(takenIn, state, contentOf(kind, payload));
+      return balancedAfter(withAddedMember, state, contentOf(kind, payload));
     case 'member-address':
       return moved(state, contentOf(kind, payload));
     case 'member-leaving':
@@ -195,9 +195,9 @@ function rotated(apiKeys: readonly ApiKey[], { name, hash, previousUntilMs: unti
 }
 
 /** Adds a member, replacing any previous one with the same actor id. */
-function takenIn(state: ClusterState, { member, voucher }: TakenIn): ClusterState {
+function withAddedMember(state: ClusterState, { member, voucher }: AddedMember): ClusterState {
   const { members, vouchers } = state;
-  if (members.some((other) => sameSeat(other, member))) return state;
+  if (members.some((other) => sameInstance(other, member))) return state;
   const others = members.filter(({ actor }) => actor !== member.actor);
   return {
     ...state,
@@ -210,7 +210,7 @@ function moved(state: ClusterState, member: Member): ClusterState {
   return withMember(state, member, (known) => (known.address === member.address ? known : { ...known, ...member }));
 }
 
-function leaving(state: ClusterState, seat: Seat): ClusterState {
+function leaving(state: ClusterState, seat: NodeInstance): ClusterState {
   return withMember(state, seat, (known) => (known.isLeaving ? known : { ...known, isLeaving: true }));
 }
 
@@ -222,8 +222,8 @@ function drained(state: ClusterState, { isDrained, ...seat }: DrainedMember): Cl
   return withMember(state, seat, ({ isDrained: was, ...known }) => (isDrained ? { ...known, isDrained } : known));
 }
 
-function left(state: ClusterState, seat: Seat): ClusterState {
-  const members = state.members.filter((member) => !(sameSeat(member, seat) && member.isLeaving));
+function left(state: ClusterState, seat: NodeInstance): ClusterState {
+  const members = state.members.filter((member) => !(sameInstance(member, seat) && member.isLeaving));
   return members.length === state.members.length ? state : withoutFormer({ ...state, members }, seat.actor);
 }
 
@@ -237,8 +237,12 @@ function activated(state: ClusterState, version: number): ClusterState {
 }
 
 /** Updates one member. Returns the same state object if the member is unknown or unchanged. */
-function withMember(state: ClusterState, seat: Seat, change: (known: ClusterMember) => ClusterMember): ClusterState {
-  const known = state.members.find((member) => sameSeat(member, seat));
+function withMember(
+  state: ClusterState,
+  seat: NodeInstance,
+  change: (known: ClusterMember) => ClusterMember,
+): ClusterState {
+  const known = state.members.find((member) => sameInstance(member, seat));
   const next = known === undefined ? undefined : change(known);
   if (next === undefined || next === known) return state;
   return { ...state, members: state.members.map((member) => (member === known ? next : member)) };

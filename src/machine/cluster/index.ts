@@ -13,7 +13,7 @@ export {
 export {
   type CatalogueEntry,
   isHeldBy,
-  mayName,
+  mayListMember,
   type NewStream,
   type Placement,
   type StoredMebibytes,
@@ -37,11 +37,11 @@ export {
 export { actorIsTaken, CLUSTER_KIND, ClusterAdmission } from './cluster-kind.js';
 export { ClusterMachine } from './cluster-machine.js';
 export {
+  availabilityOf,
   balanced,
   isDrained,
   movesBetween,
   type StreamMove,
-  standingOf,
   successorsOf,
 } from './placement.js';
 export { versionRequiredByAccounts } from './required-version.js';

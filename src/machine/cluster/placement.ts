@@ -16,7 +16,7 @@ type Placed = Pick<ClusterState, 'members' | 'streams'>;
 export function placeFor(state: Placed, stream: NewStream): Omit<Placement, 'founders'> {
   const { replicas: wanted, unreachable, storedMebibytes, restoredBy: first } = stream;
   const { replicas: load, leaders } = loadsIn(state, storedMebibytes);
-  const { fit, there, staying } = standingOf(state.members, unreachable);
+  const { fit, there, staying } = availabilityOf(state.members, unreachable);
   const replicas = inOrder(filled(first === undefined ? [] : [first], wanted, [fit, there, staying], load));
   return { wanted, replicas, leader: first ?? leaders.leastOf(candidatesIn(replicas, { fit, there })), later: [] };
 }
@@ -34,7 +34,7 @@ export function balanced(state: ClusterState, unreachable: readonly ActorId[] = 
 }
 
 function balancedWithout(state: ClusterState, unreachable: readonly ActorId[]): ClusterState {
-  const [standing, reachable] = [standingOf(state.members), standingOf(state.members, unreachable)];
+  const [standing, reachable] = [availabilityOf(state.members), availabilityOf(state.members, unreachable)];
   const { replicas: load } = loadsIn(state);
   const complete = replaced(state, load, (placement) => completed(placement, standing, reachable, load));
   // A removal does not move replicas off unreachable members either, because they may have the only copy.
@@ -42,13 +42,13 @@ function balancedWithout(state: ClusterState, unreachable: readonly ActorId[]): 
   for (const [actor, share] of shares)
     if (unreachable.includes(actor)) shares.set(actor, Math.min(share, load.of(actor)));
   const level = (placement: Placement): readonly ActorId[] =>
-    isLost(placement, standing, reachable) ? placement.replicas : levelled(placement, shares, load);
+    lacksMajority(placement, standing, reachable) ? placement.replicas : levelled(placement, shares, load);
   return withLeaders(replaced(complete, load, level));
 }
 
 /** Drops a removed member from all `former` lists, since no Raft configuration lists it any longer. */
 export function withoutFormer(state: ClusterState, actor: ActorId): ClusterState {
-  return placedAnew(state, (placement) => {
+  return mapPlacements(state, (placement) => {
     const { former = [] } = placement;
     return former.includes(actor) ? { ...placement, former: without(former, [actor]) } : placement;
   });
@@ -56,9 +56,9 @@ export function withoutFormer(state: ClusterState, actor: ActorId): ClusterState
 
 /** Evens out the preferred leaders. A drained or absent member leads only if no other replica can. */
 export function withLeaders(state: ClusterState): ClusterState {
-  const standing = standingOf(state.members);
+  const standing = availabilityOf(state.members);
   const { leaders } = loadsIn(state);
-  const next = placedAnew(state, (placement) => {
+  const next = mapPlacements(state, (placement) => {
     const candidates = candidatesIn(placement.replicas, standing);
     const [leader, least] = [placement.leader, leaders.leastOf(candidates)];
     if (candidates.includes(leader) && leaders.of(leader) - leaders.of(least) <= 1) return placement;
@@ -74,7 +74,7 @@ export function successorsOf(state: ClusterState, group: GroupId, leader: ActorI
   const stream = streamOf(state, group);
   const preferred = [stream?.placement?.leader ?? leader].filter((actor) => actor !== leader);
   if (!isDrained(state, leader)) return preferred;
-  const { fit } = standingOf(state.members);
+  const { fit } = availabilityOf(state.members);
   return [...preferred, ...without(fit, preferred).filter((actor) => stream === undefined || isHeldBy(stream, actor))];
 }
 
@@ -105,7 +105,7 @@ export function movesBetween(before: ClusterState, after: ClusterState): StreamM
 }
 
 /** Members grouped by availability. Each list is a subset of the next. */
-export interface Standing {
+export interface Availability {
   /** Members that can lead. */
   readonly fit: readonly ActorId[];
   /** Also includes drained members. */
@@ -114,7 +114,7 @@ export interface Standing {
   readonly staying: readonly ActorId[];
 }
 
-export function standingOf(members: readonly ClusterMember[], unreachable: readonly ActorId[] = []): Standing {
+export function availabilityOf(members: readonly ClusterMember[], unreachable: readonly ActorId[] = []): Availability {
   const staying = members.filter(({ isLeaving }) => isLeaving !== true);
   const there = staying.filter(({ actor, isAway }) => isAway !== true && !unreachable.includes(actor));
   const fit = there.filter(({ isDrained }) => isDrained !== true);
@@ -123,7 +123,7 @@ export function standingOf(members: readonly ClusterMember[], unreachable: reado
 }
 
 /** The replicas that are best suited to lead, or all of them if none is available. */
-function candidatesIn(replicas: readonly ActorId[], { fit, there }: Omit<Standing, 'staying'>): readonly ActorId[] {
+function candidatesIn(replicas: readonly ActorId[], { fit, there }: Omit<Availability, 'staying'>): readonly ActorId[] {
   const among = [fit, there].map((actors) => replicas.filter((actor) => actors.includes(actor)));
   return among.find(({ length }) => length > 0) ?? replicas;
 }
@@ -132,18 +132,27 @@ function candidatesIn(replicas: readonly ActorId[], { fit, there }: Omit<Standin
  * Tops up a stream's replicas. A replica on an absent member is dropped only if another member can take it and a
  * majority is available to copy from.
  */
-function completed(placement: Placement, standing: Standing, reachable: Standing, load: Load): readonly ActorId[] {
+function completed(
+  placement: Placement,
+  standing: Availability,
+  reachable: Availability,
+  load: Load,
+): readonly ActorId[] {
   const { replicas, wanted } = placement;
   const { there, staying } = standing;
   const held = replicas.filter((actor) => staying.includes(actor));
-  const kept = isLost(placement, standing, reachable) ? held : held.filter((actor) => there.includes(actor));
+  const kept = lacksMajority(placement, standing, reachable) ? held : held.filter((actor) => there.includes(actor));
   const next = filled(kept, wanted, [reachable.fit, reachable.there, there, held], load);
   // The last replica stays in place until another member can take it.
   return next.length === 0 ? replicas : next;
 }
 
 /** Whether a stream has no available majority to copy from. */
-function isLost({ replicas, former = [] }: Placement, { there, staying }: Standing, reachable: Standing): boolean {
+function lacksMajority(
+  { replicas, former = [] }: Placement,
+  { there, staying }: Availability,
+  reachable: Availability,
+): boolean {
   const held = replicas.filter((actor) => staying.includes(actor));
   const [away, down] = [without(held, there), without(held, reachable.there)];
   // If a move has not started yet, its source members are still the voters, instead of the members that are down.
@@ -189,7 +198,7 @@ function filled(
 }
 
 function replaced(state: ClusterState, load: Load, choose: (placement: Placement) => readonly ActorId[]): ClusterState {
-  return placedAnew(state, (placement) => {
+  return mapPlacements(state, (placement) => {
     const replicas = inOrder(choose(placement));
     const [added, removed] = [without(replicas, placement.replicas), without(placement.replicas, replicas)];
     if (added.length + removed.length === 0) return placement;
@@ -201,7 +210,7 @@ function replaced(state: ClusterState, load: Load, choose: (placement: Placement
 }
 
 /** Maps all placements. Returns the same state object if none changes. */
-function placedAnew(state: ClusterState, change: (placement: Placement) => Placement): ClusterState {
+function mapPlacements(state: ClusterState, change: (placement: Placement) => Placement): ClusterState {
   const streams = state.streams.map((entry) => {
     const placement = entry.placement && change(entry.placement);
     return placement === undefined || placement === entry.placement ? entry : { ...entry, placement };

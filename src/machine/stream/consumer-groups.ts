@@ -220,7 +220,7 @@ export class ConsumerGroups {
         name,
         settings,
         ...this.begunAt(position),
-        ...NOTHING_YET,
+        ...ZERO_TOTALS,
         unparked,
         ...(webhook && { webhook, attempts: [] }),
         ...(limitedTo && { limitedTo }),
@@ -241,7 +241,7 @@ export class ConsumerGroups {
   progress({ group: name, generation, position, reports = [], ...progress }: GroupProgress): void {
     const group = this.get(name);
     if (group === undefined || group.generation !== generation) return;
-    const [whole, ...settled] = joined([
+    const [whole, ...settled] = mergeRanges([
       [0, Math.max(group.position, position)],
       ...group.settled,
       ...progress.settled,
@@ -280,7 +280,7 @@ export class ConsumerGroups {
     }
   }
 
-  private begunAt(position: number): Begun {
+  private begunAt(position: number): NewGeneration {
     return { generation: ++this.generation, position, settled: [], failed: [], replays: [], replaying: 0 };
   }
 }
@@ -311,7 +311,7 @@ function movedCursors({ deferred }: ConsumerGroup, moves: readonly NamespaceCurs
   return [...cursors];
 }
 
-type Begun = Pick<ConsumerGroup, 'generation' | 'position' | 'settled' | 'failed' | 'replays' | 'replaying'>;
+type NewGeneration = Pick<ConsumerGroup, 'generation' | 'position' | 'settled' | 'failed' | 'replays' | 'replaying'>;
 
 function parkedAfter(
   group: ConsumerGroup,
@@ -319,10 +319,10 @@ function parkedAfter(
 ): Pick<ConsumerGroup, 'parked' | 'unparked' | 'replays' | 'replaying'> {
   const { copies, count, lost, isReplay } = unparking;
   // Replayed events can be settled in any order.
-  const replays = without(isReplay ? joined([...group.replays, ...copies]) : group.replays, joined(replayed));
+  const replays = without(isReplay ? mergeRanges([...group.replays, ...copies]) : group.replays, mergeRanges(replayed));
   return {
     parked: group.parked + parked - count - lost,
-    unparked: copies.length === 0 ? group.unparked : joined([...group.unparked, ...copies]),
+    unparked: copies.length === 0 ? group.unparked : mergeRanges([...group.unparked, ...copies]),
     replays,
     // Retention may have removed some copies, so reset the count once no range is left.
     replaying: replays.length === 0 ? 0 : group.replaying + (isReplay ? count : 0) - replayed.length,
@@ -341,10 +341,10 @@ export function lagOf(
   return nextCounter - Math.max(next, firstCounter) + replaying;
 }
 
-const NOTHING_YET = { acknowledged: 0, parked: 0, redelivered: 0, skipped: 0 };
+const ZERO_TOTALS = { acknowledged: 0, parked: 0, redelivered: 0, skipped: 0 };
 
 /** Sorts ranges and merges overlapping or adjacent ones. */
-export function joined(ranges: readonly CounterRange[]): CounterRange[] {
+export function mergeRanges(ranges: readonly CounterRange[]): CounterRange[] {
   const result: [number, number][] = [];
   for (const [first, last] of ranges.toSorted((left, right) => left[0] - right[0])) {
     const before = result.at(-1);

@@ -2,7 +2,7 @@ import { FlotillaError, type LogIndex, logIndex } from '../../base/index.js';
 import { formatEventId } from '../../event/index.js';
 import type { Decision } from '../state-machine.js';
 import type { AppendCommand, Guard } from './commands.js';
-import { type BatchPlace, later, type NewestEvent, RecentEvents } from './recent-events.js';
+import { type BatchPosition, later, type NewestEvent, RecentEvents } from './recent-events.js';
 
 /** The leader no longer tracks all records appended since the conditions were checked. Recheck them and retry. */
 export class OutdatedGuard extends FlotillaError {
@@ -37,11 +37,11 @@ export class GuardAdmission {
         : { kind: 'wait', index: logIndex(appliedIndex + 1) };
     const since = looking.value;
     const settled = since !== undefined && since.index > appliedIndex ? brokenBy : later(since, brokenBy);
-    if (settled !== undefined) return broken(settled);
+    if (settled !== undefined) return conditionFailed(settled);
     return since === undefined ? { kind: 'append' } : { kind: 'wait', index: since.index };
   }
 
-  appended({ lastEvents }: AppendCommand, place: BatchPlace): void {
+  appended({ lastEvents }: AppendCommand, place: BatchPosition): void {
     if (lastEvents === undefined) {
       this.recent.clear();
       this.begin = place.index;
@@ -57,7 +57,7 @@ export class GuardAdmission {
   }
 }
 
-function broken({ namespace, counter, actor }: NewestEvent): Decision {
+function conditionFailed({ namespace, counter, actor }: NewestEvent): Decision {
   const id = formatEventId({ counter, actor });
   const message = `event ${id} in ${namespace} violates a condition; nothing was appended`;
   return { kind: 'refuse', error: new FlotillaError('CONDITION_FAILED', message), isCertain: true };

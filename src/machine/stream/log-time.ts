@@ -1,10 +1,10 @@
-import { LIMITS, type LogIndex, type TimeBound, type TimedPlace } from '../../base/index.js';
+import { LIMITS, type LogIndex, type TimeBound, type TimedPosition } from '../../base/index.js';
 
 /**
  * A point at which log time was reset. Every earlier record was appended no later than this time, regardless of its own
  * log time.
  */
-export type LogTimeCorrection = TimedPlace;
+export type LogTimeCorrection = TimedPosition;
 
 /**
  * Adds a correction, which supersedes earlier ones with the same or a later time. Above the limit, the oldest is
@@ -12,7 +12,7 @@ export type LogTimeCorrection = TimedPlace;
  */
 export function corrected(
   corrections: readonly LogTimeCorrection[],
-  { index, timeMs }: TimedPlace,
+  { index, timeMs }: TimedPosition,
 ): LogTimeCorrection[] {
   const earlier = corrections.filter((correction) => correction.timeMs < timeMs);
   return [...earlier, { index, timeMs }].slice(-LIMITS.logTimeCorrections);
@@ -22,7 +22,7 @@ export function corrected(
  * The latest time at which a record can have been appended: its log time, capped by any later correction. The result
  * never decreases from one record to the next.
  */
-export function appendedByMs(corrections: readonly LogTimeCorrection[], { index, timeMs }: TimedPlace): number {
+export function appendedByMs(corrections: readonly LogTimeCorrection[], { index, timeMs }: TimedPosition): number {
   return Math.min(timeMs, corrections.find((correction) => correction.index > index)?.timeMs ?? timeMs);
 }
 

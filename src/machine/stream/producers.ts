@@ -70,7 +70,7 @@ const NEWER = 7;
 const ROWS_PER_STEP = 4096;
 
 /** The two ends of an LRU list of producers. */
-interface UseOrder {
+interface LruList {
   oldest: number;
   newest: number;
 }
@@ -94,7 +94,7 @@ export class ProducerTable implements KnownProducers {
   private batches = new KnownBatches();
   private readonly named = new Map<string, Named>();
   private readonly names = new Map<number, string>();
-  private readonly order: { readonly named: UseOrder; readonly unnamed: UseOrder } = {
+  private readonly order: { readonly named: LruList; readonly unnamed: LruList } = {
     named: { oldest: NO_ROW, newest: NO_ROW },
     unnamed: { oldest: NO_ROW, newest: NO_ROW },
   };
@@ -320,7 +320,7 @@ export class ProducerTable implements KnownProducers {
     this.join(row, order);
   }
 
-  private join(row: number, order: UseOrder): void {
+  private join(row: number, order: LruList): void {
     this.cells.set(row, OLDER, order.newest);
     this.cells.set(row, NEWER, NO_ROW);
     if (order.newest === NO_ROW) order.oldest = row;
@@ -328,7 +328,7 @@ export class ProducerTable implements KnownProducers {
     order.newest = row;
   }
 
-  private leave(row: number, order: UseOrder): void {
+  private leave(row: number, order: LruList): void {
     const [older, newer] = [this.cells.get(row, OLDER), this.cells.get(row, NEWER)];
     if (older === NO_ROW) order.oldest = newer;
     else this.cells.set(older, NEWER, newer);
@@ -336,7 +336,7 @@ export class ProducerTable implements KnownProducers {
     else this.cells.set(newer, OLDER, older);
   }
 
-  private orderOf(row: number): UseOrder {
+  private orderOf(row: number): LruList {
     return this.names.size > 0 && this.names.has(row) ? this.order.named : this.order.unnamed;
   }
 

@@ -2,7 +2,7 @@ import { type ActorId, actorId, type Counter, counter, type LogIndex, logIndex, 
 import { type AppendCondition, indexedPathOf, indexedPathsOf, type LastEvent } from '../../event/index.js';
 
 /** The position of a batch in the log. */
-export interface BatchPlace {
+export interface BatchPosition {
   readonly index: LogIndex;
   readonly baseCounter: Counter;
   readonly actor: ActorId;
@@ -24,7 +24,7 @@ export function later(left: NewestEvent | undefined, right: NewestEvent | undefi
 }
 
 /** The number of pattern-matching steps between yields, which take up to a millisecond. */
-const STEPS_AT_ONCE = 128 * 1024;
+const STEPS_PER_YIELD = 128 * 1024;
 
 export interface RecentEventsOptions {
   /** The number of namespaces after which a new part starts. Parts are skipped and dropped as a whole. */
@@ -45,7 +45,7 @@ export class RecentEvents {
     this.options = options;
   }
 
-  add(batch: readonly LastEvent[] | UnplacedEvents, place: BatchPlace): void {
+  add(batch: readonly LastEvent[] | UnplacedEvents, place: BatchPosition): void {
     if (batch instanceof UnplacedEvents) {
       this.parts.push(batch.placedAt(place));
       return;
@@ -95,7 +95,7 @@ export class RecentEvents {
           const known = part.newestOf(name);
           if (known === undefined || known.event.index <= after || known.event.counter <= afterCounter) continue;
           steps += name.length * condition.steps;
-          if (steps > STEPS_AT_ONCE) {
+          if (steps > STEPS_PER_YIELD) {
             yield;
             steps = 0;
           }
@@ -111,7 +111,7 @@ export class RecentEvents {
 
 /** The events of a large batch, indexed before its log position is known so that adding them later is cheap. */
 export class UnplacedEvents {
-  private readonly place: BatchPlace = { index: logIndex(0), baseCounter: counter(1), actor: actorId(1) };
+  private readonly place: BatchPosition = { index: logIndex(0), baseCounter: counter(1), actor: actorId(1) };
   private readonly part = new Part();
 
   /** Events must be added in order. */
@@ -120,7 +120,7 @@ export class UnplacedEvents {
   }
 
   /** Assigns the log position. Must be called only once. */
-  placedAt(place: BatchPlace): Part {
+  placedAt(place: BatchPosition): Part {
     Object.assign(this.place, place);
     return this.part;
   }
@@ -130,9 +130,9 @@ export class UnplacedEvents {
 class BatchEvent implements NewestEvent {
   readonly namespace: string;
   private readonly position: number;
-  private readonly batch: BatchPlace;
+  private readonly batch: BatchPosition;
 
-  constructor({ namespace, position }: LastEvent, batch: BatchPlace) {
+  constructor({ namespace, position }: LastEvent, batch: BatchPosition) {
     this.namespace = namespace;
     this.position = position;
     this.batch = batch;
@@ -159,7 +159,7 @@ interface Newest {
 }
 
 class Part {
-  private lastPlace: BatchPlace | undefined;
+  private lastPlace: BatchPosition | undefined;
   private last: NewestEvent | undefined;
   private readonly names = new Map<string, Newest>();
   /** A Bloom filter with one bit per namespace, because a failed lookup in a large Map costs several cache misses. */
@@ -175,7 +175,7 @@ class Part {
     return this.lastPlace?.index ?? logIndex(0);
   }
 
-  add(batch: readonly LastEvent[], place: BatchPlace): void {
+  add(batch: readonly LastEvent[], place: BatchPosition): void {
     this.lastPlace = place;
     for (const each of batch) {
       const event = new BatchEvent(each, place);

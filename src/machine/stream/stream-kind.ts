@@ -20,7 +20,7 @@ import {
   SCHEDULE_FLAG,
   writeBatchHeader,
 } from '../../event/index.js';
-import type { Admission, CommandPlace, Decision, MachineKind, RecordPlace } from '../state-machine.js';
+import type { Admission, CommandPosition, Decision, MachineKind, RecordPosition } from '../state-machine.js';
 import type { AppendCommand, Progress, StreamCommand } from './commands.js';
 import { type ConsumerGroups, groupKey } from './consumer-groups.js';
 import { GuardAdmission } from './guards.js';
@@ -39,7 +39,7 @@ interface TailBatch {
 }
 
 /** The parts of the state that admission depends on. */
-type Decided = Pick<StreamMachine, 'producers' | 'appliedIndex' | 'groups' | 'validation'> &
+type AdmissionState = Pick<StreamMachine, 'producers' | 'appliedIndex' | 'groups' | 'validation'> &
   Partial<Pick<StreamMachine, 'schedule' | 'settings' | 'snapshotLedger'>>;
 
 /**
@@ -74,7 +74,7 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
    * A duplicate batch is recognized by its stamp, even if its own events now violate its conditions or the validation
    * settings have changed.
    */
-  decide(command: StreamCommand, machine: Decided): Decision {
+  decide(command: StreamCommand, machine: AdmissionState): Decision {
     if (command.kind === 'settings' && command.validation !== undefined)
       return this.validation.decideChange(command.validation, machine.validation);
     if (command.kind === 'aggregate-snapshot' || command.kind === 'attributed-snapshot')
@@ -88,8 +88,8 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
     const decision = this.decideStamp(command, machine.producers);
     if (decision.kind === 'known' || decision.kind === 'wait') return decision;
     const { writer } = machine.validation ?? {};
-    if (writer !== undefined && !isOf(writer, command, machine.producers))
-      return unlessOvertaken(
+    if (writer !== undefined && !isFromWriter(writer, command, machine.producers))
+      return rejectIfStillLeader(
         'PERMISSION_DENIED',
         `only the latest instance of producer "${writer}" may append to this stream`,
       );
@@ -103,11 +103,11 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
   private decideProgress(progress: Progress, groups: Pick<ConsumerGroups, 'get'>): Decision {
     const { group, generation, term } = progress;
     if (term !== this.term)
-      return refuse('DELIVERY_EXPIRED', `the leader changed; consumer group "${group}" will redeliver these events`);
+      return reject('DELIVERY_EXPIRED', `the leader changed; consumer group "${group}" will redeliver these events`);
     const index = this.changedGroups.get(groupKey(group));
     if (index !== undefined) return { kind: 'wait', index };
     if (groups.get(group)?.generation === generation) return APPEND;
-    return refuse('DELIVERY_EXPIRED', `consumer group "${group}" was deleted or reset after the events were delivered`);
+    return reject('DELIVERY_EXPIRED', `consumer group "${group}" was deleted or reset after the events were delivered`);
   }
 
   private decideStamp({ stamp, body: appended, check }: AppendCommand, known: KnownProducers): Decision {
@@ -119,13 +119,13 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
     if (opening !== undefined) return { kind: 'wait', index: opening };
     const tail = this.tails.get(stamp.producer) ?? [];
     if (producer !== undefined)
-      return refusalForEpoch(stamp, producer) ?? decideSequence(stamp, body, tail, producer, known);
+      return rejectionForEpoch(stamp, producer) ?? decideSequence(stamp, body, tail, producer, known);
     if (tail[0] !== undefined) return decideBeforeFirst(stamp, body, tail, known);
     if (isFirstOfUnnamed(stamp) && (stamp.bornAfter ?? 0) >= known.forgottenIndex) return APPEND;
-    return unlessOvertaken('PRODUCER_EXPIRED', forgotten(stamp));
+    return rejectIfStillLeader('PRODUCER_EXPIRED', forgotten(stamp));
   }
 
-  appended(command: StreamCommand, { index, firstCounter }: CommandPlace): void {
+  appended(command: StreamCommand, { index, firstCounter }: CommandPosition): void {
     if (command.kind === 'events')
       this.guards.appended(command, { index, baseCounter: firstCounter, actor: command.actor });
     if (command.kind === 'events' && command.schedule !== undefined) this.schedule.appended(index);
@@ -176,20 +176,20 @@ function decideBeforeFirst(
 }
 
 /** Whether the named producer sent this command. Internal events and progress without events always pass. */
-function isOf(name: string, { stamp, body, isOwn }: AppendCommand, known: KnownProducers): boolean {
+function isFromWriter(name: string, { stamp, body, isOwn }: AppendCommand, known: KnownProducers): boolean {
   if (isOwn || body.count === 0) return true;
   const producer = known.get(stamp.producer);
   return producer?.name === name && producer.epoch === stamp.epoch;
 }
 
-function refusalForEpoch({ producer, epoch }: ProducerStamp, known: ProducerState): Decision | undefined {
+function rejectionForEpoch({ producer, epoch }: ProducerStamp, known: ProducerState): Decision | undefined {
   if (epoch === known.epoch) return undefined;
   if (epoch > known.epoch || known.name === '')
-    return unlessOvertaken(
+    return rejectIfStillLeader(
       'INVALID_ARGUMENT',
       `producer.epoch: producer ${producer} has epoch ${known.epoch}, not ${epoch}`,
     );
-  return refuse(
+  return reject(
     'PRODUCER_FENCED',
     `producer "${known.name}" was reopened with epoch ${known.epoch}; ` +
       `epoch ${epoch} is fenced and can no longer append`,
@@ -206,7 +206,7 @@ function decideSequence(
   const last = tail.at(-1)?.sequence ?? state?.sequence ?? 0;
   if (sequence === last + 1) return APPEND;
   if (sequence > last)
-    return unlessOvertaken(
+    return rejectIfStillLeader(
       'SEQUENCE_GAP',
       `producer.sequence: ${sequence} does not follow ${last}, the last batch of producer ${producer}`,
     );
@@ -214,13 +214,13 @@ function decideSequence(
   if (inLog !== undefined) return { kind: 'wait', index: inLog.index };
   const batch = known.batch(producer, sequence);
   if (batch === undefined)
-    return refuse(
+    return reject(
       'PRODUCER_EXPIRED',
       `producer.sequence: batch ${sequence} of producer ${producer} is too old; ` +
         `only its last ${LIMITS.producerBatches} batches are tracked`,
     );
   if (isSame(batch, body)) return { kind: 'known', place: batch };
-  return refuse(
+  return reject(
     'SEQUENCE_REUSED',
     `producer.sequence: producer ${producer} already appended different events as batch ${sequence}`,
   );
@@ -235,11 +235,11 @@ function isSame(batch: KnownBatch, { count, body, checksum }: BatchBody): boolea
   );
 }
 
-function refuse(code: ErrorCode, message: string): Decision {
+function reject(code: ErrorCode, message: string): Decision {
   return { kind: 'refuse', error: new FlotillaError(code, message), isCertain: true };
 }
 
-function unlessOvertaken(code: ErrorCode, message: string): Decision {
+function rejectIfStillLeader(code: ErrorCode, message: string): Decision {
   return { kind: 'refuse', error: new FlotillaError(code, message), isCertain: false };
 }
 
@@ -260,7 +260,7 @@ export const STREAM_KIND: MachineKind<StreamCommand, StreamMachine> = {
 };
 
 /** Writes batches back to back. A record of any other kind holds a single command. */
-function writeCommands(payload: Uint8Array, commands: readonly StreamCommand[], place: RecordPlace): void {
+function writeCommands(payload: Uint8Array, commands: readonly StreamCommand[], place: RecordPosition): void {
   let offset = 0;
   let baseCounter: number = place.firstCounter;
   for (const command of commands) {
@@ -296,7 +296,7 @@ function writePart(
   target: Uint8Array,
   offset: number,
   { payload }: Pick<Progress, 'payload'>,
-  { flags, actor, firstCounter, timestampMs }: RecordPlace & { readonly flags: number; readonly actor: ActorId },
+  { flags, actor, firstCounter, timestampMs }: RecordPosition & { readonly flags: number; readonly actor: ActorId },
 ): number {
   writeBatchHeader(target, offset, {
     flags,

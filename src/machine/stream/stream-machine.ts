@@ -8,7 +8,7 @@ import {
   type LogIndex,
   logIndex,
   type TimeBound,
-  type TimedPlace,
+  type TimedPosition,
   type Work,
 } from '../../base/index.js';
 import { progressIn, stampedBatches } from '../../event/index.js';
@@ -228,7 +228,7 @@ export class StreamMachine implements StateMachine {
   }
 
   /** The latest time at which a record can have been appended, in UTC milliseconds. */
-  appendedByMs(record: TimedPlace): number {
+  appendedByMs(record: TimedPosition): number {
     return appendedByMs(this.state.corrections, record);
   }
 

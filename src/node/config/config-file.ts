@@ -1,7 +1,7 @@
 import type { Document, Pair } from 'yaml';
 import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
 import { isOptionName, OPTION_NAMES, type OptionName } from './options.js';
-import type { SourceReading, Written } from './server-config.js';
+import type { RawSetting, SourceReading } from './server-config.js';
 import { yaml } from './yaml-library.js';
 
 /** Parses a configuration file. `read` returns the file's text or throws. */
@@ -36,7 +36,7 @@ function settingsOfYaml(path: string, text: string): SourceReading {
   );
   if (problems.length > 0 && text.includes('\u00a0'))
     problems.unshift(`${at(text.indexOf('\u00a0'))}: contains a no-break space, which YAML does not treat as a space`);
-  const settings = new Map<OptionName, Written>();
+  const settings = new Map<OptionName, RawSetting>();
   if (problems.length > 0 || document.contents === null) return { settings, problems };
   if (!isMap(document.contents))
     return { settings, problems: [`${path}: must be a list of "key: value" lines, such as "port: 3000"`] };

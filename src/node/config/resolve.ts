@@ -5,7 +5,7 @@ import { ClusterKey } from '../../security/index.js';
 import { type Address, formatAddress, isLoopback, isWildcard, parseAddress } from './addresses.js';
 import { ENVIRONMENT_PREFIX, environmentName, OPTION_NAMES, type OptionName, optionOf } from './options.js';
 import { OwnCertificate } from './own-certificate.js';
-import type { ConfigInput, Environment, Resolution, ServerConfig, Settings, Written } from './server-config.js';
+import type { ConfigInput, Environment, RawSetting, Resolution, ServerConfig, Settings } from './server-config.js';
 import {
   actor,
   address,
@@ -20,12 +20,12 @@ import {
   networks,
   optional,
   origins,
-  ownStream,
   paths,
   portOrZero,
   type Reader,
   rateLimits,
   size,
+  systemStreamName,
   text,
 } from './values.js';
 
@@ -68,7 +68,7 @@ const READERS = {
   'max-age': limit(duration(1, Number.MAX_SAFE_INTEGER)),
   log: logLevels,
   'log-dest': optional(text),
-  'status-log': optional(ownStream),
+  'status-log': optional(systemStreamName),
   config: (written) => written,
 } satisfies Record<OptionName, Reader<unknown>>;
 
@@ -76,7 +76,7 @@ type Values = { readonly [Name in OptionName]: ReturnType<(typeof READERS)[Name]
 
 /** Implements `resolveConfig`. */
 export async function resolveSettings(input: ConfigInput): Promise<Resolution> {
-  const said = settingsSaid(input);
+  const said = explicitSettings(input);
   const path = said.get('config')?.value;
   // Imported lazily, because few nodes have a configuration file and the YAML parser uses memory.
   const file =
@@ -130,8 +130,8 @@ function openKeyFiles(files: readonly string[], { modeOf = () => 0 }: ConfigInpu
  * Collects settings from the flags, falling back to the environment. An empty variable counts as unset, because Compose
  * files and systemd units omit settings that way.
  */
-function settingsSaid({ flags, env }: ConfigInput): Settings {
-  const settings = new Map<OptionName, Written>();
+function explicitSettings({ flags, env }: ConfigInput): Settings {
+  const settings = new Map<OptionName, RawSetting>();
   for (const name of OPTION_NAMES) {
     const variable = environmentName(name);
     const [value, words = ''] = [flags[name], env[variable]];
@@ -180,14 +180,14 @@ function valuesOf(settings: Settings, problems: string[]): Values {
 }
 
 /** Kubernetes sets `<SERVICE>_PORT` to a tcp:// URL for every service, which can collide with our variable. */
-function hintFor(written: Written | undefined): string {
+function hintFor(written: RawSetting | undefined): string {
   return typeof written?.value === 'string' && written.value.startsWith('tcp://')
     ? '; Kubernetes sets this for a service named flotilla-server: give it another name, or set ' +
         'enableServiceLinks: false'
     : '';
 }
 
-function sourceOf(written: Written | undefined, name: OptionName): string {
+function sourceOf(written: RawSetting | undefined, name: OptionName): string {
   return written?.source ?? `--${name}`;
 }
 

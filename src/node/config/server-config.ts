@@ -72,13 +72,13 @@ export type Flags = Readonly<Partial<Record<OptionName, string | readonly string
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 /** A setting's raw value and its source. */
-export interface Written {
+export interface RawSetting {
   readonly value: unknown;
   /** The source for error messages: the flag, the variable, or the key and line in the file. */
   readonly source: string;
 }
 
-export type Settings = ReadonlyMap<OptionName, Written>;
+export type Settings = ReadonlyMap<OptionName, RawSetting>;
 
 /** The settings from one source. Each problem is a sentence without a final period. */
 export interface SourceReading {

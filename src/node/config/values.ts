@@ -22,9 +22,9 @@ import { type Address, formatAddress, parseAddress, parseHost, parsePort } from 
 export type Reader<T> = (written: unknown) => T;
 
 /** A parser for a single scalar value. */
-function word<T>(read: (text: string) => T): Reader<T> {
+function scalar<T>(read: (text: string) => T): Reader<T> {
   return (written) => {
-    if (!isWord(written) && typeof written !== 'boolean') throw new Error('requires a single value');
+    if (!isScalar(written) && typeof written !== 'boolean') throw new Error('requires a single value');
     return read(String(written).trim());
   };
 }
@@ -33,7 +33,7 @@ function word<T>(read: (text: string) => T): Reader<T> {
 function list<T>(read: (texts: readonly string[]) => T, max: number): Reader<T> {
   return (written = []) => {
     const words: readonly unknown[] = Array.isArray(written) ? written : [written];
-    if (words.length > max || !words.every(isWord)) throw new Error(`takes a list of at most ${max} values`);
+    if (words.length > max || !words.every(isScalar)) throw new Error(`takes a list of at most ${max} values`);
     return read(words.map((each) => String(each).trim()));
   };
 }
@@ -43,7 +43,7 @@ function commaList<T>(read: (texts: readonly string[]) => T, max: number): Reade
   return list((texts) => list(read, max)(texts.flatMap((each) => each.split(','))), max);
 }
 
-function isWord(written: unknown): boolean {
+function isScalar(written: unknown): boolean {
   return typeof written === 'string' || typeof written === 'number';
 }
 
@@ -57,35 +57,35 @@ export function limit(read: Reader<number>): Reader<number | undefined> {
   return optional((written) => (isUnlimited(written) ? undefined : read(written)));
 }
 
-export const text = word((value) => {
+export const text = scalar((value) => {
   if (value === '') throw new Error('is empty');
   if (value.includes('\0')) throw new Error('contains a NUL character');
   return value;
 });
 
-export const flag = word((value) => {
+export const flag = scalar((value) => {
   const isSet = parseBoolean(value);
   if (isSet !== undefined) return isSet;
   throw new Error(`${JSON.stringify(value)} is neither true nor false`);
 });
 
 /** The name of a stream that the node itself writes to. */
-export const ownStream = word((value) => {
+export const systemStreamName = scalar((value) => {
   checkStreamName(value, 'STREAM');
   if (value.toLowerCase() === DEFAULT_STREAM)
     throw new Error(`"${value}" is reserved for application events; choose another stream`);
   return value;
 });
 
-export const host = word(parseHost);
+export const host = scalar(parseHost);
 
 /** File paths, which are not resolved. */
 export const paths = list((values) => values.map((value) => text(value)), LIMITS.clusterKeys);
 
 /** A port or 0, which means any free port or no port, depending on the option. */
-export const portOrZero = word((value) => parsePort(value, 0));
+export const portOrZero = scalar((value) => parsePort(value, 0));
 
-export const address: Reader<Address> = word(parseAddress);
+export const address: Reader<Address> = scalar(parseAddress);
 
 /** Addresses, normalized and deduplicated. */
 export const addresses = commaList(
@@ -107,7 +107,7 @@ function parseOrigin(value: string): string {
   throw new Error(`${JSON.stringify(value)} is not a valid origin; use a form such as https://shop.example`);
 }
 
-export const actor: Reader<ActorId> = word((value) => {
+export const actor: Reader<ActorId> = scalar((value) => {
   const id = /^[0-9]{1,5}$/.test(value) ? Number(value) : Number.NaN;
   if (!(id >= 1 && id <= LIMITS.actorIdMax))
     throw new Error(
@@ -188,7 +188,7 @@ interface Quantity {
 }
 
 function quantity({ units, what, min, max, show, zero }: Quantity): Reader<number> {
-  return word((value) => {
+  return scalar((value) => {
     const amount = zero && value === '0' ? 0 : parseQuantity(value, units);
     if (amount === undefined) throw new Error(`${JSON.stringify(value)} is not ${what}${quantityHint(value, units)}`);
     if (zero && amount === 0) return 0;

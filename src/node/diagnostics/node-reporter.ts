@@ -1,7 +1,7 @@
 import { type BudgetName, type BudgetUse, type Finding, shellCommand } from '../../base/index.js';
 import type { NodeReport } from '../../service/index.js';
 import { SyncProbe } from '../../storage/index.js';
-import { SPOKEN_VERSIONS } from '../../wire/index.js';
+import { SUPPORTED_VERSIONS } from '../../wire/index.js';
 import type { ClusterMember } from '../cluster-member.js';
 import type { NodeParts } from '../node-parts.js';
 import { VERSION } from '../version.js';
@@ -30,7 +30,7 @@ export class NodeReporter {
   }
 
   async report(stalledAfterMs: number): Promise<NodeReport> {
-    const { config, directory, versions = SPOKEN_VERSIONS } = this.parts;
+    const { config, directory, versions = SUPPORTED_VERSIONS } = this.parts;
     const member = this.node.member();
     const [ofNode, ofStreams] = await Promise.all([this.checkNode(member), checkStreams(member, stalledAfterMs)]);
     const groups = member?.replication.groups;

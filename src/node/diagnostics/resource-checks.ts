@@ -1,6 +1,6 @@
 import { type BudgetUse, type Finding, messageOf, shellCommand } from '../../base/index.js';
 import { descriptorUsage, diskSpaceOf, type SpaceGuard, type SyncProbe } from '../../storage/index.js';
-import { within } from '../within.js';
+import { withTimeout } from '../with-timeout.js';
 
 const MIB = 1024 * 1024;
 const DAY_MS = 24 * 60 * 60 * 1000;
@@ -16,7 +16,7 @@ export async function checkSync(probe: SyncProbe, path: string): Promise<Finding
     { check: 'fsync', severity, evidence: `test writes to ${path} ${what}`, command },
   ];
   try {
-    const syncMs = await within(HUNG_DISK_MS, probe.fastestMs());
+    const syncMs = await withTimeout(HUNG_DISK_MS, probe.fastestMs());
     if (syncMs === undefined) return found('failure', `did not finish within ${HUNG_DISK_MS} ms`);
     if (syncMs <= SLOW_SYNC_MS) return [];
     return found('warning', `took at least ${Math.round(syncMs)} ms each to fsync; the limit is ${SLOW_SYNC_MS} ms`);
@@ -30,7 +30,7 @@ export async function checkSpace(
   path: string,
 ): Promise<Finding[]> {
   // The fsync check reports a disk that fails or hangs.
-  const { totalBytes = 0 } = (await within(HUNG_DISK_MS, diskSpaceOf(path)).catch(() => undefined)) ?? {};
+  const { totalBytes = 0 } = (await withTimeout(HUNG_DISK_MS, diskSpaceOf(path)).catch(() => undefined)) ?? {};
   const lowBytes = Math.max(2 * thresholdBytes, Math.min(LOW_SPACE_BYTES_MAX, LOW_SPACE_SHARE * totalBytes));
   if (pressure === 'ok' && freeBytes >= lowBytes) return [];
   const text = (bytes: number): string => `${Math.round(Math.max(0, bytes) / MIB)} MiB`;

@@ -1,7 +1,7 @@
 import { type FlotillaError, toFlotillaError } from '../../base/index.js';
 import type { LocalServer } from '../../rpc/server.js';
 import { createLogging, createMetrics } from '../../telemetry/index.js';
-import { SPOKEN_VERSIONS } from '../../wire/index.js';
+import { SUPPORTED_VERSIONS } from '../../wire/index.js';
 import type { ClusterMember } from '../cluster-member.js';
 import type { ServerConfig } from '../config/index.js';
 import type { NodeEnvironment } from '../environment.js';
@@ -64,7 +64,7 @@ export class GuestNode {
 
   /** Whether the node can serve requests, including those that need the latest cluster version. */
   get isReady(): boolean {
-    const isCurrent = this.member?.replication.cluster.isActive(SPOKEN_VERSIONS.highest) === true;
+    const isCurrent = this.member?.replication.cluster.isActive(SUPPORTED_VERSIONS.highest) === true;
     return isCurrent && this.supervisor.node?.readiness().ready === true;
   }
 

@@ -2,14 +2,14 @@ import { join } from 'node:path';
 import { type GroupId, present } from '../../base/index.js';
 import { CLUSTER_GROUP } from '../../cluster/index.js';
 import { type CatalogueEntry, streamOf } from '../../machine/cluster/index.js';
-import { type Boots, groupIdsAmong, olderCopyOf } from '../../storage/directory/index.js';
-import { unlessDamaged } from '../../storage/disk/index.js';
+import { type Boots, describeOutdated, groupIdsAmong } from '../../storage/directory/index.js';
+import { unlessDataLoss } from '../../storage/disk/index.js';
 import { nodeDisk } from '../../storage/level/index.js';
 import { lostReplicas, Tombstones } from '../../storage/log/index.js';
 import { DEFAULT_GROUP } from '../../stream/index.js';
 import { EMPTY_LOG_TAIL, type LogTail, type Membership } from '../../wire/index.js';
 import { contentOf, viewGroup } from '../group-view.js';
-import { withScratch } from '../held-node.js';
+import { withScratch } from '../locked-node.js';
 import type { StoppedFolder } from '../new-cluster-membership.js';
 import { incarnationIn, type ReplicaCopy } from '../salvage/replica-copy.js';
 import type { ReplicaFolder, Sources } from '../salvage/replica-folder.js';
@@ -56,7 +56,8 @@ export async function takeInventory({ identity }: StoppedFolder, sources: Source
   const home = present(sources.folders[0], "the node's own folder is missing from the sources");
   const isRolledBack = ({ folder, view }: ReplicaCopy): boolean =>
     folder === home &&
-    olderCopyOf(contentOf(view.hardState.newest)?.boot ?? Number.POSITIVE_INFINITY, identity.stampedBoot) !== undefined;
+    describeOutdated(contentOf(view.hardState.newest)?.boot ?? Number.POSITIVE_INFINITY, identity.stampedBoot) !==
+      undefined;
   const isInPlace = async ({ best }: SalvagedLog): Promise<boolean> =>
     best.folder === home && !best.isReplacement && !isRolledBack(best) && (await isIntact(best));
   const survey = await surveyCluster(sources);
@@ -74,7 +75,7 @@ export async function takeInventory({ identity }: StoppedFolder, sources: Source
   const isCatalogueInPlace = survey.log !== undefined && !survey.hasUnlistedStreams && (await isInPlace(survey.log));
   const tombstones = new Tombstones(nodeDisk, home.path, identity).load(home.names).then(() => true);
   const areSharedFilesIntact =
-    (await unlessDamaged(tombstones)) === true &&
+    (await unlessDataLoss(tombstones)) === true &&
     home.journal === 'intact' &&
     !(await hasRemnants(home, survey, identity));
   return { sources, home, survey, isCatalogueInPlace, areSharedFilesIntact, streams, lostStreams };

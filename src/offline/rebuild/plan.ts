@@ -15,7 +15,7 @@ import { type Disk, NEWEST_GUARD_FORMAT, TwoSlotFile } from '../../storage/disk/
 import { nodeDisk } from '../../storage/level/index.js';
 import { type Marker, markerPath, segmentsPath } from '../../storage/log/index.js';
 import { readHeader, segmentName, segmentSequenceOf, writeHeader } from '../../storage/segment/index.js';
-import type { StoppedNodeAddress } from '../held-node.js';
+import type { StoppedNodeAddress } from '../locked-node.js';
 import { beginNewCluster, type NewCluster, type StoppedFolder } from '../new-cluster-membership.js';
 import type { Inventory } from './inventory.js';
 import { installStaged, stage } from './staging.js';
@@ -91,8 +91,9 @@ export async function memberFolder({ dataDir, actor, disk = nodeDisk }: NodeOnDi
   const stored = await readCurrentIdentity(path, disk);
   const clusterId = stored?.clusterId ?? stored?.predecessor?.clusterId;
   if (stored === undefined || clusterId === undefined)
-    throw refused(`${path} does not contain a cluster member's data; check --data-dir and --actor-id`);
-  if (stored.actor !== actor) throw refused(`${path} is not the folder of actor ${actor}: was it copied or renamed?`);
+    throw unchangedError(`${path} does not contain a cluster member's data; check --data-dir and --actor-id`);
+  if (stored.actor !== actor)
+    throw unchangedError(`${path} is not the folder of actor ${actor}: was it copied or renamed?`);
   const { predecessor: _, ...identity } = stored;
   return { path, disk, identity: stored.clusterId === undefined ? { ...identity, clusterId } : stored };
 }
@@ -104,7 +105,7 @@ export async function withLockedMember<Result>(
   const { path } = await memberFolder(options);
   const lock = await lockDirectory(join(path, 'lock'));
   if (lock === undefined)
-    throw refused(`actor ${options.actor} is running on ${options.dataDir}: stop it before recovery`);
+    throw unchangedError(`actor ${options.actor} is running on ${options.dataDir}: stop it before recovery`);
   try {
     await requireKnownFormats(path);
     // The node may have changed its identity before it released the lock.
@@ -114,6 +115,6 @@ export async function withLockedMember<Result>(
   }
 }
 
-export function refused(why: string): FlotillaError {
+export function unchangedError(why: string): FlotillaError {
   return new FlotillaError('INVALID_ARGUMENT', `${why}. Nothing was changed`);
 }

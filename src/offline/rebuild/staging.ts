@@ -3,13 +3,19 @@ import { type GroupId, LIMITS, logIndex, present, term } from '../../base/index.
 import { CLUSTER_GROUP } from '../../cluster/index.js';
 import { CLUSTER_KIND, type ClusterState, UNPINNED } from '../../machine/cluster/index.js';
 import { STREAM_KIND } from '../../machine/stream/index.js';
-import { groupIdsAmong, groupsPathOf, numbersBehind } from '../../storage/directory/index.js';
+import { groupIdsAmong, groupsPathOf, numericSuffixes } from '../../storage/directory/index.js';
 import { readCheckedFile, replaceCheckedFile } from '../../storage/disk/index.js';
 import type { LevelStorage } from '../../storage/index.js';
-import { isThere } from '../../storage/level/index.js';
+import { pathExists } from '../../storage/level/index.js';
 import { writeJournal } from '../../storage/log/index.js';
 import { EMPTY_LOG_TAIL, type LogRecord } from '../../wire/index.js';
-import { aloneWith, foundingOf, type NewCluster, openFolder, type StoppedFolder } from '../new-cluster-membership.js';
+import {
+  foundingOf,
+  type NewCluster,
+  openFolder,
+  type StoppedFolder,
+  singleMemberConfiguration,
+} from '../new-cluster-membership.js';
 import type { SalvagedLog } from '../salvage/salvaged-log.js';
 import { checkpointOf } from '../salvage/stream-loss.js';
 import { clusterMachineAt, logOf } from '../salvage/survey.js';
@@ -49,7 +55,7 @@ export async function stage(
   await buildReplicas({ ...node, path: staging }, inventory, cluster);
   const journaled = [...kept].map((id) => [id, home.journaled.get(id)?.map(({ record }) => record) ?? []] as const);
   await writeJournal(disk, groupsPathOf(staging), new Map(journaled));
-  const number = (numbersBehind(REPLACED_PREFIX, await disk.list(path)).at(-1) ?? 0) + 1;
+  const number = (numericSuffixes(REPLACED_PREFIX, await disk.list(path)).at(-1) ?? 0) + 1;
   const swap: Swap = { names, folder: `${REPLACED_PREFIX}${number}` };
   await replaceCheckedFile(disk, swapPathOf(path), swap);
   await disk.syncDirectory(path);
@@ -60,9 +66,10 @@ export async function stage(
 export async function installStaged({ path, disk }: StoppedFolder): Promise<void> {
   const [staging, groups] = [stagingPathOf(path), groupsPathOf(path)];
   const move = async (from: string, to: string, names: readonly string[]): Promise<void> => {
-    for (const folder of [from, to]) if (!(await isThere(folder))) await disk.makeDirectory(folder);
+    for (const folder of [from, to]) if (!(await pathExists(folder))) await disk.makeDirectory(folder);
     await disk.syncDirectory(path);
-    for (const name of names) if (await isThere(join(from, name))) await disk.rename(join(from, name), join(to, name));
+    for (const name of names)
+      if (await pathExists(join(from, name))) await disk.rename(join(from, name), join(to, name));
     for (const folder of [to, from]) await disk.syncDirectory(folder);
   };
   const swap = await readCheckedFile<Swap>(disk, swapPathOf(path));
@@ -72,7 +79,7 @@ export async function installStaged({ path, disk }: StoppedFolder): Promise<void
     await disk.syncDirectory(staging);
   }
   const staged = groupsPathOf(staging);
-  if (await isThere(staged)) await move(staged, groups, await disk.list(staged));
+  if (await pathExists(staged)) await move(staged, groups, await disk.list(staged));
   await disk.remove(staging);
 }
 
@@ -127,7 +134,7 @@ async function buildCatalogue(
     ...foundingOf(survey.state, identity, cluster),
     vouchers: [],
   };
-  const membership = aloneWith(identity);
+  const membership = singleMemberConfiguration(identity);
   const origin = { incarnation, before, membership, membershipIndex: before.index };
   const snapshot = { ...origin, state: clusterMachineAt(before.index, state).encode() };
   await storage.createGroup({ group, incarnation, machine: CLUSTER_KIND.name, membership });

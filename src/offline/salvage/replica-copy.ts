@@ -1,12 +1,12 @@
 import { join } from 'node:path';
 import { type GroupId, logIndex } from '../../base/index.js';
-import { unlessDamaged } from '../../storage/disk/index.js';
+import { unlessDataLoss } from '../../storage/disk/index.js';
 import { nodeDisk } from '../../storage/level/index.js';
 import { type ContentsSummary, databasePath, readCheckpoint, termAt } from '../../storage/segment/index.js';
 import {
   decodeMembership,
   EMPTY_LOG_TAIL,
-  isSamePlace,
+  isSamePosition,
   type LogTail,
   type Membership,
   tailAfter,
@@ -80,7 +80,7 @@ export class ReplicaCopy {
     const [first] = this.segments;
     if (first === undefined || first.before.index === 0 || contentOf(this.view.marker.newest)?.beginIndex === 0)
       return { before: EMPTY_LOG_TAIL, state: undefined };
-    return { before: first.before, state: await unlessDamaged(readCheckpoint(nodeDisk, first)) };
+    return { before: first.before, state: await unlessDataLoss(readCheckpoint(nodeDisk, first)) };
   }
 
   async recordAt(index: number): Promise<FoundRecord | undefined> {
@@ -113,7 +113,7 @@ export class ReplicaCopy {
       if (index >= marker.index && record.term < marker.term) records.delete(index);
     const { before, footer } = segment;
     // Also drop truncated records that remain because the database is a copy from before the truncation.
-    if (footer !== undefined && isSamePlace(footer.tail, this.segments[at + 1]?.before))
+    if (footer !== undefined && isSamePosition(footer.tail, this.segments[at + 1]?.before))
       for (const [index, { record, isIntact }] of records)
         if (isIntact && record.term !== termAt(index, before, footer.termStarts)) records.delete(index);
     this.loaded = { at, records };

@@ -5,14 +5,14 @@ import {
   actorsIn,
   groupIdsAmong,
   groupsPathOf,
+  listQuarantineDirectories,
   readCurrentIdentity,
   readIdentity,
-  setAsideFolders,
 } from '../../storage/directory/index.js';
-import { unlessDamaged } from '../../storage/disk/index.js';
-import { isThere, nodeDisk } from '../../storage/level/index.js';
-import { readJournal, readJournalRemains } from '../../storage/log/index.js';
-import { withHeldNode } from '../held-node.js';
+import { unlessDataLoss } from '../../storage/disk/index.js';
+import { nodeDisk, pathExists } from '../../storage/level/index.js';
+import { readJournal, salvageJournal } from '../../storage/log/index.js';
+import { withLockedNode } from '../locked-node.js';
 import { examineRecord, type FoundRecord } from './found-records.js';
 
 /** A directory of replicas with their journal: a node's `groups/`, or one of its `damaged-N/`. */
@@ -31,18 +31,18 @@ export interface Sources {
 }
 
 export async function openReplicaFolder(path: string): Promise<ReplicaFolder> {
-  const names = (await isThere(path)) ? await nodeDisk.list(path) : [];
+  const names = (await pathExists(path)) ? await nodeDisk.list(path) : [];
   const journaled = new Map<GroupId, FoundRecord[]>();
   const isCurrent = path === groupsPathOf(dirname(path));
-  const boots = isCurrent ? await unlessDamaged(readCurrentIdentity(dirname(path))) : undefined;
-  const intact = await unlessDamaged(readJournal(nodeDisk, path, boots));
+  const boots = isCurrent ? await unlessDataLoss(readCurrentIdentity(dirname(path))) : undefined;
+  const intact = await unlessDataLoss(readJournal(nodeDisk, path, boots));
   for (const [group, records] of intact ?? [])
     journaled.set(
       group,
       records.map((record) => ({ record, isIntact: true })),
     );
   if (intact !== undefined) return { path, names, journaled, journal: 'intact' };
-  let { frames, isComplete } = await readJournalRemains(nodeDisk, path, boots);
+  let { frames, isComplete } = await salvageJournal(nodeDisk, path, boots);
   for (const { entries, isIntact } of frames) {
     const found = entries.map(({ bytes }) => examineRecord(bytes));
     // Unless a corrupt record explains the frame's checksum mismatch, one of its Raft group ids may be wrong.
@@ -81,7 +81,7 @@ export async function withSources<Result>(
     if (!(await isForeign(path, clusterId))) await add(path);
   const moved: string[] = [];
   for (const given of from.map((path) => resolve(path))) {
-    if (!(await isThere(given))) throw invalidArgument(`from: ${given} does not exist`);
+    if (!(await pathExists(given))) throw invalidArgument(`from: ${given} does not exist`);
     const paths = /^node-\d+$/.test(basename(given)) ? [given] : await nodePathsIn(given);
     if (paths.length === 0) moved.push(await requireReplicas(given));
     for (const path of paths) {
@@ -90,9 +90,10 @@ export async function withSources<Result>(
       await add(path);
     }
   }
-  return await whileHeld([...nodes.values()].slice(1), async () => {
+  return await withLockedNodes([...nodes.values()].slice(1), async () => {
     const paths = [...nodes.values()].map(groupsPathOf);
-    for (const node of nodes.values()) paths.push(...(await setAsideFolders(node)).map(({ path }) => path).reverse());
+    for (const node of nodes.values())
+      paths.push(...(await listQuarantineDirectories(node)).map(({ path }) => path).reverse());
     const folders: ReplicaFolder[] = [];
     for (const path of new Set([...paths, ...moved])) folders.push(await openReplicaFolder(path));
     return await action({ clusterId, folders });
@@ -114,12 +115,12 @@ async function isForeign(nodePath: string, clusterId: string | undefined): Promi
 }
 
 async function clusterIdOf(nodePath: string): Promise<string | undefined> {
-  const identity = await unlessDamaged(readIdentity(nodePath));
+  const identity = await unlessDataLoss(readIdentity(nodePath));
   return identity?.clusterId ?? identity?.predecessor?.clusterId;
 }
 
-function whileHeld<Result>([path, ...others]: readonly string[], action: () => Promise<Result>): Promise<Result> {
+function withLockedNodes<Result>([path, ...others]: readonly string[], action: () => Promise<Result>): Promise<Result> {
   if (path === undefined) return action();
   const node = { dataDir: dirname(path), actor: Number(basename(path).slice('node-'.length)) };
-  return withHeldNode(node, () => whileHeld(others, action));
+  return withLockedNode(node, () => withLockedNodes(others, action));
 }

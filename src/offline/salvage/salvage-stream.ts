@@ -4,8 +4,8 @@ import { FlotillaError, type GroupId, groupId, invalidArgument } from '../../bas
 import { type CatalogueEntry, streamNamed, streamOf } from '../../machine/cluster/index.js';
 import { batchesOf, type EventJson, encodeCheckpoint, eventsOf, eventToJson } from '../../wire/index.js';
 import { BackupWriter } from '../backup.js';
-import { BackupFolder, holdBackupFolder } from '../backup-folder.js';
-import { type StoppedNodeAddress, withHeldNode } from '../held-node.js';
+import { BackupFolder, lockBackupFolder } from '../backup-folder.js';
+import { type StoppedNodeAddress, withLockedNode } from '../locked-node.js';
 import { LOST_NAMESPACE } from './placeholders.js';
 import { type Sources, withSources } from './replica-folder.js';
 import type { SalvagedLog } from './salvaged-log.js';
@@ -43,7 +43,7 @@ export interface SalvagedStream {
  */
 export function salvageStream(options: SalvageOptions): Promise<SalvagedStream> {
   const { from, backupDirectory, onEvents } = options;
-  return withHeldNode(options, ({ path }) =>
+  return withLockedNode(options, ({ path }) =>
     withSources(path, { from, includesSiblings: false }, async (sources) => {
       const { name: stream, group, incarnation } = await entryOf(sources, options.stream);
       const log = await logOf(sources, group, incarnation);
@@ -90,7 +90,7 @@ async function sendEvents(
 }
 
 async function writeBackup(path: string, log: SalvagedLog, stream: string, { clusterId = '' }: Sources): Promise<void> {
-  const release = await holdBackupFolder(path);
+  const release = await lockBackupFolder(path);
   try {
     const folder = await BackupFolder.open(path);
     if (folder.manifest !== undefined)

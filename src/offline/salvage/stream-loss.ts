@@ -1,6 +1,6 @@
 import { logIndex } from '../../base/index.js';
 import { encodeContent } from '../../machine/cluster/index.js';
-import { type CounterRange, joined, StreamMachine, without } from '../../machine/stream/index.js';
+import { type CounterRange, mergeRanges, StreamMachine, without } from '../../machine/stream/index.js';
 import type { Checkpoint, LogTail } from '../../wire/index.js';
 import type { SalvagedLog } from './salvaged-log.js';
 
@@ -44,7 +44,7 @@ export async function assess(log: SalvagedLog): Promise<Assessment> {
     if (isUnreadable) unreadable++;
   }
   const unreached = Math.max(0, best.last.index - machine.appliedIndex);
-  const missing = without(joined(ranges), [[0, machine.begin.firstCounter - 1]]);
+  const missing = without(mergeRanges(ranges), [[0, machine.begin.firstCounter - 1]]);
   return {
     firstCounter: machine.begin.firstCounter,
     lastCounter: machine.nextCounter - 1,

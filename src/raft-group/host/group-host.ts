@@ -1,13 +1,13 @@
-import { type ActorId, type GroupId, LIMITS, type LogIndex, type Seat } from '../../base/index.js';
+import { type ActorId, type GroupId, LIMITS, type LogIndex, type NodeInstance } from '../../base/index.js';
 import type { Command, StateMachine } from '../../machine/index.js';
 import type { DiskPressure, Message } from '../../raft/index.js';
 import type { ClockMessage, LogRecord } from '../../wire/index.js';
-import { Group } from '../group.js';
 import type { MachineOptions, OwnOptions, SharedOptions } from '../group-parts.js';
 import { CacheBudget } from '../log/record-cache.js';
 import type { Members } from '../members.js';
 import type { GroupsEvents, GroupsTransport, LinkState, Logger } from '../ports.js';
-import { ClockWatch } from '../time/clock-watch.js';
+import { RaftGroup } from '../raft-group.js';
+import { ClockMonitor } from '../time/clock-monitor.js';
 import { Deadlines } from '../time/deadlines.js';
 import { CLOCK_CHECKS, type ClockChecks, PeerClocks } from '../time/peer-clocks.js';
 import { Campaigns } from './campaigns.js';
@@ -28,7 +28,7 @@ export interface GroupHostOptions
 
 /** The part of a Raft group that its host uses, independent of the state machine. */
 export type HostedGroup = Pick<
-  Group<never, StateMachine>,
+  RaftGroup<never, StateMachine>,
   | ('id' | 'begin' | 'commitIndex' | 'tail' | 'time' | 'isQuiesced' | 'watchedPeers' | 'role' | 'term' | 'leader')
   | ('membership' | 'start' | 'stop' | 'close' | 'onMessage' | 'onLink' | 'onPresence' | 'onClocks' | 'onDiskPressure')
   | ('roleChanged' | 'handOver' | 'leave' | 'read' | 'self' | 'divergence')
@@ -45,7 +45,7 @@ export class GroupHost implements GroupsEvents {
   private readonly campaigns = new Campaigns();
   private readonly nodeHeartbeats: NodeHeartbeats;
   readonly clocks: PeerClocks;
-  private readonly clockWatch: ClockWatch;
+  private readonly clockWatch: ClockMonitor;
   private readonly groups = new Map<GroupId, HostedGroup>();
   private readonly links = new Map<ActorId, LinkState>();
   private diskPressure: DiskPressure;
@@ -73,7 +73,7 @@ export class GroupHost implements GroupsEvents {
       checks: options.clockChecks ?? CLOCK_CHECKS,
       ask: (peer, question) => transport.tellClock(peer, question),
     });
-    this.clockWatch = new ClockWatch({
+    this.clockWatch = new ClockMonitor({
       clocks: this.clocks,
       groups: () => this.groups.values(),
       logger: options.logger,
@@ -94,10 +94,10 @@ export class GroupHost implements GroupsEvents {
   }
 
   /** Adds a Raft group that exists in storage. It starts with {@link start}, or immediately if that was called. */
-  add<C extends Command, M extends StateMachine>(own: OwnOptions, machine: MachineOptions<C, M>): Group<C, M> {
+  add<C extends Command, M extends StateMachine>(own: OwnOptions, machine: MachineOptions<C, M>): RaftGroup<C, M> {
     const { clocks, deadlines, campaigns, cache, diskPressure } = this;
     const node = { ...this.options, clocks, deadlines, campaigns, cache, diskPressure };
-    const group = new Group<C, M>({ ...own, ...machine, node });
+    const group = new RaftGroup<C, M>({ ...own, ...machine, node });
     this.groups.set(group.id, group);
     if (this.started) this.begin(group);
     return group;
@@ -146,7 +146,7 @@ export class GroupHost implements GroupsEvents {
     else group.onMessage(from, message, records);
   }
 
-  seatOf(id: GroupId, actor: ActorId): Seat | undefined {
+  seatOf(id: GroupId, actor: ActorId): NodeInstance | undefined {
     return this.groups.get(id)?.members.seatOf(actor);
   }
 

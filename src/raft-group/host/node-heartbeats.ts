@@ -1,6 +1,6 @@
 import type { ActorId } from '../../base/index.js';
 import type { Clock } from '../ports.js';
-import { type Deadline, type Deadlines, nextTogetherMs } from '../time/deadlines.js';
+import { type Deadline, type Deadlines, nextAlignedMs } from '../time/deadlines.js';
 
 /** The number of consecutive heartbeats that a node may miss before it counts as silent. */
 const HEARTBEATS_PER_SILENCE = 3;
@@ -58,6 +58,6 @@ export class NodeHeartbeats {
     // All peers are silent, so no group is quiesced and there is nothing to monitor.
     if (this.heardMs.size === 0) return;
     const silentMs = Math.min(...this.heardMs.values()) + silenceMs;
-    this.deadline.set(Math.min(silentMs, nextTogetherMs(clock, silenceMs / HEARTBEATS_PER_SILENCE)));
+    this.deadline.set(Math.min(silentMs, nextAlignedMs(clock, silenceMs / HEARTBEATS_PER_SILENCE)));
   }
 }

@@ -4,7 +4,7 @@ import { type Checkpoint, type LogRecord, plainSizeOf } from '../../wire/index.j
 import type { Inbox } from '../inbox.js';
 import type { Clock, GroupLog, IndexedState, RecoveredGroup, Storage } from '../ports.js';
 import { IndexWaiters } from '../requests/waiters.js';
-import type { HotLog } from './hot-log.js';
+import type { CachedLog } from './cached-log.js';
 
 /** A checkpoint being encoded. It captures the state at `index`, even if more records are applied meanwhile. */
 interface Encoding {
@@ -15,7 +15,7 @@ interface Encoding {
 export interface AppliedStateOptions<M extends StateMachine> {
   readonly group: GroupId;
   readonly inbox: Inbox;
-  readonly log: Pick<HotLog, 'hot' | 'read'>;
+  readonly log: Pick<CachedLog, 'hot' | 'read'>;
   readonly stored: Pick<GroupLog, 'checkpointDue'> & { readonly recovered: Pick<RecoveredGroup, 'state'> };
   readonly storage: Pick<Storage, 'persist'>;
   readonly clock: Pick<Clock, 'soon'>;

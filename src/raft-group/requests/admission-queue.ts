@@ -1,5 +1,5 @@
 import { assert, BoundedQueue, FlotillaError, LIMITS, type LogIndex, messageOf, type Term } from '../../base/index.js';
-import type { Admission, Command, CommandPlace, Decision, Proposed, StateMachine } from '../../machine/index.js';
+import type { Admission, Command, CommandPosition, Decision, Proposed, StateMachine } from '../../machine/index.js';
 import type { GroupParts } from '../group-parts.js';
 import { nothingProposed, notLeader, type Proposal } from './proposals.js';
 
@@ -49,7 +49,7 @@ export class AdmissionQueue<C extends Command, M extends StateMachine> {
   }
 
   /** Dequeues the command that {@link next} returned, after it was appended. */
-  appended(proposal: Proposal<C>, place: CommandPlace): void {
+  appended(proposal: Proposal<C>, place: CommandPosition): void {
     this.waiting.shift();
     this.admission.appended(proposal.command, place);
   }

@@ -1,5 +1,5 @@
 import { counter, FlotillaError, LIMITS, type LogIndex, type Term } from '../../base/index.js';
-import { type Command, type Proposed, refusalOfKind, type StateMachine, traitsOf } from '../../machine/index.js';
+import { type Command, type Proposed, rejectionOfKind, type StateMachine, traitsOf } from '../../machine/index.js';
 import { isVoter } from '../../raft/index.js';
 import type { GroupParts } from '../group-parts.js';
 import type { Timer } from '../ports.js';
@@ -66,7 +66,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
     const { core, self, activeVersion } = this.parts;
     if (this.stopped) return nothingProposed();
     if (core.role !== 'leader' && !(this.awaitsSuccessor && command.actor === self)) return notLeader();
-    const refusal = this.pressureRefusal(command) ?? refusalOfKind(command.kind, activeVersion.current);
+    const refusal = this.pressureRefusal(command) ?? rejectionOfKind(command.kind, activeVersion.current);
     if (refusal !== undefined) return refusal;
     if (
       this.openCommands < LIMITS.pendingProposals &&

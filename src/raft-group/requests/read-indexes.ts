@@ -5,7 +5,7 @@ import type { Clock, Timer } from '../ports.js';
 import { stopping } from './waiters.js';
 
 /** The time after which a request is resent, since it or its response may have been lost. */
-const ASK_AGAIN_MS = 200;
+const RETRY_MS = 200;
 
 interface ReadIndexParts {
   readonly clock: Clock;
@@ -93,7 +93,7 @@ export class ReadIndexes {
   private askOnce(): void {
     const { clock, core, inbox } = this.parts;
     const requestId = ++this.requestId;
-    this.timer = clock.after(ASK_AGAIN_MS, () => this.askAgain());
+    this.timer = clock.after(RETRY_MS, () => this.askAgain());
     // If no leader is known, the timer retries.
     inbox.post(() => core.readIndex(requestId, clock.nowMs()));
   }

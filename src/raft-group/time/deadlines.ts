@@ -13,7 +13,7 @@ export interface Deadline {
  * Returns the next wall-clock multiple of `periodMs`, as a monotonic time. All nodes align their periodic work to these
  * moments, because waking an idle process costs more than the work itself.
  */
-export function nextTogetherMs(clock: Pick<Clock, 'nowMs' | 'utcMs'>, periodMs: number): number {
+export function nextAlignedMs(clock: Pick<Clock, 'nowMs' | 'utcMs'>, periodMs: number): number {
   const utcMs = clock.utcMs();
   // A timer set for the current multiple may fire slightly early by the wall clock.
   const nextMs = (Math.floor(utcMs / periodMs + 0.1) + 1) * periodMs;

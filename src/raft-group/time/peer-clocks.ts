@@ -1,7 +1,7 @@
 import { type ActorId, LIMITS } from '../../base/index.js';
 import type { ClockMessage } from '../../wire/index.js';
 import type { Clock, LinkState } from '../ports.js';
-import { type Deadline, type Deadlines, nextTogetherMs } from './deadlines.js';
+import { type Deadline, type Deadlines, nextAlignedMs } from './deadlines.js';
 
 /** The lower and upper bounds of a wall clock's current time, in Unix milliseconds. */
 export interface ClockReading {
@@ -23,7 +23,7 @@ export const CLOCK_CHECKS = {
 export type ClockChecks = Readonly<Record<keyof typeof CLOCK_CHECKS, number>>;
 
 /** The polling rate is multiplied by this while any peer is unmeasured. */
-const HASTE = 4;
+const UNMEASURED_POLL_FACTOR = 4;
 
 interface Peer {
   /** The monotonic send time of each pending request, by id. */
@@ -173,6 +173,6 @@ export class PeerClocks {
   private plan(): void {
     const { clock, checks } = this.options;
     const isHasty = [...this.peers.keys()].some((peer) => this.readingOf(peer) === undefined);
-    this.deadline.set(nextTogetherMs(clock, isHasty ? checks.askMs / HASTE : checks.askMs));
+    this.deadline.set(nextAlignedMs(clock, isHasty ? checks.askMs / UNMEASURED_POLL_FACTOR : checks.askMs));
   }
 }

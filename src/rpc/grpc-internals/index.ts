@@ -2,7 +2,7 @@
  * Everything that depends on private or experimental parts of grpc-js. See docs/adr/0026-library-internals.md;
  * test/rpc/grpc-internals.test.ts checks these assumptions against the installed version.
  */
-export { Dialling } from './dialling.js';
+export { Dialer } from './dialer.js';
 export { gateReads } from './read-gate.js';
 export { requestMemory } from './request-memory.js';
 export {
@@ -13,10 +13,10 @@ export {
   takeStreamListener,
 } from './server.js';
 export {
+  cleanDetails,
+  connectionFailureReason,
   isAmbiguous,
   isConnectionMismatch,
   isEncodingFailure,
   mayHaveBeenSent,
-  plainWords,
-  whyUnconnected,
 } from './status-texts.js';

@@ -2,14 +2,14 @@
 import { status as GrpcStatus, type StatusObject } from '@grpc/grpc-js';
 
 /** grpc-js also uses these codes for a reset stream. They have their usual meaning only with these words. */
-const CERTAIN_WORDS: Readonly<Record<number, string>> = {
+const UNAMBIGUOUS_DETAILS: Readonly<Record<number, string>> = {
   [GrpcStatus.CANCELLED]: 'on client',
   [GrpcStatus.RESOURCE_EXHAUSTED]: 'larger than',
 };
 
 /** Whether the status code may stand for a reset stream instead of its usual meaning. */
 export function isAmbiguous({ code, details }: StatusObject): boolean {
-  const words = CERTAIN_WORDS[code];
+  const words = UNAMBIGUOUS_DETAILS[code];
   return words !== undefined && !details.includes(words);
 }
 
@@ -35,8 +35,8 @@ export function mayHaveBeenSent({ code, details }: StatusObject): boolean {
 }
 
 /** Extracts the useful part of a connection error: the end of "… Last error: Error: connect ECONNREFUSED …". */
-export function whyUnconnected(details: string): string {
-  const reason = plainWords(details)
+export function connectionFailureReason(details: string): string {
+  const reason = cleanDetails(details)
     .replace(/^.*Last error: (Error: )?/s, '')
     .replace(/ \(\d{4}-\d\d-\d\dT[\d:.]+Z\)/g, '');
   const hint = CONNECTION_HINTS.find(([words]) => words.test(reason))?.[1];
@@ -60,7 +60,7 @@ const CONNECTION_HINTS: readonly (readonly [words: RegExp, hint: string])[] = [
  * Removes noise from a grpc-js message: the resolution note, which is empty for an IP address, and the internal state
  * that follows a deadline error.
  */
-export function plainWords(details: string): string {
+export function cleanDetails(details: string): string {
   return details
     .replace(/\.? *Resolution note:.*$/s, '')
     .replace(/^Deadline exceeded after ([\d.]+)s.*$/s, 'no answer within $1 s');

@@ -1,6 +1,6 @@
 import type { Metadata } from '@grpc/grpc-js';
 import { ByteBudget, FlotillaError, LIMITS, present, unrestricted } from '../../base/index.js';
-import { CallPace } from '../call-pace.js';
+import { CallScheduler } from '../call-scheduler.js';
 import { CLUSTER_HEADER } from '../cluster-pin.js';
 import { UnsentResponses } from '../flow-control.js';
 import type { Nesting } from '../inbound.js';
@@ -27,7 +27,7 @@ export class LocalServer {
   private readonly calls = new Set<LocalCall>();
   private readonly unsent = new UnsentResponses(LIMITS.unsentBytesPerCaller);
   private readonly inbound = new ByteBudget(LIMITS.inboundBytesPerCaller);
-  private readonly pace = new CallPace();
+  private readonly pace = new CallScheduler();
   /** Includes multiplexed calls. */
   private inFlight = 0;
 

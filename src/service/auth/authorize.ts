@@ -1,4 +1,11 @@
-import { type Action, type Caller, FlotillaError, NOBODY, namesGroups, type Permission } from '../../base/index.js';
+import {
+  type Action,
+  type Caller,
+  FlotillaError,
+  namesGroups,
+  type Permission,
+  UNAUTHENTICATED_CALLER,
+} from '../../base/index.js';
 import {
   type AppendCondition,
   compileGlob,
@@ -80,7 +87,7 @@ export function requireAnyPermission({ principal, permissions }: Caller): void {
 
 /** Of a call that also logs in: throws UNAUTHENTICATED where nobody calls, and as {@link requireAnyPermission} does. */
 export function requireCaller(caller: Caller): void {
-  if (caller === NOBODY)
+  if (caller === UNAUTHENTICATED_CALLER)
     throw new FlotillaError('UNAUTHENTICATED', 'user: specify a user, or authenticate with an API key or a token');
   requireAnyPermission(caller);
 }

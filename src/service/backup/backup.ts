@@ -5,7 +5,7 @@ import { encodeCheckpoint, type LogTail, type proto, tailAfter } from '../../wir
 import { authorize } from '../auth/authorize.js';
 import { type CommittedEnd, committedEnd } from '../read/read-position.js';
 import type { Sink } from '../read/read-request.js';
-import { Reader, type Reading } from '../read/reading.js';
+import { Reader, type ReadResources } from '../read/read-resources.js';
 import type { Calls } from '../routing/calls.js';
 import type { Sending } from '../routing/stream-calls.js';
 import { findStream, requireIncarnation, type Streams } from '../streams/streams.js';
@@ -16,7 +16,7 @@ export interface BackupSource {
   /** Empty while the cluster is still forming. */
   readonly clusterId: () => string;
   readonly storage: Pick<Storage, 'group'>;
-  readonly reading: Reading;
+  readonly reading: ReadResources;
   readonly calls: Pick<Calls, 'anywhere'>;
 }
 

@@ -1,4 +1,4 @@
-import { FlotillaError, invalidArgument, LIMITS, logIndex, messageOf, type Seat } from '../../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS, logIndex, messageOf, type NodeInstance } from '../../base/index.js';
 import type { CatalogueEntry } from '../../machine/cluster/index.js';
 import { FIRST_VERSION } from '../../machine/index.js';
 import {
@@ -26,7 +26,7 @@ export interface RestoredLogOptions {
   /** The stream that the log is to be of. */
   readonly entry: Pick<CatalogueEntry, 'group' | 'incarnation'>;
   /** The node that makes it. */
-  readonly self: Seat;
+  readonly self: NodeInstance;
   readonly checkpointBytes: number;
 }
 

@@ -1,4 +1,11 @@
-import { type ActorId, type Caller, type GroupId, type Member, type Seat, unrestricted } from '../../base/index.js';
+import {
+  type ActorId,
+  type Caller,
+  type GroupId,
+  type Member,
+  type NodeInstance,
+  unrestricted,
+} from '../../base/index.js';
 import type { Cluster } from '../../cluster/index.js';
 import type { StreamMove } from '../../machine/cluster/index.js';
 import { type Configuration, isVoter } from '../../raft/index.js';
@@ -23,7 +30,7 @@ export interface ClusterView extends MembersView {
   /** As `Replication.catchUp`, of this node. */
   readonly catchUp: () => Promise<void>;
   /** As `Replication.hasLetGo`, of this node. */
-  readonly hasLetGo: (seat: Seat, group?: GroupId) => Promise<boolean>;
+  readonly hasLetGo: (seat: NodeInstance, group?: GroupId) => Promise<boolean>;
   /** Lets the cluster form without founders that don't answer at these addresses. */
   readonly formWithout: (addresses: readonly string[]) => Promise<Founding>;
 }
@@ -65,7 +72,10 @@ export class ClusterUseCases {
   private readonly voters: StreamVoters;
   private readonly placement: Placement;
   /** Whether a node has let another one go: no group of it names that any more, or not this one. */
-  readonly hasLetGo: LeaderCall<NodeRequest & { readonly seat: Seat; readonly group?: GroupId | undefined }, boolean>;
+  readonly hasLetGo: LeaderCall<
+    NodeRequest & { readonly seat: NodeInstance; readonly group?: GroupId | undefined },
+    boolean
+  >;
 
   constructor(view: () => ClusterView, askNode: AskNode, leader: LeaderCalls, voters: StreamVoters) {
     this.view = view;
@@ -204,7 +214,7 @@ export function roleOf({ group }: Stream): Exclude<NodeRole, 'unknown'> {
 }
 
 /** False while the node catches up on a log that still names the one that had its actor id before it. */
-function isSeated({ group }: Stream, { instance }: Seat): boolean {
+function isSeated({ group }: Stream, { instance }: NodeInstance): boolean {
   return group.membership.members.some((member) => member.instance === instance);
 }
 

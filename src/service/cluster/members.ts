@@ -5,12 +5,18 @@ import {
   invalidArgument,
   LIMITS,
   type Member,
-  type Seat,
+  type NodeInstance,
   type Voucher,
   type VoucherClaim,
 } from '../../base/index.js';
 import type { Cluster } from '../../cluster/index.js';
-import { type CatalogueEntry, type ClusterState, isDrained, mayName, streamOf } from '../../machine/cluster/index.js';
+import {
+  type CatalogueEntry,
+  type ClusterState,
+  isDrained,
+  mayListMember,
+  streamOf,
+} from '../../machine/cluster/index.js';
 import { type Configuration, changeConfiguration, isJoint, isQuorum } from '../../raft/index.js';
 import type { HostedGroup } from '../../raft-group/index.js';
 import type { Stream } from '../../stream/index.js';
@@ -29,7 +35,7 @@ export interface MembersView {
   /** The groups of this node, that of the cluster included. */
   readonly groups: readonly Pick<HostedGroup, 'id' | 'membership'>[];
   /** Whether this node's link to this very node is open. */
-  readonly isLinked: (seat: Seat) => boolean;
+  readonly isLinked: (seat: NodeInstance) => boolean;
   readonly addressOf: (actor: ActorId | undefined) => string | undefined;
   /** Signs for a member that this node takes in. */
   readonly vouch: (claim: VoucherClaim) => Voucher;
@@ -42,7 +48,7 @@ export interface MembersView {
  * successor. Rejects as `Cluster.takeIn` does, and with FOREIGN_NODE where its actor id belongs to another data
  * directory.
  */
-export async function takeInMember(view: MembersView, joiner: Member, predecessor?: string): Promise<ClusterState> {
+export async function addMember(view: MembersView, joiner: Member, predecessor?: string): Promise<ClusterState> {
   const cluster = leading(view.cluster, view);
   const { state, group } = cluster;
   const holder = state.members.find(({ actor }) => actor === joiner.actor);
@@ -124,9 +130,9 @@ export async function transferLeadership(view: MembersView, id: number): Promise
     await stream.group.confirmReadIndex();
     throw invalidArgument(`actor_id: actor ${to} is not a voter of this cluster`);
   }
-  if (await handOver(stream.group, LIMITS.transferMs, to)) {
+  if (await transferAndWait(stream.group, LIMITS.transferMs, to)) {
     // What else this node does for the cluster goes with it, as far as that other node can take it.
-    if (view.cluster?.group.role === 'leader') await handOver(view.cluster.group, LIMITS.transferMs, to);
+    if (view.cluster?.group.role === 'leader') await transferAndWait(view.cluster.group, LIMITS.transferMs, to);
     return stream.group.leader;
   }
   throw new FlotillaError(
@@ -140,7 +146,7 @@ export async function transferLeadership(view: MembersView, id: number): Promise
 /**
  * Resolves when this node has seen its successor stand, so that it can tell its producers; false where it still leads.
  */
-export async function handOver(
+export async function transferAndWait(
   group: Pick<HostedGroup, 'handOver' | 'leader' | 'roleChanged'>,
   timeoutMs: number,
   to?: ActorId,
@@ -183,7 +189,7 @@ async function stuckStreams(view: MembersView, leaving: ActorId, hasMajority: Ha
   const cluster = requireCluster(view);
   const unreachable = cluster.unreachableBy(view.isLinked);
   const doubted = cluster.state.streams.filter((entry) => {
-    if (entry.placement === undefined || !mayName(entry, leaving)) return false;
+    if (entry.placement === undefined || !mayListMember(entry, leaving)) return false;
     const { replicas } = entry.placement;
     return 2 * replicas.filter((actor) => !unreachable.includes(actor)).length <= replicas.length;
   });

@@ -1,10 +1,10 @@
 import { type ActorId, type Caller, FlotillaError, LIMITS, messageOf } from '../../base/index.js';
 import type { Cluster } from '../../cluster/index.js';
 import {
+  availabilityOf,
   balanced,
   movesBetween,
   type StreamMove,
-  standingOf,
   streamOf,
   successorsOf,
 } from '../../machine/cluster/index.js';
@@ -83,7 +83,7 @@ export class Placement {
   private async setDrainedHere(cluster: Cluster, { actor, isDrained }: DrainRequest): Promise<void> {
     const { instance } = await findMember(cluster, actor);
     const { self, isLinked } = this.view();
-    const { fit } = standingOf(cluster.state.members);
+    const { fit } = availabilityOf(cluster.state.members);
     const successors = cluster.state.members.filter(
       (member) =>
         member.actor !== actor && fit.includes(member.actor) && (member.actor === self.actor || isLinked(member)),

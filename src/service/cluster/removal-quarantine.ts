@@ -1,5 +1,5 @@
 import { type ActorId, FlotillaError } from '../../base/index.js';
-import { type ClusterState, isHeldBy, mayName } from '../../machine/cluster/index.js';
+import { type ClusterState, isHeldBy, mayListMember } from '../../machine/cluster/index.js';
 
 /** The nodes on which each Raft group's replica is quarantined. */
 export type QuarantinedOn = ReadonlyMap<number, readonly ActorId[]>;
@@ -16,7 +16,7 @@ export function requireIntactMajorities(
 ): void {
   for (const entry of streams) {
     const quarantined = quarantinedOn.get(entry.group);
-    if (quarantined === undefined || !mayName(entry, leaving)) continue;
+    if (quarantined === undefined || !mayListMember(entry, leaving)) continue;
     const holders = members.filter(({ actor }) => isHeldBy(entry, actor));
     const intact = holders.filter(({ actor }) => !unreachable.includes(actor) && !quarantined.includes(actor));
     if (2 * intact.length > holders.length) continue;

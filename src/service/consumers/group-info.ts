@@ -1,7 +1,7 @@
 import { invalidArgument, LIMITS, logIndex } from '../../base/index.js';
 import type { EventId } from '../../event/index.js';
 import { type ConsumerGroup, GROUP_ORDERS, type GroupOrder, type GroupSettings } from '../../machine/stream/index.js';
-import { type BacklogFigures, type GroupFigures, type Stream, unknownGroup } from '../../stream/index.js';
+import { type BacklogStats, type ConsumerGroupStats, type Stream, unknownGroup } from '../../stream/index.js';
 import type { FilterTerms } from '../../wire/index.js';
 import { firstPosition, lastCounterAt, startPosition } from '../read/read-position.js';
 import { checkedTime } from '../read/read-request.js';
@@ -26,8 +26,8 @@ export type GroupStart =
 /** A leader of release ad8c9e0 reports no backlog. */
 export interface GroupInfo
   extends Pick<ConsumerGroup, 'name' | 'settings' | 'generation' | 'position' | 'acknowledged' | 'redelivered'>,
-    Omit<GroupFigures, keyof BacklogFigures>,
-    Partial<BacklogFigures> {
+    Omit<ConsumerGroupStats, keyof BacklogStats>,
+    Partial<BacklogStats> {
   /** Absent if the leader is older than 0.2.0. */
   readonly paused?: boolean;
 }
@@ -44,7 +44,7 @@ export async function countedInfoOf(stream: Stream, name: string): Promise<Group
   return describe(stream, group, await stream.consumers.count(group, LIMITS.backlogWaitMs));
 }
 
-function describe(stream: Stream, group: ConsumerGroup, figures: GroupFigures): GroupInfo {
+function describe(stream: Stream, group: ConsumerGroup, figures: ConsumerGroupStats): GroupInfo {
   const { name, settings, generation, position, acknowledged, redelivered } = group;
   return {
     name,
@@ -58,7 +58,7 @@ function describe(stream: Stream, group: ConsumerGroup, figures: GroupFigures): 
   };
 }
 
-export function backlogOf(info: Partial<BacklogFigures>): BacklogFigures {
+export function backlogOf(info: Partial<BacklogStats>): BacklogStats {
   const { backlog = 0, backlogAgeMs = 0, backlogComplete = false, backlogCountedThrough = 0 } = info;
   return { backlog, backlogAgeMs, backlogComplete, backlogCountedThrough };
 }

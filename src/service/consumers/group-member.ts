@@ -13,13 +13,19 @@ import {
 } from '../../base/index.js';
 import { DEFAULT_STREAM } from '../../event/index.js';
 import type { InboundRelay } from '../../peer/index.js';
-import { ExpiredDeliveries, type Seat, type Stream } from '../../stream/index.js';
+import { type ConsumerHandle, ExpiredDeliveries, type Stream } from '../../stream/index.js';
 import { namespacesFor, type Scope } from '../auth/authorize.js';
-import { arrivedBatch, countEvents, type Intake, type PassedOnBatch, type Receipt } from '../produce/intake.js';
+import {
+  type AppendAdmission,
+  arrivedBatch,
+  countEvents,
+  type Receipt,
+  type RelayedBatch,
+} from '../produce/append-admission.js';
 import type { Calls } from '../routing/calls.js';
 import { leaderElsewhere } from '../routing/leader-calls.js';
-import { type PassedOn, withoutDoubt } from '../routing/relayed-calls.js';
-import { findStream, pointingAtLeader, requireIncarnation, type Streams, withLeader } from '../streams/streams.js';
+import { asRetryable, type OutboundCall } from '../routing/relayed-calls.js';
+import { findStream, requireIncarnation, type Streams, withLeader, withLeaderHint } from '../streams/streams.js';
 import { infoOf, requireOpenGroup } from './group-info.js';
 import { requireAccess } from './group-scope.js';
 import type { JoinRequest, MemberAnswer, MemberRequest, NumberedSettlement } from './member-messages.js';
@@ -36,7 +42,7 @@ export interface MemberStream {
 
 export interface MemberSessionOptions {
   readonly streams: Streams;
-  readonly intake: Intake;
+  readonly intake: AppendAdmission;
   readonly calls: Pick<Calls, 'relayed' | 'elsewhere'>;
   readonly caller: Caller;
   readonly call: MemberStream;
@@ -54,7 +60,7 @@ export const JOIN = 'groups.join';
 
 /** What a member says and hears by way of another node: batches and errors are data there. */
 interface PassedOnRequest {
-  readonly settlement?: Omit<NumberedSettlement, 'batch'> & { readonly batch: PassedOnBatch | undefined };
+  readonly settlement?: Omit<NumberedSettlement, 'batch'> & { readonly batch: RelayedBatch | undefined };
   readonly credit: number;
 }
 type PassedOnAnswer =
@@ -143,7 +149,7 @@ export class MemberSession {
     const scope = namespacesFor(caller, 'consume', request.stream, request.group);
     const here = async (): Promise<undefined> => {
       const stream = await findStream(streams, request.stream);
-      await pointingAtLeader(streams, stream, async () => {
+      await withLeaderHint(streams, stream, async () => {
         if (stream.group.role === 'leader') await this.joinHere(stream, request, scope);
         else this.joinElsewhere(leaderElsewhere(stream, caller), request, stream);
       });
@@ -151,7 +157,7 @@ export class MemberSession {
     // Not within `run`, which would take this node's refusal for one of the leader, and try again.
     const leader = await calls.elsewhere.run(caller, here, async (to) => to);
     if (leader !== undefined)
-      await pointingAtLeader(streams, { group: { leader } }, async () => this.joinElsewhere(leader, request));
+      await withLeaderHint(streams, { group: { leader } }, async () => this.joinElsewhere(leader, request));
   }
 
   private async joinHere(stream: Stream, request: JoinRequest, scope?: Scope): Promise<void> {
@@ -206,7 +212,7 @@ export class MemberSession {
   }
 
   private async settleHere(
-    { stream, name, seat }: { readonly stream: Stream; readonly name: string; readonly seat: Seat },
+    { stream, name, seat }: { readonly stream: Stream; readonly name: string; readonly seat: ConsumerHandle },
     { requestId: _, batch, ...settlement }: NumberedSettlement,
   ): Promise<Receipt | undefined> {
     const { intake, caller } = this.options;
@@ -246,12 +252,12 @@ export class MemberSession {
   }
 
   /** Passes on what the leader says, as long as it does. Never rejects. */
-  private async follow(relay: PassedOn, stream: Stream | undefined): Promise<void> {
+  private async follow(relay: OutboundCall, stream: Stream | undefined): Promise<void> {
     let reason: unknown = leaderLost();
     try {
       await relay.receive((answer) => this.hear(answer as PassedOnAnswer, stream));
     } catch (error) {
-      reason = withoutDoubt(error);
+      reason = asRetryable(error);
     }
     this.endWith(stream === undefined ? reason : withLeader(reason, this.options.streams, stream));
   }
@@ -293,7 +299,7 @@ export class MemberSession {
     if (outcome === undefined || 'code' in outcome)
       return this.send({ kind: 'settled', requestId, outcome: outcome && errorFromRecord(outcome) });
     void this.settled(answer, async () => {
-      await stream?.group.hearCommitted({ index: logIndex(outcome.logIndex), term: term(outcome.term) });
+      await stream?.group.observeCommit({ index: logIndex(outcome.logIndex), term: term(outcome.term) });
       return outcome;
     });
     return undefined;

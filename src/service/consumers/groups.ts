@@ -6,14 +6,14 @@ import {
   type Delivery,
   ExpiredDeliveries,
   type ParkedEvent,
-  type PullTerms,
+  type PullLimits,
   type Settlement,
   type Stream,
 } from '../../stream/index.js';
 import { ANY_GROUP, authorize, namespacesFor } from '../auth/authorize.js';
 import { originOf, requireAdoptable } from '../auth/filter-origin.js';
-import type { Intake } from '../produce/intake.js';
-import { Reader, type Reading } from '../read/reading.js';
+import type { AppendAdmission } from '../produce/append-admission.js';
+import { Reader, type ReadResources } from '../read/read-resources.js';
 import { type OnSubscribed, tellingOfMember } from '../read/subscriptions.js';
 import type { Calls } from '../routing/calls.js';
 import type { LeaderCall, LeaderUseCase } from '../routing/leader-calls.js';
@@ -57,8 +57,8 @@ export interface GroupReset extends GroupName {
 
 export interface GroupUseCasesOptions {
   readonly streams: Streams;
-  readonly intake: Intake;
-  readonly reading: Reading;
+  readonly intake: AppendAdmission;
+  readonly reading: ReadResources;
   readonly calls: Calls;
   readonly view: VersionView;
   readonly onSubscribed?: OnSubscribed | undefined;
@@ -97,7 +97,7 @@ export class GroupUseCases {
   readonly resume: LeaderCall<GroupName, GroupInfo>;
   readonly delete: LeaderCall<GroupName, void>;
   /** Some events of the group, as soon as there are any: {@link settle} answers for them. */
-  readonly pull: LeaderCall<GroupName & PullTerms, readonly Delivery[]>;
+  readonly pull: LeaderCall<GroupName & PullLimits, readonly Delivery[]>;
   /** Rejects with `ExpiredDeliveries` if some answers came too late. The others are applied. */
   readonly settle: LeaderCall<GroupName & Omit<Settlement, 'batch'>, void>;
   /** Parked events come to their group again, from the first on; resolves with how many. */
@@ -330,7 +330,7 @@ async function remove(stream: Stream, { name }: GroupName, access: GroupAccess):
 
 async function pull(
   stream: Stream,
-  { name, limit, waitMs }: GroupName & PullTerms,
+  { name, limit, waitMs }: GroupName & PullLimits,
   access: GroupAccess,
   signal?: AbortSignal,
 ): Promise<readonly Delivery[]> {

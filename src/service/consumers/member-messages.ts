@@ -1,6 +1,6 @@
 import type { FlotillaError } from '../../base/index.js';
 import type { Delivery, Settlement } from '../../stream/index.js';
-import type { NewBatch, Receipt } from '../produce/intake.js';
+import type { NewBatch, Receipt } from '../produce/append-admission.js';
 import type { GroupInfo } from './group-info.js';
 
 export type NumberedSettlement = Omit<Settlement, 'batch'> & {

@@ -1,11 +1,17 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import { compileNamespaces, type EventId, formatEventId, parseEventId } from '../../event/index.js';
-import { type ConsumerGroup, type CounterRange, joined, type Unparking, without } from '../../machine/stream/index.js';
+import {
+  type ConsumerGroup,
+  type CounterRange,
+  mergeRanges,
+  type Unparking,
+  without,
+} from '../../machine/stream/index.js';
 import { type ParkedEvent, parkedEventOf, type Stream } from '../../stream/index.js';
 import type { Scope } from '../auth/authorize.js';
 import { committedEnd } from '../read/read-position.js';
 import { countOf } from '../read/read-request.js';
-import type { Reader } from '../read/reading.js';
+import type { Reader } from '../read/read-resources.js';
 import { groupOf } from './group-info.js';
 import { type GroupAccess, requireAccess } from './group-scope.js';
 
@@ -93,8 +99,8 @@ async function choose(
     all += page.length;
     const selected = page.filter(({ parked }) => selects(parked)).slice(0, limit - count);
     count += selected.length;
-    copies = joined([...copies, ...selected.map(({ range }) => range)]);
-    checkRanges(joined([...group.unparked, ...copies]));
+    copies = mergeRanges([...copies, ...selected.map(({ range }) => range)]);
+    checkRanges(mergeRanges([...group.unparked, ...copies]));
     if (count === limit) return { copies, count, lost: 0 };
   }
   return { copies, count, lost: group.parked - all };

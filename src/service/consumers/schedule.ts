@@ -1,11 +1,11 @@
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { type Event, excerpt, formatEventId, parseEventId, type ScheduleKey } from '../../event/index.js';
 import { VERSION_4 } from '../../machine/index.js';
-import { notOvertaken, type Stream } from '../../stream/index.js';
+import { retryIfOvertaken, type Stream } from '../../stream/index.js';
 import { compileFilter } from '../../wire/index.js';
 import { isPermitted, type Scope } from '../auth/authorize.js';
 import { countOf } from '../read/read-request.js';
-import { Reader, type Reading } from '../read/reading.js';
+import { Reader, type ReadResources } from '../read/read-resources.js';
 import type { LeaderCall, LeaderCalls, LeaderUseCase } from '../routing/leader-calls.js';
 import { sinceVersion, type VersionView } from '../routing/version-gate.js';
 import { requireIncarnation } from '../streams/streams.js';
@@ -42,7 +42,7 @@ export class ScheduleUseCases {
   /** Requires `append` or `manage` for the event's namespace. Rejects with NOT_FOUND if the event is not pending. */
   readonly cancel: LeaderCall<CancelRequest, void>;
 
-  constructor(leader: LeaderCalls, reading: Reading, view: VersionView) {
+  constructor(leader: LeaderCalls, reading: ReadResources, view: VersionView) {
     const define = <Request extends { readonly stream: string }, Answer>(
       terms: Pick<LeaderUseCase<Request, Answer>, 'name' | 'action' | 'isRead'>,
       answer: (stream: Stream, request: Request, reader: Reader, scope: Scope | undefined) => Promise<Answer>,
@@ -102,7 +102,7 @@ function parseCursor(text: string): ScheduleKey | undefined {
 async function cancel(stream: Stream, request: CancelRequest, reader: Reader, scope?: Scope): Promise<void> {
   const id = parseEventId(request.id, 'id');
   requireIncarnation(stream, request.incarnation ?? '', 'incarnation');
-  const event = await notOvertaken(stream.group, () => reader.step(() => stream.events.get(id.counter, reader)));
+  const event = await retryIfOvertaken(stream.group, () => reader.step(() => stream.events.get(id.counter, reader)));
   const name = formatEventId(id);
   if (event?.deliverAt === undefined || event.id.actor !== id.actor || scope?.matches(event.namespace) === false)
     throw new FlotillaError('NOT_FOUND', `scheduled event ${name} not found`);

@@ -2,8 +2,8 @@ import { type ActorId, type Caller, DroppingQueue, FlotillaError, LIMITS, unrest
 import type { NonDurableBatch, Stream } from '../../stream/index.js';
 import type { Calls } from '../routing/calls.js';
 import type { LeaderCall } from '../routing/leader-calls.js';
-import { knownStream, StreamElsewhere, type Streams } from '../streams/streams.js';
-import { countEvents, type Intake, type NonDurableRequest } from './intake.js';
+import { knownStream, NoLocalReplicaError, type Streams } from '../streams/streams.js';
+import { type AppendAdmission, countEvents, type NonDurableRequest } from './append-admission.js';
 
 /** Between nodes. */
 const HAND = 'events.hand';
@@ -66,7 +66,7 @@ export class NonDurableEvents {
     try {
       return (await knownStream(this.options.streams, stream)?.listeners.hand(batch)) === true;
     } catch (error) {
-      if (error instanceof StreamElsewhere) return false;
+      if (error instanceof NoLocalReplicaError) return false;
       throw error;
     }
   }
@@ -86,7 +86,7 @@ export class NonDurableEvents {
 
 export interface NonDurableEventsOptions {
   readonly streams: Streams;
-  readonly intake: Intake;
+  readonly intake: AppendAdmission;
   readonly calls: Pick<Calls, 'leader' | 'relayed'>;
 }
 

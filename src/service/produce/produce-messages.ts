@@ -1,5 +1,5 @@
 import type { ActorId, FlotillaError } from '../../base/index.js';
-import type { NewBatch, Receipt } from './intake.js';
+import type { NewBatch, Receipt } from './append-admission.js';
 
 /** A batch, and the number by which its producer knows the answer. */
 export interface NumberedBatch {

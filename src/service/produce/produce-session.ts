@@ -4,15 +4,15 @@ import type { Stream } from '../../stream/index.js';
 import type { Metrics } from '../../telemetry/index.js';
 import { authorize } from '../auth/authorize.js';
 import type { Calls } from '../routing/calls.js';
-import { PassedOnProducer } from '../routing/passed-on-sessions.js';
-import { knownStream, StreamElsewhere, type Streams, withLeader } from '../streams/streams.js';
-import { countEvents, type Intake, type NewBatch, type PendingAppend } from './intake.js';
-import { OwedAnswers } from './owed-answers.js';
+import { RelayedProducer } from '../routing/relayed-sessions.js';
+import { knownStream, NoLocalReplicaError, type Streams, withLeader } from '../streams/streams.js';
+import { type AppendAdmission, countEvents, type NewBatch, type PendingAppend } from './append-admission.js';
+import { BusyNoticeTimer } from './busy-notice-timer.js';
 import type { NumberedBatch, ProduceAnswer, ProducerStream } from './produce-messages.js';
 
 export interface ProduceSessionOptions {
   readonly streams: Streams;
-  readonly intake: Intake;
+  readonly intake: AppendAdmission;
   readonly metrics: Metrics;
   readonly caller: Caller;
   readonly call: ProducerStream;
@@ -38,7 +38,7 @@ export class ProduceSession {
   private readonly options: ProduceSessionOptions;
   private openBatches = 0;
   private openBytes = 0;
-  private readonly owed = new OwedAnswers(() => this.repeatLeader());
+  private readonly owed = new BusyNoticeTimer(() => this.repeatLeader());
   /** Each is told when one more batch is settled. */
   private readonly waiting: (() => void)[] = [];
   private refusal: FlotillaError | undefined;
@@ -46,7 +46,7 @@ export class ProduceSession {
   private endsElsewhere = false;
   private stream: Stream | undefined;
   /** What it sends to streams that only other nodes have. */
-  private readonly passedOn = new Map<GroupId, PassedOnProducer>();
+  private readonly passedOn = new Map<GroupId, RelayedProducer>();
   /** The leader and its term, or {@link ELSEWHERE}: on another route a batch might overtake those that are open. */
   private route = '';
   /** What the producer was told last of the leader and the members. */
@@ -132,12 +132,12 @@ export class ProduceSession {
 
   private refused(numbered: NumberedBatch, error: unknown): Promise<void> | undefined {
     const { requestId, batch } = numbered;
-    const isElsewhere = error instanceof StreamElsewhere && this.options.caller.via === undefined;
+    const isElsewhere = error instanceof NoLocalReplicaError && this.options.caller.via === undefined;
     if (!isElsewhere || batch instanceof FlotillaError) return this.fail(requestId, error);
     return this.takeRoute(ELSEWHERE) ? this.passOn(requestId, batch, error) : this.takeLater(numbered);
   }
 
-  private async passOn(requestId: string, batch: NewBatch, stream: StreamElsewhere): Promise<void> {
+  private async passOn(requestId: string, batch: NewBatch, stream: NoLocalReplicaError): Promise<void> {
     try {
       countEvents(this.options.caller, batch.content);
       const producer = this.passedOn.get(stream.group) ?? (await this.beginElsewhere(stream));
@@ -149,7 +149,7 @@ export class ProduceSession {
     }
   }
 
-  private async beginElsewhere(stream: StreamElsewhere): Promise<PassedOnProducer> {
+  private async beginElsewhere(stream: NoLocalReplicaError): Promise<RelayedProducer> {
     const { caller, intake, calls } = this.options;
     const { signal } = this.ending;
     const onAnswer = async (answer: ProduceAnswer): Promise<void> => {
@@ -160,7 +160,7 @@ export class ProduceSession {
       await this.send(answer);
       if (answer.kind !== 'leader') this.hasSettled(0);
     };
-    const producer = await PassedOnProducer.begin(calls, { caller, stream, signal }, { intake, onAnswer });
+    const producer = await RelayedProducer.begin(calls, { caller, stream, signal }, { intake, onAnswer });
     this.passedOn.set(stream.group, producer);
     producer.ended().then(this.endWith, this.endWith);
     return producer;

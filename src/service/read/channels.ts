@@ -13,7 +13,7 @@ import { authorize } from '../auth/authorize.js';
 import type { Calls } from '../routing/calls.js';
 import type { LeaderCall } from '../routing/leader-calls.js';
 import type { Answering } from '../routing/stream-calls.js';
-import { findStream, pointingAtLeader, type Streams } from '../streams/streams.js';
+import { findStream, type Streams, withLeaderHint } from '../streams/streams.js';
 import { committedEnd } from './read-position.js';
 import { storedFilter } from './stored-filter.js';
 
@@ -53,7 +53,7 @@ export class ChannelUseCases {
     authorize(caller, 'read', name);
     checkChannelName(channel, 'name');
     const stream = await findStream(this.streams, name);
-    return await pointingAtLeader(this.streams, stream, () => findChannel(stream, channel));
+    return await withLeaderHint(this.streams, stream, () => findChannel(stream, channel));
   }
 
   private async listHere(caller: Caller, { stream: name }: Pick<ChannelName, 'stream'>): Promise<readonly Channel[]> {

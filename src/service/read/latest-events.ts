@@ -1,9 +1,9 @@
 import { counter, LIMITS } from '../../base/index.js';
 import { type Event, sizeOf } from '../../event/index.js';
-import { inTurns, type LastBatch, notOvertaken, type Stream } from '../../stream/index.js';
+import { type LastBatch, retryIfOvertaken, runSliced, type Stream } from '../../stream/index.js';
 import { removed } from './read-position.js';
 import type { ReadRange } from './read-request.js';
-import type { Reader } from './reading.js';
+import type { Reader } from './read-resources.js';
 
 /** The counters between `afterCounter` and `beforeCounter`, exclusive. */
 export type CounterBounds = Pick<ReadRange, 'afterCounter' | 'beforeCounter'>;
@@ -62,10 +62,10 @@ export class LatestEvents {
       const next = this.counters.pop();
       if (next === undefined) break;
       if (reader.isDue) await reader.next();
-      const event = await notOvertaken(stream.group, () => stream.events.get(counter(next), reader, lastBatch));
+      const event = await retryIfOvertaken(stream.group, () => stream.events.get(counter(next), reader, lastBatch));
       if (event === undefined) await this.refuseGap();
       else this.hasStarted = true;
-      if (event === undefined || (condition !== undefined && !(await inTurns(reader, condition(event))))) continue;
+      if (event === undefined || (condition !== undefined && !(await runSliced(reader, condition(event))))) continue;
       // The data may be a view of a whole record.
       events.push({ ...event, data: Buffer.from(event.data) });
       bytes += EVENT_OBJECT_BYTES + sizeOf(event);

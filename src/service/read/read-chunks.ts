@@ -1,6 +1,6 @@
 import { LIMITS } from '../../base/index.js';
 import { type Event, plainLengthOf, type StoredBatch, sizeOf } from '../../event/index.js';
-import { inTurns, type Turns } from '../../stream/index.js';
+import { runSliced, type TimeSlices } from '../../stream/index.js';
 import {
   type EncodedEvents,
   eventsIn,
@@ -35,7 +35,7 @@ export class ReaderStalled {
 export class ReadChunks {
   private readonly plan: Pick<ReadPlan, 'packed' | 'backwards'>;
   private readonly sink: ReadSink;
-  private readonly turns: Turns;
+  private readonly turns: TimeSlices;
   private readonly onSent: (events: number, bytes: number) => void;
   /** The number of events until the read's limit. */
   remaining: number;
@@ -45,7 +45,7 @@ export class ReadChunks {
   private sentCounter: number | undefined;
 
   /** Batches come in the order of the plan, and so are their events to go out. */
-  constructor(plan: ReadPlan, sink: ReadSink, turns: Turns, onSent: (events: number, bytes: number) => void) {
+  constructor(plan: ReadPlan, sink: ReadSink, turns: TimeSlices, onSent: (events: number, bytes: number) => void) {
     this.plan = plan;
     this.remaining = plan.limit;
     this.sink = sink;
@@ -119,7 +119,7 @@ export class ReadChunks {
   }
 
   private async addEvents(batch: StoredBatch, selection: Selection): Promise<void> {
-    const reader = await inTurns(this.turns, openingStoredBatch(batch));
+    const reader = await runSliced(this.turns, openingStoredBatch(batch));
     const positions = positionsOf(selection, batch.header.count);
     const next = (this.plan.backwards ? positions.toReversed() : positions).slice(0, this.remaining);
     await this.addSingly(eventsIn(batch, reader, next));

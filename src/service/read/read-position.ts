@@ -1,6 +1,6 @@
 import { type Counter, counter, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
 import { type Event, type EventId, formatEventId } from '../../event/index.js';
-import { type LocatedEvent, notOvertaken, type Stream, type Turns, UNDIVIDED } from '../../stream/index.js';
+import { type LocatedEvent, retryIfOvertaken, type Stream, type TimeSlices, UNSLICED } from '../../stream/index.js';
 
 /** Where a read begins. */
 export interface ReadPosition {
@@ -52,7 +52,7 @@ export interface EventBound {
  */
 export function startPosition(stream: Stream, bound: EventBound): Promise<ReadPosition> {
   const { id, included, field } = bound;
-  return notOvertaken(stream.group, async () => {
+  return retryIfOvertaken(stream.group, async () => {
     const first = firstPosition(stream);
     // The last event that was given up: its actor is not known any more, and nothing after it is missing.
     if (!included && id.counter === first.afterCounter) return first;
@@ -73,8 +73,13 @@ export async function endPosition(
 }
 
 /** The committed event with this id. `field` names the argument in errors. */
-export async function eventAt(stream: Stream, id: EventId, field: string, turns: Turns = UNDIVIDED): Promise<Event> {
-  const found = await notOvertaken(stream.group, () => stream.events.get(id.counter, turns));
+export async function eventAt(
+  stream: Stream,
+  id: EventId,
+  field: string,
+  turns: TimeSlices = UNSLICED,
+): Promise<Event> {
+  const found = await retryIfOvertaken(stream.group, () => stream.events.get(id.counter, turns));
   if (found?.id.actor === id.actor) return found;
   if (id.counter < stream.first.firstCounter) throw await removed(stream, `${field}: ${formatEventId(id)}`);
   throw noSuchEvent(id, field);
@@ -104,7 +109,7 @@ async function requireEvent(stream: Stream, bound: EventBound): Promise<LocatedE
 
 /** The event with that counter, of whichever actor; undefined where there is none yet. Throws where it is removed. */
 async function find(stream: Stream, id: EventId, field: string): Promise<LocatedEvent | undefined> {
-  const found = await notOvertaken(stream.group, () => stream.events.locate(id.counter));
+  const found = await retryIfOvertaken(stream.group, () => stream.events.locate(id.counter));
   if (found !== undefined || id.counter > firstPosition(stream).afterCounter) return found;
   throw await removed(stream, `${field}: ${formatEventId(id)}`);
 }
@@ -146,7 +151,7 @@ export async function keptFrom(stream: Stream, next: LogIndex, afterCounter: num
 
 /** `what` lies before the stream's begin. */
 export async function removed(stream: Stream, what: string): Promise<FlotillaError> {
-  const first = await notOvertaken(stream.group, () => stream.events.locate(stream.first.firstCounter));
+  const first = await retryIfOvertaken(stream.group, () => stream.events.locate(stream.first.firstCounter));
   const there =
     first === undefined ? 'the stream is now empty' : `the first retained event is ${formatEventId(first.id)}`;
   return new FlotillaError('POSITION_REMOVED', `${what} is no longer retained: ${there}`);

@@ -1,6 +1,6 @@
 import { FlotillaError, type LogIndex, logIndex, type TimeBound, type Work } from '../../base/index.js';
 import type { Event, StoredBatch } from '../../event/index.js';
-import { inTurns, type LogMatches, type Search, type Stream, selected } from '../../stream/index.js';
+import { type LogMatches, runSliced, type Search, type Stream, selected } from '../../stream/index.js';
 import {
   batchesOf,
   type EncodedEvents,
@@ -11,7 +11,7 @@ import {
 } from '../../wire/index.js';
 import { endPosition, firstPosition, lastCounterAt, startPosition } from './read-position.js';
 import type { ReadPlan, ReadRange } from './read-request.js';
-import type { Reader } from './reading.js';
+import type { Reader } from './read-resources.js';
 import { ThreadedScan } from './threaded-scan.js';
 
 /**
@@ -85,7 +85,7 @@ async function lastOf(stream: Stream, range: ReadRange, plan: ReadPlan, reader: 
     const found = await stepBack(stream, search, range.first, last);
     if (found === undefined) return range;
     const rest = threaded?.accepts(range, found, missing) ? await threaded.run(range, found, missing) : range;
-    const counters = rest === undefined ? [] : await inTurns(reader, countersIn(rest, found));
+    const counters = rest === undefined ? [] : await runSliced(reader, countersIn(rest, found));
     first ??= counters.at(-missing);
     if (first !== undefined)
       return { ...range, first: found.through, afterCounter: Math.max(first, stream.first.firstCounter) - 1 };

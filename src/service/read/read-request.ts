@@ -3,7 +3,7 @@ import { PassThrough } from 'node:stream';
 import { invalidArgument, type LogIndex, type TimeBound } from '../../base/index.js';
 import { checkChannelName, type Event, type EventId, narrowed, parseEventId } from '../../event/index.js';
 import type { AggregateSnapshot } from '../../machine/stream/index.js';
-import type { Heard, Stream } from '../../stream/index.js';
+import type { ListenerDelivery, Stream } from '../../stream/index.js';
 import {
   compileFilter,
   type EncodedEvents,
@@ -207,7 +207,7 @@ export type ReadPart =
   /** All that is selected up to this event has been sent, and a read may go on behind it; where it is asked for. */
   | { readonly kind: 'checkpoint'; readonly id: EventId }
   /** In a tail that has caught up; only where it is asked for. */
-  | ({ readonly kind: 'non-durable' } & Heard);
+  | ({ readonly kind: 'non-durable' } & ListenerDelivery);
 
 /** What a read stands on. */
 export interface ReadStarted {

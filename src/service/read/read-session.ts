@@ -1,7 +1,7 @@
 import { advanced, FlotillaError, type LogIndex, logIndex } from '../../base/index.js';
 import { BATCH_HEADER_BYTES, type EventId, plainLengthOf, sizeOf } from '../../event/index.js';
 import { hasRetention } from '../../machine/stream/index.js';
-import { inTurns, type Listener, type LogMatches, type Search, type Stream } from '../../stream/index.js';
+import { type Listener, type LogMatches, runSliced, type Search, type Stream } from '../../stream/index.js';
 import { type LogRecord, plainSizeOf } from '../../wire/index.js';
 import type { SnapshotAccess } from '../derived/snapshot-access.js';
 import { LatestEvents, lastOfLatest } from './latest-events.js';
@@ -17,7 +17,7 @@ import {
 } from './read-position.js';
 import { batchesIn, eventsIn, resolveRange, selecting, stepBack } from './read-range.js';
 import type { ReadPlan, ReadRange, ReadSink, SnapshotStart } from './read-request.js';
-import type { Reader } from './reading.js';
+import type { Reader } from './read-resources.js';
 import type { FanOut, SharedTails } from './shared-tails.js';
 import { ThreadedScan } from './threaded-scan.js';
 
@@ -316,7 +316,7 @@ export class ReadSession {
     const { backwards } = this.plan;
     if (found.kind === 'events') {
       this.reader.hold(found.bytes);
-      const events = await inTurns(this.reader, eventsIn(range, found));
+      const events = await runSliced(this.reader, eventsIn(range, found));
       return await this.chunks.addSingly(backwards ? events.reverse() : events, true);
     }
     this.reader.hold(found.records.reduce((sum, record) => sum + plainSizeOf(record), 0));
@@ -334,7 +334,7 @@ export class ReadSession {
         this.worked = 0;
         if (this.reader.isDue) await this.reader.next();
       }
-      const selected = inTurns(this.reader, selecting(range, batch));
+      const selected = runSliced(this.reader, selecting(range, batch));
       const selection = selected instanceof Promise ? await selected : selected;
       const pending = this.chunks.add(batch, selection);
       if (pending !== undefined) await pending;

@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { assert, BoundedQueue, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
 import { type Event, sizeOf } from '../../event/index.js';
-import { inTurns, type Stream, selected } from '../../stream/index.js';
+import { runSliced, type Stream, selected } from '../../stream/index.js';
 import { type Filter, plainSizeOf } from '../../wire/index.js';
-import type { Reader } from './reading.js';
+import type { Reader } from './read-resources.js';
 
 /** What a filter selects of some consecutive records. All tails get the same array, so a door can encode it once. */
 export interface TailStep {
@@ -118,7 +118,7 @@ export class FanOut {
     const next = logIndex(from + records.length);
     if (starts.length === 0 && next === end) this.head = { index: next, atMs: performance.now() };
     const found = { kind: 'records', records, through: logIndex(next - 1) } as const;
-    const events = await inTurns(reader, selected(found, this.filter, 0));
+    const events = await runSliced(reader, selected(found, this.filter, 0));
     const bytes = events.reduce((sum, event) => sum + sizeOf(event), 0);
     // A record has each namespace and type once, and a message has them for each event.
     return bytes > 2 * LIMITS.readResponseBytes ? undefined : { events, bytes, next };

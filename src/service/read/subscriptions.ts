@@ -16,7 +16,7 @@ export interface Subscribed {
 export type OnSubscribed = (caller: Caller, to: Subscribed) => () => void;
 
 /** Tells of the tails among the reads, from when they are let in. */
-export function tellingOfTails(
+export function observeTails(
   onSubscribed: OnSubscribed,
   read: Sending<ReadRequest, ReadPart>,
 ): Sending<ReadRequest, ReadPart> {

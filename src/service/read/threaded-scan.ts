@@ -11,7 +11,7 @@ import {
   transferable,
 } from '../../wire/index.js';
 import type { ReadPlan, ReadRange } from './read-request.js';
-import type { Reader } from './reading.js';
+import type { Reader } from './read-resources.js';
 
 type ScanOptions = Pick<ScanTask, 'backwards' | 'format' | 'incarnation'> & {
   readonly onChunk: (chunk: EncodedEvents) => Promise<void> | undefined;

@@ -14,9 +14,9 @@ import { namespacesFor, type Scope } from '../auth/authorize.js';
 import type { Calls } from '../routing/calls.js';
 import type { Listing } from '../routing/stream-calls.js';
 import { getEvent, readEvent } from '../streams/events.js';
-import { findStream, pointingAtLeader, type Streams } from '../streams/streams.js';
+import { findStream, type Streams, withLeaderHint } from '../streams/streams.js';
 import { committedEnd, removed } from './read-position.js';
-import { Reader, type Reading } from './reading.js';
+import { Reader, type ReadResources } from './read-resources.js';
 
 /** The fields are those of the call: proto/flotilla/v1/trace_service.proto. */
 export type TraceRequest = Pick<proto.TraceRequest, 'stream' | 'id'> & Partial<proto.TraceRequest>;
@@ -38,9 +38,9 @@ export class TraceUseCases {
   /** An event, and behind it what it caused, in the order of the stream; or what caused it, step by step. */
   readonly trace: Listing<TraceRequest, TracePart>;
   private readonly streams: Streams;
-  private readonly reading: Reading;
+  private readonly reading: ReadResources;
 
-  constructor(streams: Streams, reading: Reading, { anywhere }: Pick<Calls, 'anywhere'>) {
+  constructor(streams: Streams, reading: ReadResources, { anywhere }: Pick<Calls, 'anywhere'>) {
     this.streams = streams;
     this.reading = reading;
     this.trace = anywhere.listing('traces.trace', (...call) => this.traceHere(...call));
@@ -60,7 +60,7 @@ export class TraceUseCases {
       const limit = Math.min(countOf(request.limit, 'limit') || LIMITS.tracedEvents, LIMITS.tracedEvents);
       const reader = new Reader(reading, signal);
       const { index: through } = await committedEnd(stream);
-      const event = await pointingAtLeader(streams, stream, () => getEvent(request, stream, reader, scope));
+      const event = await withLeaderHint(streams, stream, () => getEvent(request, stream, reader, scope));
       const trace = { event, maxDepth, stream, reader, scope };
       const pages = request.up === true ? upwards(trace) : downwards(trace, through);
       const parts = asOneList(limited(pages, limit), reading, signal);
@@ -74,7 +74,7 @@ export class TraceUseCases {
 /** Only so many traces and lists are made at a time. */
 async function* asOneList(
   parts: AsyncIterable<TracePart>,
-  { lists }: Reading,
+  { lists }: ReadResources,
   signal: AbortSignal,
 ): AsyncGenerator<TracePart, void, undefined> {
   await lists.take(1, signal);

@@ -1,13 +1,13 @@
 import type { Streams } from '../streams/streams.js';
-import { Elsewhere } from './elsewhere.js';
 import { LeaderCalls } from './leader-calls.js';
+import { LeaderLocator } from './leader-locator.js';
 import { type Relay, RelayedCalls } from './relayed-calls.js';
 import { StreamCalls } from './stream-calls.js';
 
 /** How use cases get to a node that can run them. */
 export interface Calls {
   readonly relayed: RelayedCalls;
-  readonly elsewhere: Elsewhere;
+  readonly elsewhere: LeaderLocator;
   /** For what only leaders can do. */
   readonly leader: LeaderCalls;
   /** For what any node can do that has the stream. */
@@ -16,7 +16,7 @@ export interface Calls {
 
 export function callsOver(relay: Relay, streams: Streams): Calls {
   const relayed = new RelayedCalls(relay);
-  const elsewhere = new Elsewhere(streams, relayed);
+  const elsewhere = new LeaderLocator(streams, relayed);
   const leader = new LeaderCalls(streams, relayed, elsewhere);
   return { relayed, elsewhere, leader, anywhere: new StreamCalls(relayed, elsewhere) };
 }

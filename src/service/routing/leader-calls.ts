@@ -1,12 +1,12 @@
 import { type Action, type ActorId, type Caller, FlotillaError, type LogIndex } from '../../base/index.js';
 import type { Stream } from '../../stream/index.js';
 import { authorize, type GroupTarget, namespacesFor, type Scope } from '../auth/authorize.js';
-import { findStream, type Led, pointingAtLeader, type Streams } from '../streams/streams.js';
-import type { Elsewhere } from './elsewhere.js';
-import { type NewCall, type RelayedCalls, withoutDoubt } from './relayed-calls.js';
+import { findStream, type LeaderScope, type Streams, withLeaderHint } from '../streams/streams.js';
+import type { LeaderLocator } from './leader-locator.js';
+import { asRetryable, type NewCall, type RelayedCalls } from './relayed-calls.js';
 
 /** Something that only the leader of a stream, or of the cluster, can do, and any node can be asked for. */
-export interface LeaderUseCase<Request, Answer, What extends Led = Stream> {
+export interface LeaderUseCase<Request, Answer, What extends LeaderScope = Stream> {
   /** By which other nodes know it. */
   readonly name: string;
   readonly action: Action;
@@ -50,9 +50,9 @@ interface Done<Answer> {
 export class LeaderCalls {
   private readonly streams: Streams;
   private readonly calls: RelayedCalls;
-  private readonly elsewhere: Elsewhere;
+  private readonly elsewhere: LeaderLocator;
 
-  constructor(streams: Streams, calls: RelayedCalls, elsewhere: Elsewhere) {
+  constructor(streams: Streams, calls: RelayedCalls, elsewhere: LeaderLocator) {
     this.streams = streams;
     this.calls = calls;
     this.elsewhere = elsewhere;
@@ -72,7 +72,7 @@ export class LeaderCalls {
   }
 
   /** The same, where `find` says what is led. */
-  defineOn<Request extends { readonly stream?: string }, Answer, What extends Led>(
+  defineOn<Request extends { readonly stream?: string }, Answer, What extends LeaderScope>(
     find: (request: Request) => Promise<What>,
     useCase: LeaderUseCase<Request, Answer, What>,
   ): LeaderCall<Request, Answer> {
@@ -83,7 +83,7 @@ export class LeaderCalls {
       const scope = isNarrowed && namespacesFor(caller, action, request.stream, group);
       // Only once: where the replica has gone meanwhile, what was done must not be answered with a refusal.
       const led = await find(request);
-      const answer = await pointingAtLeader(this.streams, led, async () => {
+      const answer = await withLeaderHint(this.streams, led, async () => {
         if (led.group.role === 'leader') return await run(led, request, scope, signal, caller);
         const done = await this.ask<Request, Answer>(leaderElsewhere(led, caller), useCase, caller, request, signal);
         // Whoever asks this node next finds what has come of the call. The wait fails only where this replica has
@@ -101,7 +101,7 @@ export class LeaderCalls {
 
   /** A use case that one certain node runs, whichever is asked. */
   defineAt<Request extends NodeRequest, Answer>(
-    here: () => Led,
+    here: () => LeaderScope,
     {
       run,
       ...useCase
@@ -110,7 +110,7 @@ export class LeaderCalls {
     },
   ): LeaderCall<Request, Answer> {
     // As if that node led something.
-    const find = async ({ actor }: Request): Promise<Led> => {
+    const find = async ({ actor }: Request): Promise<LeaderScope> => {
       const { self, state } = here().group;
       return { group: { self, state, leader: actor, role: actor === self ? 'leader' : 'follower' } };
     };
@@ -128,13 +128,13 @@ export class LeaderCalls {
     try {
       return (await this.calls.ask(to, caller, call, signal)) as Done<Answer>;
     } catch (error) {
-      throw isRead === true ? withoutDoubt(error) : error;
+      throw isRead === true ? asRetryable(error) : error;
     }
   }
 }
 
 /** Where to pass a call on. Throws NOT_LEADER where another node has passed it on to this one: it goes no further. */
-export function leaderElsewhere({ group: { leader, self } }: Led, { via }: Caller): ActorId {
+export function leaderElsewhere({ group: { leader, self } }: LeaderScope, { via }: Caller): ActorId {
   if (via !== undefined || leader === self)
     throw new FlotillaError('NOT_LEADER', 'this node is no longer the leader; nothing was done: try again');
   if (leader === undefined) throw new FlotillaError('NO_LEADER', 'no leader is known; nothing was done: try again');

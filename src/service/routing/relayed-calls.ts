@@ -17,7 +17,7 @@ export interface Relay {
 }
 
 /** A call that this node has passed on. */
-export interface PassedOn extends Pick<OutboundRelay, 'receive' | 'cancel' | 'hasGoneOut'> {
+export interface OutboundCall extends Pick<OutboundRelay, 'receive' | 'cancel' | 'hasGoneOut'> {
   /**
    * What the client says further, with so many bytes of events in it. As `OutboundRelay.send`. Throws
    * TOO_MANY_REQUESTS where too much waits for the connections.
@@ -77,7 +77,7 @@ export class RelayedCalls {
     return answer.is;
   }
 
-  open(to: ActorId, caller: Caller, call: NewCall, options: RelayOptions): PassedOn {
+  open(to: ActorId, caller: Caller, call: NewCall, options: RelayOptions): OutboundCall {
     const { isLasting } = options;
     const kind = isLasting ? 'lasting' : 'calls';
     const limit = (isLasting ? this.relay.connections : undefined) ?? LIMITS.relayedCalls;
@@ -122,7 +122,7 @@ export class RelayedCalls {
 }
 
 /** The failure of a call that had no effect in any case. */
-export function withoutDoubt(error: unknown): unknown {
+export function asRetryable(error: unknown): unknown {
   if (!(error instanceof FlotillaError) || !error.uncertain || error.code === 'INTERNAL') return error;
   return new FlotillaError('NO_LEADER', 'the leader was lost before it answered: try again', { cause: error });
 }

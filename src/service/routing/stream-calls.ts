@@ -1,7 +1,7 @@
 import type { Caller } from '../../base/index.js';
 import { pulled, type Sink } from '../read/read-request.js';
-import type { Elsewhere } from './elsewhere.js';
-import { type RelayedCalls, withoutDoubt } from './relayed-calls.js';
+import type { LeaderLocator } from './leader-locator.js';
+import { asRetryable, type RelayedCalls } from './relayed-calls.js';
 
 interface AboutStream {
   readonly stream: string;
@@ -31,9 +31,9 @@ export type Answering<Request, Answer> = (caller: Caller, request: Request, sign
  */
 export class StreamCalls {
   private readonly calls: RelayedCalls;
-  private readonly elsewhere: Elsewhere;
+  private readonly elsewhere: LeaderLocator;
 
-  constructor(calls: RelayedCalls, elsewhere: Elsewhere) {
+  constructor(calls: RelayedCalls, elsewhere: LeaderLocator) {
     this.calls = calls;
     this.elsewhere = elsewhere;
   }
@@ -55,7 +55,7 @@ export class StreamCalls {
           try {
             await passedOn.receive((part) => sink.send(part as Part));
           } catch (error) {
-            throw withoutDoubt(error);
+            throw asRetryable(error);
           }
         },
       );
@@ -85,7 +85,7 @@ export class StreamCalls {
           try {
             return (await this.calls.ask(to, caller, { name, request }, signal)) as Answer;
           } catch (error) {
-            throw isRead ? withoutDoubt(error) : error;
+            throw isRead ? asRetryable(error) : error;
           }
         },
       );

@@ -11,7 +11,7 @@ import {
   logIndex,
   type Member,
   messageOf,
-  sameSeat,
+  sameInstance,
 } from '../../base/index.js';
 import type { Cluster } from '../../cluster/index.js';
 import { checkStreamName } from '../../event/index.js';
@@ -316,7 +316,7 @@ export class Catalogue {
 /** Whether a stream is to have a replica that it did not begin with, such as that of a node that replaced a founder. */
 function hasNewReplicas({ replicas, founders, later }: Placement, { members }: ClusterState): boolean {
   const holders = members.filter(({ actor }) => replicas.includes(actor));
-  return later.length > 0 || holders.some((holder) => !founders.some((founder) => sameSeat(founder, holder)));
+  return later.length > 0 || holders.some((holder) => !founders.some((founder) => sameInstance(founder, holder)));
 }
 
 /** What an earlier restore has left of that name: its node died, or it will find that another took its place. */

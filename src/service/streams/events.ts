@@ -9,14 +9,14 @@ import { type MembersView, requireCluster } from '../cluster/members.js';
 import { unnamedProducer } from '../compat/unnamed-producer.js';
 import { snapshotAccess } from '../derived/snapshot-access.js';
 import {
+  type AppendAdmission,
   arrivedBatch,
   countEvents,
-  type Intake,
   type NewBatch,
   type NonDurableRequest,
-  type PassedOnBatch,
   type Receipt,
-} from '../produce/intake.js';
+  type RelayedBatch,
+} from '../produce/append-admission.js';
 import { NonDurableEvents } from '../produce/non-durable.js';
 import type { ProducerStream } from '../produce/produce-messages.js';
 import { type OnBatchFailed, ProduceSession } from '../produce/produce-session.js';
@@ -31,21 +31,21 @@ import {
   type ReadRequest,
   type ReadSink,
 } from '../read/read-request.js';
+import { Reader, type ReadResources } from '../read/read-resources.js';
 import { ReadSession } from '../read/read-session.js';
-import { Reader, type Reading } from '../read/reading.js';
 import { SharedTails } from '../read/shared-tails.js';
-import { type OnSubscribed, tellingOfTails } from '../read/subscriptions.js';
+import { type OnSubscribed, observeTails } from '../read/subscriptions.js';
 import type { Calls } from '../routing/calls.js';
 import type { LeaderCall } from '../routing/leader-calls.js';
-import { PRODUCE, relayedProducer } from '../routing/passed-on-sessions.js';
+import { PRODUCE, relayedProducer } from '../routing/relayed-sessions.js';
 import type { Answering, Sending } from '../routing/stream-calls.js';
-import { findStream, pointingAtLeader, requireIncarnation, type Streams, withLeader } from './streams.js';
+import { findStream, requireIncarnation, type Streams, withLeader, withLeaderHint } from './streams.js';
 
 export interface EventUseCasesOptions {
   readonly streams: Streams;
   readonly metrics: Metrics;
-  readonly reading: Reading;
-  readonly intake: Intake;
+  readonly reading: ReadResources;
+  readonly intake: AppendAdmission;
   readonly calls: Calls;
   readonly view: () => Pick<MembersView, 'cluster'>;
   readonly onSubscribed?: OnSubscribed | undefined;
@@ -97,9 +97,9 @@ export class EventUseCases {
             .requireVersion(VERSION_4, 'latest')
             .then(() => routed(caller, request, sink, signal))
         : routed(caller, request, sink, signal);
-    this.readInto = options.onSubscribed === undefined ? read : tellingOfTails(options.onSubscribed, read);
+    this.readInto = options.onSubscribed === undefined ? read : observeTails(options.onSubscribed, read);
     relayed.answerTo(APPEND, async (caller, relay) => {
-      await relay.send(await this.append(caller, arrivedBatch(relay.call.request as PassedOnBatch, relay)));
+      await relay.send(await this.append(caller, arrivedBatch(relay.call.request as RelayedBatch, relay)));
     });
     relayed.answerTo(PRODUCE, (caller, relay) => this.produce(caller, relayedProducer(relay)));
   }
@@ -159,7 +159,7 @@ export class EventUseCases {
     intake.requireOpen();
     const stream = await findStream(streams, request.stream);
     const reader = new Reader(reading, signal);
-    return await pointingAtLeader(streams, stream, () => getEvent(request, stream, reader, scope));
+    return await withLeaderHint(streams, stream, () => getEvent(request, stream, reader, scope));
   }
 
   /** Reads a stream. Leaving the loop ends the read. */
@@ -204,7 +204,7 @@ export class EventUseCases {
     };
     metrics.readStreams.inc();
     try {
-      await pointingAtLeader(streams, stream, () =>
+      await withLeaderHint(streams, stream, () =>
         reading.admit(() => (channel === '' ? send(plan, signal) : subscribe())),
       );
     } finally {

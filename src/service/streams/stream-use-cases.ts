@@ -8,11 +8,11 @@ import {
   type Validation,
   type ValidationChanges,
 } from '../../machine/stream/index.js';
-import { type NamespaceCount, notOvertaken, type Stream } from '../../stream/index.js';
+import { type NamespaceCount, retryIfOvertaken, type Stream } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
 import { ANY_GROUP, authorize, isPermitted, namespacesFor, uncounted } from '../auth/authorize.js';
 import { committedEnd } from '../read/read-position.js';
-import { Reader, type Reading } from '../read/reading.js';
+import { Reader, type ReadResources } from '../read/read-resources.js';
 import type { Calls } from '../routing/calls.js';
 import type { LeaderCall } from '../routing/leader-calls.js';
 import type { Answering, Listing } from '../routing/stream-calls.js';
@@ -52,7 +52,7 @@ export interface NamespaceSummary {
 
 export interface StreamUseCasesOptions {
   readonly streams: Streams;
-  readonly reading: Reading;
+  readonly reading: ReadResources;
   readonly calls: Pick<Calls, 'leader' | 'anywhere'>;
   /** Which streams there are, and where. */
   readonly catalogue: Catalogue;
@@ -70,7 +70,7 @@ export class StreamUseCases {
   readonly change: LeaderCall<StreamChange, StreamInfo>;
   private readonly replicasByLeader: LeaderCall<StreamName, proto.Replica[]>;
   private readonly streams: Streams;
-  private readonly reading: Reading;
+  private readonly reading: ReadResources;
   private readonly catalogue: Catalogue;
 
   constructor({ streams, reading, calls, catalogue }: StreamUseCasesOptions) {
@@ -165,7 +165,7 @@ export class StreamUseCases {
 }
 
 function infoOf(catalogue: Catalogue, stream: Stream): Promise<StreamInfo> {
-  return notOvertaken(stream.group, async () => {
+  return retryIfOvertaken(stream.group, async () => {
     const { incarnation, storedBytes, begin } = stream.group;
     const { nextCounter, timeMs, settings = {}, validation } = stream.state;
     const { firstCounter } = stream.first;

@@ -12,7 +12,7 @@ import type { StreamSettings } from '../../machine/stream/index.js';
 import type { Stream, StreamGroup } from '../../stream/index.js';
 
 /** What one of its members leads: a stream, or the cluster. */
-export interface Led {
+export interface LeaderScope {
   readonly group: Pick<StreamGroup, 'self' | 'role' | 'leader'> & {
     readonly state: Pick<StreamGroup['state'], 'appliedIndex' | 'reachedByProposal'>;
   };
@@ -23,7 +23,7 @@ interface WithLeader {
 }
 
 /** This node has no replica of the stream, or one that has not caught up, and others have. */
-export class StreamElsewhere extends FlotillaError {
+export class NoLocalReplicaError extends FlotillaError {
   readonly stream: string;
   readonly group: GroupId;
   /** The members that the catalogue names. */
@@ -50,7 +50,7 @@ export class StreamElsewhere extends FlotillaError {
 export interface Streams {
   /**
    * The stream, where this node has it; undefined where it knows of none, or not yet: see {@link seek}. Throws
-   * {@link StreamElsewhere}, and NOT_READY while the cluster is still forming.
+   * {@link NoLocalReplicaError}, and NOT_READY while the cluster is still forming.
    */
   find(name: string): Stream | undefined;
   /**
@@ -91,7 +91,7 @@ export function withLeader(error: unknown, streams: Streams, led: WithLeader): u
 }
 
 /** Runs it, and adds where the leader is to its refusal. */
-export async function pointingAtLeader<Result>(
+export async function withLeaderHint<Result>(
   streams: Streams,
   led: WithLeader,
   run: () => Promise<Result>,
@@ -106,7 +106,7 @@ export async function pointingAtLeader<Result>(
 /** A position of another incarnation is one of another history. The empty one is not asked for. */
 export function requireIncarnation(stream: Stream, incarnation: string, field = 'incarnation'): void {
   if (incarnation === '' || incarnation === stream.group.incarnation) return;
-  if (!stream.group.isInTouch)
+  if (!stream.group.hasLeaderContact)
     throw new FlotillaError(
       'NO_LEADER',
       `${field}: does not match this node's, ` +

@@ -4,12 +4,12 @@ import type { Proposed } from '../../machine/index.js';
 import type { OpenedProducer } from '../../stream/index.js';
 import { batchesOf, eventsOf, type LogRecord, type PackedBody } from '../../wire/index.js';
 import type { Figures } from '../figures.js';
-import { CONDITION_REFUSALS, ConditionHistory } from './condition-history.js';
-import { ProducerHistory, SEQUENCE_REFUSALS } from './producer-history.js';
+import { CONDITION_REJECTIONS, ConditionHistory } from './condition-history.js';
+import { ProducerHistory, SEQUENCE_REJECTIONS } from './producer-history.js';
 import { Violation } from './violation.js';
 
 /** Error codes that guarantee that the batch was not appended. */
-const REFUSALS: ReadonlySet<ErrorCode> = new Set([
+const REJECTIONS: ReadonlySet<ErrorCode> = new Set([
   'NO_LEADER',
   'NOT_LEADER',
   'SHUTTING_DOWN',
@@ -158,13 +158,13 @@ export class AcknowledgementChecker {
       this.figures.unknownOutcomes++;
       return;
     }
-    if (stamp.producer !== 0 && SEQUENCE_REFUSALS.has(error.code)) {
+    if (stamp.producer !== 0 && SEQUENCE_REJECTIONS.has(error.code)) {
       this.figures.sequenceRefusals++;
       this.producers.refused(stamp, body, error, before);
-    } else if (CONDITION_REFUSALS.has(error.code)) {
+    } else if (CONDITION_REJECTIONS.has(error.code)) {
       this.figures.conditionsBroken++;
       this.conditions.refused(body, error);
-    } else if (!REFUSALS.has(error.code)) {
+    } else if (!REJECTIONS.has(error.code)) {
       throw new Violation('errors have a code', `a producer received ${error.code}: ${error.message}`);
     }
     if (batch.underWay > 0 || batch.doubtful || batch.fate === 'acknowledged') return;

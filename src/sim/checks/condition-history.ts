@@ -5,7 +5,7 @@ import { batchesOf, eventsOf, type LogRecord, type PackedBody } from '../../wire
 import { Violation } from './violation.js';
 
 /** The error codes for failed append conditions. */
-export const CONDITION_REFUSALS: ReadonlySet<ErrorCode> = new Set(['CONDITION_FAILED', 'POSITION_REMOVED']);
+export const CONDITION_REJECTIONS: ReadonlySet<ErrorCode> = new Set(['CONDITION_FAILED', 'POSITION_REMOVED']);
 
 interface CommittedEvent {
   readonly counter: number;

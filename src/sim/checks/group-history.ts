@@ -8,7 +8,7 @@ import {
   decodeProgress,
   type GroupProgress,
   isIn,
-  joined,
+  mergeRanges,
   type Unparking,
 } from '../../machine/stream/index.js';
 import type { Delivery } from '../../stream/index.js';
@@ -18,7 +18,7 @@ import { Violation } from './violation.js';
 /** The simulated consumer group. It receives all events except system events and its consumers' responses. */
 export const GROUP = 'members';
 /** The namespace of the events that consumers append in response to deliveries. */
-export const ANSWERS = '/answers';
+export const RESPONSE_NAMESPACE = '/answers';
 
 /** Tracks a consumer group's committed state and checks deliveries against it. */
 export class GroupHistory {
@@ -55,7 +55,7 @@ export class GroupHistory {
     for (const { id, namespace, parentId, metadata } of batchesOf(record).flatMap((batch) => eventsOf(batch))) {
       const parent = parentId === undefined ? '' : formatEventId(parentId);
       if (isSystemNamespace(namespace)) this.park(id.counter, metadata?.get('parked-id') ?? '');
-      else if (namespace === ANSWERS) once(this.answered, parent, 'received a response');
+      else if (namespace === RESPONSE_NAMESPACE) once(this.answered, parent, 'received a response');
       else {
         const counters = this.wanted.get(namespace) ?? [];
         this.wanted.set(namespace, counters);
@@ -91,7 +91,7 @@ export class GroupHistory {
     this.requireAnswers(progress);
     if (progress.unparking !== undefined) this.unpark(progress.unparking);
     for (const copy of this.replayed.keys())
-      if (isIn(joined(progress.replayed ?? []), copy)) this.replayed.delete(copy);
+      if (isIn(mergeRanges(progress.replayed ?? []), copy)) this.replayed.delete(copy);
   }
 
   private unpark({ copies, count, lost }: Unparking): void {

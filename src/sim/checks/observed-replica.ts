@@ -210,7 +210,7 @@ function sharedBy(one: readonly LogRecord[], other: readonly LogRecord[]): numbe
  * Wraps a process's storage to report requested and confirmed writes to the observed replicas. `storing` lets a planted
  * bug alter the requests before they reach the storage.
  */
-export function watched(
+export function observedStorage(
   storage: LevelStorage,
   process: { readonly isAlive: boolean },
   replicas: readonly ObservedReplica[],

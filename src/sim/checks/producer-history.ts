@@ -6,7 +6,7 @@ import type { LogRecord, PackedBody } from '../../wire/index.js';
 import { Violation } from './violation.js';
 
 /** The error codes for a producer's epoch or sequence. */
-export const SEQUENCE_REFUSALS: ReadonlySet<ErrorCode> = new Set([
+export const SEQUENCE_REJECTIONS: ReadonlySet<ErrorCode> = new Set([
   'PRODUCER_EXPIRED',
   'PRODUCER_FENCED',
   'SEQUENCE_GAP',

@@ -3,7 +3,7 @@ import { type Configuration, majorityOf } from '../../raft/index.js';
 import type { ClockChecks } from '../../raft-group/index.js';
 import { pick } from '../draws.js';
 import type { Figures } from '../figures.js';
-import { Births, type TrueTime } from '../invariants/index.js';
+import { AppendTimes, type TrueTime } from '../invariants/index.js';
 import type { EventQueue } from '../runtime/time.js';
 
 const DAY_MS = 24 * 60 * 60 * 1000;
@@ -19,7 +19,7 @@ export const SIMULATED_CLOCK_CHECKS: ClockChecks = { askMs: 600, readingMs: 3000
  * of it is never attributed to a correct clock. Uses a separate random stream.
  */
 export class ClockFaults implements TrueTime {
-  readonly births = new Births();
+  readonly births = new AppendTimes();
   readonly errorMs = SIMULATED_CLOCK_CHECKS.toleranceMs + 4 * JITTER_MS;
   private readonly random: Random;
   private readonly wrong = new Map<ActorId, number>();

@@ -1,10 +1,10 @@
 import type { ActorId, Random } from '../../base/index.js';
 import { between } from '../draws.js';
 import { Links, type LinksOptions, type Network } from '../runtime/links.js';
-import type { Host, Letter } from '../runtime/process.js';
+import type { Host, NodeMessage } from '../runtime/process.js';
 
 /** The number of old messages that are kept for redelivery much later. */
-const REMEMBERED_LETTERS = 64;
+const REMEMBERED_MESSAGES = 64;
 
 /** A network that drops, duplicates, delays and reorders messages. */
 class FaultyNetwork implements Network {
@@ -13,7 +13,7 @@ class FaultyNetwork implements Network {
   private readonly random: Random;
   private readonly lossRate: number;
   private readonly duplicateRate: number;
-  private readonly remembered: Letter[] = [];
+  private readonly remembered: NodeMessage[] = [];
   private sent = 0;
 
   constructor(random: Random) {
@@ -22,13 +22,13 @@ class FaultyNetwork implements Network {
     this.duplicateRate = this.random() ** 2 * 0.3;
   }
 
-  carry(letter: Letter, deliver: (letter: Letter, afterMs: number) => void): true {
+  carry(letter: NodeMessage, deliver: (letter: NodeMessage, afterMs: number) => void): true {
     if (this.loses()) return true;
     deliver(letter, this.delayMs());
     if (this.calm) return true;
     if (this.random() < this.duplicateRate) deliver(letter, this.delayMs() * 5);
     // Occasionally redeliver an old message, possibly from an earlier term.
-    const position = this.sent++ % REMEMBERED_LETTERS;
+    const position = this.sent++ % REMEMBERED_MESSAGES;
     const old = this.remembered[position];
     if (old !== undefined && this.random() < this.duplicateRate * 0.1) deliver(old, this.delayMs());
     if (old === undefined || this.random() < 0.1) this.remembered[position] = letter;

@@ -3,7 +3,7 @@ import { CallerHandshake, InboundStreams } from '../../peer/index.js';
 import type { Message } from '../../raft/index.js';
 import type { CallContext } from '../../rpc/index.js';
 import { DEFAULT_GROUP } from '../../stream/index.js';
-import { NodeKey, SPOKEN_VERSIONS } from '../../wire/index.js';
+import { NodeKey, SUPPORTED_VERSIONS } from '../../wire/index.js';
 import { between, pick } from '../draws.js';
 import type { Cluster } from '../runtime/cluster.js';
 import type { PlantedBug } from '../runtime/cluster-options.js';
@@ -66,7 +66,7 @@ export class Outsiders {
       clusterId: CLUSTER_ID,
       self,
       key,
-      membership: { versions: () => SPOKEN_VERSIONS, vouchers: () => [], confirmed: async () => undefined },
+      membership: { versions: () => SUPPORTED_VERSIONS, vouchers: () => [], confirmed: async () => undefined },
       former: [],
       memory: { lastBoot: () => undefined, saw: async () => undefined },
     });
@@ -76,7 +76,7 @@ export class Outsiders {
       clusterId: CLUSTER_ID,
       bootCounter: 1000,
       boots: ['f'.repeat(16)],
-      versions: SPOKEN_VERSIONS,
+      versions: SUPPORTED_VERSIONS,
       link: 'control',
       wanted: self,
     } as const;

@@ -7,7 +7,7 @@ import type { SimulatedHost } from '../runtime/simulated-host.js';
 import type { Clients } from '../workloads/clients.js';
 import type { Operators } from '../workloads/operators.js';
 import { spareableHosts } from './can-spare.js';
-import { writeBackMarkers } from './damage.js';
+import { writeBackMarkers } from './corruption.js';
 
 /** The number of recent boots for which each host keeps one disk copy. */
 const COPIES_PER_HOST = 3;

@@ -18,7 +18,7 @@ import type { LogRecord, Membership } from '../../wire/index.js';
 import { AcknowledgementChecker } from '../checks/acknowledgement-checker.js';
 import { GroupHistory } from '../checks/group-history.js';
 import { ObservedGroup } from '../checks/observed-group.js';
-import { type ObservedReplica, watched } from '../checks/observed-replica.js';
+import { type ObservedReplica, observedStorage } from '../checks/observed-replica.js';
 import { Violation } from '../checks/violation.js';
 import { between, pick } from '../draws.js';
 import { ClockFaults, SIMULATED_CLOCK_CHECKS } from '../faults/clock-faults.js';
@@ -26,7 +26,7 @@ import { FaultyLinks } from '../faults/faulty-links.js';
 import { type Figures, noFigures } from '../figures.js';
 import { CommittedHistory, type Invariant, invariantsOfGroup, invariantsOfStream } from '../invariants/index.js';
 import type { ClusterOptions } from './cluster-options.js';
-import { type Host, type Letter, Process, Turns } from './process.js';
+import { type Host, type NodeMessage, Process, ProcessScheduler } from './process.js';
 import { CLUSTER_ID, GROUPS, memberOf, SimulatedHost } from './simulated-host.js';
 import { EventQueue, HostClock } from './time.js';
 
@@ -43,7 +43,7 @@ const RETENTION_CHECK_MS = 40;
 /** The simulated hosts, their processes and the network between them, all driven by one event queue. */
 export class Cluster {
   readonly queue = new EventQueue();
-  readonly turns = new Turns(this.queue);
+  readonly turns = new ProcessScheduler(this.queue);
   readonly random: Random;
   readonly figures: Figures;
   readonly links: FaultyLinks;
@@ -86,7 +86,7 @@ export class Cluster {
     this.streamGroup = this.observe(DEFAULT_GROUP, ofStream, invariantsOfStream(ofStream, this.clocks));
     this.clusterGroup = this.observe(CLUSTER_GROUP, ofCluster, []);
     const { queue, turns, hosts } = this;
-    const onReceived = (letter: Letter, process: Process): void => this.received(letter, process);
+    const onReceived = (letter: NodeMessage, process: Process): void => this.received(letter, process);
     this.links = new FaultyLinks({ random, queue, turns, hosts, onReceived });
     const members = Array.from({ length: options.founders }, (_, position) => memberOf(position + 1));
     this.founders = { voters: members.map(({ actor }) => actor), outgoing: [], learners: [], members };
@@ -223,7 +223,7 @@ export class Cluster {
 
   // Messages
 
-  private send(letter: Letter, process: Process): boolean {
+  private send(letter: NodeMessage, process: Process): boolean {
     const { bug } = this.options;
     const { stream } = process;
     if (letter.message === undefined) return this.links.send(letter);
@@ -233,7 +233,7 @@ export class Cluster {
     return this.links.send(packet);
   }
 
-  private received(letter: Letter, { clock, stream }: Process): void {
+  private received(letter: NodeMessage, { clock, stream }: Process): void {
     if (letter.message === undefined || stream === undefined) return;
     this.observed(letter.group).received(letter, clock.nowMs());
     if (letter.group === DEFAULT_GROUP) this.options.bug?.beforeStep?.(stream, letter);
@@ -257,7 +257,7 @@ export class Cluster {
       const replicas = this.replicasOf(host.actor);
       const lost = replicas.map((replica) => replica.recovered(storage.group(replica.id).recovered));
       if (lost.includes(true)) this.figures.lostWrites++;
-      const { cluster, streams } = process.takePart(watched(storage, process, replicas, bug?.storing));
+      const { cluster, streams } = process.takePart(observedStorage(storage, process, replicas, bug?.storing));
       this.streamStarted(host.actor, present(streams.get(DEFAULT_GROUP), 'default stream not found'));
       this.clusterGroup.started(host.actor, cluster.group);
       if (host.condition === 'damaged') for (const { id, stored } of replicas) host.requireOpenSegmentWhole(id, stored);

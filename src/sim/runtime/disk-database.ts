@@ -34,7 +34,7 @@ export class SimulatedDatabase {
 
   /** Durably replays the write-ahead log into the tables. */
   open(): Map<number, Uint8Array> {
-    for (const batch of this.log) carryOut(batch, this.tables);
+    for (const batch of this.log) applyBatch(batch, this.tables);
     this.log = [];
     this.syncedBatches = 0;
     return new Map(this.tables);
@@ -91,7 +91,7 @@ export class SimulatedDatabase {
   }
 }
 
-export function carryOut({ deleteFrom, deleteTo, entries }: LoggedBatch, values: Map<number, Uint8Array>): void {
+export function applyBatch({ deleteFrom, deleteTo, entries }: LoggedBatch, values: Map<number, Uint8Array>): void {
   for (let index = deleteFrom; index <= deleteTo; index++) values.delete(index);
   for (const { index, bytes } of entries) values.set(index, bytes);
 }

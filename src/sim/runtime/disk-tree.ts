@@ -114,7 +114,7 @@ export class SimulatedDirectory {
   }
 
   sync(changes = this.unsynced.length): void {
-    for (const change of this.unsynced.splice(0, changes)) carryOut(change, this.durable);
+    for (const change of this.unsynced.splice(0, changes)) applyChange(change, this.durable);
   }
 
   /**
@@ -148,12 +148,12 @@ export class SimulatedDirectory {
   }
 
   private change(change: NameChange): void {
-    carryOut(change, this.entries);
+    applyChange(change, this.entries);
     this.unsynced.push(change);
   }
 }
 
-function carryOut({ removed, made }: NameChange, names: Map<string, Inode>): void {
+function applyChange({ removed, made }: NameChange, names: Map<string, Inode>): void {
   if (removed !== undefined) names.delete(removed);
   if (made !== undefined) names.set(made.name, made.inode);
 }

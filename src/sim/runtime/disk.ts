@@ -1,12 +1,12 @@
 import { basename, dirname } from 'node:path';
 import { assert, FlotillaError, type Random } from '../../base/index.js';
 import type { DatabaseEntry, Disk, DiskDatabase, DiskFile } from '../../storage/index.js';
-import { carryOut, SimulatedDatabase } from './disk-database.js';
+import { applyBatch, SimulatedDatabase } from './disk-database.js';
 import { type Inode, SimulatedDirectory, SimulatedFile } from './disk-tree.js';
 import type { EventQueue, Schedule } from './time.js';
 
 /** The faults that are currently injected into a disk. */
-export interface DiskTroubles {
+export interface DiskFaults {
   /** Whether the next fsync of any file fails. */
   syncFails: boolean;
   /** Whether the disk is full. */
@@ -19,7 +19,7 @@ export interface DiskTroubles {
   syncDelayMs: (() => number) | undefined;
 }
 
-export const NO_TROUBLES: DiskTroubles = {
+export const NO_FAULTS: DiskFaults = {
   syncFails: false,
   full: false,
   slowRate: 0,
@@ -28,7 +28,7 @@ export const NO_TROUBLES: DiskTroubles = {
 };
 
 /** An operation in flight. If the process crashes, it may or may not have reached the disk. */
-interface Underway {
+interface PendingOperation {
   readonly carryOut: () => void;
 }
 
@@ -38,13 +38,13 @@ interface Underway {
  */
 export class SimulatedDisk implements Disk {
   readonly root = new SimulatedDirectory();
-  troubles: DiskTroubles = { ...NO_TROUBLES };
+  troubles: DiskFaults = { ...NO_FAULTS };
   /** The time at which the last slow operation completes. */
   busyUntilMs = 0;
   private readonly random: Random;
   private readonly queue: EventQueue;
   private schedule: Schedule = () => assert(false, 'no process uses the disk');
-  private readonly underway = new Set<Underway>();
+  private readonly underway = new Set<PendingOperation>();
 
   constructor(queue: EventQueue, random: Random) {
     this.queue = queue;
@@ -73,7 +73,7 @@ export class SimulatedDisk implements Disk {
 
   /** Clears all injected faults. */
   heal(): void {
-    this.troubles = { ...NO_TROUBLES };
+    this.troubles = { ...NO_FAULTS };
   }
 
   /** Returns the inode at a path, or undefined if there is none. */
@@ -199,7 +199,7 @@ export class SimulatedDisk implements Disk {
     throw systemError('EIO', 'fsync');
   }
 
-  private operate<Result>(action: () => Result, underway: Underway | undefined, delayMs = 0): Promise<Result> {
+  private operate<Result>(action: () => Result, underway: PendingOperation | undefined, delayMs = 0): Promise<Result> {
     if (underway !== undefined) this.underway.add(underway);
     return new Promise((resolve, reject) => {
       this.schedule(this.latencyMs(underway !== undefined, delayMs), () => {
@@ -296,7 +296,7 @@ class OpenDatabase implements DiskDatabase {
     return this.disk.sync(() => {
       if (this.state === 'fails') throw systemError('EIO', 'write');
       if (this.state === 'sound') this.log(batch);
-      carryOut(batch, this.values);
+      applyBatch(batch, this.values);
     });
   }
 

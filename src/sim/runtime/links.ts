@@ -2,13 +2,13 @@ import { type ActorId, FlotillaError } from '../../base/index.js';
 import type { Proposed } from '../../machine/index.js';
 import type { LinkState, RecordSource } from '../../raft-group/index.js';
 import type { ClockMessage } from '../../wire/index.js';
-import type { ForwardedBatch, Host, Letter, Process, Turns } from './process.js';
+import type { ForwardedBatch, Host, NodeMessage, Process, ProcessScheduler } from './process.js';
 import type { EventQueue } from './time.js';
 
 /** Decides the loss, delay and duplication of messages in transit. */
 export interface Network {
   /** Calls `deliver` for each copy that arrives. Returns false if the link is known to be down. */
-  carry(letter: Letter, deliver: (letter: Letter, afterMs: number) => void): boolean;
+  carry(letter: NodeMessage, deliver: (letter: NodeMessage, afterMs: number) => void): boolean;
   /** Whether the next request or response is lost. */
   loses(): boolean;
   delayMs(): number;
@@ -16,7 +16,7 @@ export interface Network {
 
 export interface LinksOptions {
   readonly queue: EventQueue;
-  readonly turns: Turns;
+  readonly turns: ProcessScheduler;
   readonly hosts: ReadonlyMap<ActorId, Host>;
   readonly network: Network;
   /** The time after which a forwarded batch without a response has an unknown outcome. */
@@ -24,7 +24,7 @@ export interface LinksOptions {
   /** The delay until a process is notified of a link's state. */
   readonly newsMs: () => number;
   /** Called just before a process handles a message. */
-  readonly onReceived?: (letter: Letter, process: Process) => void;
+  readonly onReceived?: (letter: NodeMessage, process: Process) => void;
 }
 
 /** The simulated links between processes. A cut link drops all messages. */
@@ -73,7 +73,7 @@ export class Links {
     });
   }
 
-  send(letter: Letter): boolean {
+  send(letter: NodeMessage): boolean {
     const { network, queue } = this.options;
     if (this.isCut(letter.from, letter.to)) return true;
     return network.carry(letter, (each, afterMs) => queue.after(afterMs, () => this.arrived(each)));
@@ -136,7 +136,7 @@ export class Links {
     });
   }
 
-  private arrived(letter: Letter): void {
+  private arrived(letter: NodeMessage): void {
     const host = this.options.hosts.get(letter.to);
     if (host === undefined || this.isCut(letter.from, letter.to)) return;
     this.options.turns.inputAfter(0, host, (process) => {

@@ -1,8 +1,15 @@
-import { type ActorId, FlotillaError, type GroupId, type Member, type Random, type Seat } from '../../base/index.js';
-import { type Cluster, Replication, type ReplicationOptions, type Speaker } from '../../cluster/index.js';
+import {
+  type ActorId,
+  FlotillaError,
+  type GroupId,
+  type Member,
+  type NodeInstance,
+  type Random,
+} from '../../base/index.js';
+import { type Cluster, type MemberReport, Replication, type ReplicationOptions } from '../../cluster/index.js';
 import type { Proposed } from '../../machine/index.js';
 import { forwardedBatchOf } from '../../machine/stream/index.js';
-import { mayHear, mayTell } from '../../peer/index.js';
+import { mayReceive, maySend } from '../../peer/index.js';
 import type { Message } from '../../raft/index.js';
 import type { Clock, ClockChecks, LinkState, Logger } from '../../raft-group/index.js';
 import { DEFAULT_GROUP, type NodeTransport, type Stream, type SubmittedBatch } from '../../stream/index.js';
@@ -12,12 +19,12 @@ import type { EventQueue, Schedule } from './time.js';
 /** A machine that runs one node's successive processes. */
 export class Host {
   /** The identity that the node presents to its peers. */
-  readonly speaker: Speaker;
+  readonly speaker: MemberReport;
   process: Process | undefined;
   /** The process is paused until this time, as if it were stopped or its event loop were blocked. */
   pausedUntilMs = 0;
 
-  constructor(speaker: Speaker) {
+  constructor(speaker: MemberReport) {
     this.speaker = speaker;
   }
 
@@ -32,7 +39,7 @@ export class Host {
 }
 
 /** Runs processes one at a time from the event queue, and tracks which one ran last. */
-export class Turns {
+export class ProcessScheduler {
   /** The number of inputs that processes have handled. */
   steps = 0;
   private readonly queue: EventQueue;
@@ -78,7 +85,7 @@ export class Turns {
 export interface Packet {
   readonly from: ActorId;
   /** The sender's full identity, since actor ids can be reused. */
-  readonly speaker: Seat;
+  readonly speaker: NodeInstance;
   readonly to: ActorId;
   /** The intended receiver's instance. Another node with the same actor id would have rejected the link. */
   readonly wanted: string;
@@ -93,7 +100,7 @@ export interface NodeHeartbeat extends Pick<Packet, 'from' | 'speaker' | 'to' | 
 }
 
 /** Any message between nodes. */
-export type Letter = Packet | NodeHeartbeat;
+export type NodeMessage = Packet | NodeHeartbeat;
 
 /** A batch that is being forwarded to the stream's leader. */
 export interface ForwardedBatch {
@@ -104,7 +111,7 @@ export interface ForwardedBatch {
 /** A process's connections to its peers. Any message may be lost. */
 export interface ProcessLinks {
   /** Returns false if the link is known to be down. */
-  send(letter: Letter): boolean;
+  send(letter: NodeMessage): boolean;
   tellClock(to: ActorId, message: ClockMessage): void;
   forward(to: ActorId, batch: ForwardedBatch): Promise<Proposed>;
   /** Omitted if every node has every stream. */
@@ -115,7 +122,7 @@ type ReconcilingLinks = Parameters<Replication['reconcile']>[0]['links'];
 
 export interface ProcessOptions extends Pick<ReplicationOptions, 'settings' | 'cacheBytes' | 'hosted'> {
   readonly host: Host;
-  readonly turns: Turns;
+  readonly turns: ProcessScheduler;
   readonly clockOn: (schedule: Schedule) => Clock;
   readonly clockChecks: ClockChecks;
   readonly random: Random;
@@ -144,7 +151,7 @@ export class Process {
   private replication: Replication | undefined;
   private storage: ReplicationOptions['storage'] | undefined;
   /** The last reported link state of each peer. */
-  private readonly peers = new Map<ActorId, { readonly speaker: Speaker; readonly state: LinkState }>();
+  private readonly peers = new Map<ActorId, { readonly speaker: MemberReport; readonly state: LinkState }>();
   private readonly options: ProcessOptions;
   private hasFailed = false;
 
@@ -201,33 +208,33 @@ export class Process {
     this.replication?.start();
     if (founding === undefined) return;
     const asked = links.hasLetGo === undefined ? {} : { hasLetGo: links.hasLetGo };
-    const heard = { isLinkedWith: (seat: Seat) => this.isLinkedWith(seat), callers: () => this.callers() };
+    const heard = { isLinkedWith: (seat: NodeInstance) => this.isLinkedWith(seat), callers: () => this.callers() };
     this.replication?.reconcile({ founding, replaceAfterMs, links: { ...heard, ...asked }, logger: SILENT });
   }
 
   // Input from peers
 
-  receive(letter: Letter): void {
+  receive(letter: NodeMessage): void {
     const { groups } = this;
     if (groups === undefined || letter.wanted !== this.host.speaker.instance) return;
     const { from, speaker, message } = letter;
     groups.onHeard(from);
-    if (message !== undefined && mayHear(message, speaker, groups.seatOf(letter.group, from)))
+    if (message !== undefined && mayReceive(message, speaker, groups.seatOf(letter.group, from)))
       groups.onMessage(from, letter.group, message, letter.records);
   }
 
-  linkChanged(speaker: Speaker, state: LinkState): void {
+  linkChanged(speaker: MemberReport, state: LinkState): void {
     this.peers.set(speaker.actor, { speaker, state });
     this.groups?.onLink(speaker.actor, state);
     this.replication?.peerCalled();
   }
 
-  isLinkedWith({ actor, instance }: Seat): boolean {
+  isLinkedWith({ actor, instance }: NodeInstance): boolean {
     const peer = this.peers.get(actor);
     return peer?.state === 'open' && peer.speaker.instance === instance;
   }
 
-  callers(): Speaker[] {
+  callers(): MemberReport[] {
     return [...this.peers.values()].filter(({ state }) => state === 'open').map(({ speaker }) => speaker);
   }
 
@@ -254,15 +261,15 @@ export class Process {
   private transport(): NodeTransport {
     const { links } = this.options;
     const { speaker } = this.host;
-    const envelope = (peer: Speaker) => ({ from: speaker.actor, speaker, to: peer.actor, wanted: peer.instance });
-    const openTo = (to: ActorId): Speaker | undefined => {
+    const envelope = (peer: MemberReport) => ({ from: speaker.actor, speaker, to: peer.actor, wanted: peer.instance });
+    const openTo = (to: ActorId): MemberReport | undefined => {
       const peer = this.peers.get(to);
       return this.isAlive && peer?.state === 'open' ? peer.speaker : undefined;
     };
     return {
       send: (to, group, message, records) => {
         const peer = openTo(to);
-        if (peer === undefined || !mayTell(message, peer, this.groups?.seatOf(group, to))) return false;
+        if (peer === undefined || !maySend(message, peer, this.groups?.seatOf(group, to))) return false;
         return links.send({ ...envelope(peer), group, message, records });
       },
       forward: async (to, group, command) => {

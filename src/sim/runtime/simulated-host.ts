@@ -8,11 +8,11 @@ import {
   type NodeIdentity,
   openStorage,
   type QuarantinePolicy,
-  startedAgain,
+  withNextBoot,
   withStamps,
 } from '../../storage/index.js';
 import { DEFAULT_GROUP } from '../../stream/index.js';
-import { type LogRecord, type Membership, SPOKEN_VERSIONS } from '../../wire/index.js';
+import { type LogRecord, type Membership, SUPPORTED_VERSIONS } from '../../wire/index.js';
 import { Violation } from '../checks/violation.js';
 import type { PlantedBug } from './cluster-options.js';
 import { SimulatedDisk } from './disk.js';
@@ -49,7 +49,7 @@ export class SimulatedHost extends Host {
   private readonly folder: { readonly path: string; readonly groupsPath: string; identity: NodeIdentity };
 
   constructor(member: Member, queue: EventQueue, random: Random) {
-    super({ ...member, versions: SPOKEN_VERSIONS });
+    super({ ...member, versions: SUPPORTED_VERSIONS });
     this.disk = new SimulatedDisk(queue, random);
     this.clockRate = 0.8 + 0.4 * random();
     const node = new SimulatedDirectory();
@@ -86,7 +86,7 @@ export class SimulatedHost extends Host {
     readonly onFailure: (error: unknown) => void;
   }): Promise<LevelStorage> {
     const { folder, disk } = this;
-    folder.identity = startedAgain(folder.identity);
+    folder.identity = withNextBoot(folder.identity);
     const storageOptions = { ...options, directory: folder, disk, machines: MACHINES };
     const storage = await openStorage((await options.opening?.(storageOptions)) ?? storageOptions);
     this.storage = storage;

@@ -1,4 +1,4 @@
-import { type ActorId, sameSeat } from '../../base/index.js';
+import { type ActorId, sameInstance } from '../../base/index.js';
 import type { Cluster as ClusterChanges } from '../../cluster/index.js';
 import { NO_BOUND, type SettingsChanges } from '../../machine/stream/index.js';
 import type { Cluster } from '../runtime/cluster.js';
@@ -101,7 +101,7 @@ export class Operators {
   }
 
   private isMember({ speaker }: SimulatedHost): boolean {
-    return this.cluster.state.members.some((member) => sameSeat(member, speaker));
+    return this.cluster.state.members.some((member) => sameInstance(member, speaker));
   }
 
   private changeAtRandom(): void {

@@ -18,7 +18,7 @@ export function areStampsRequired(boots: Boots | undefined): boolean {
 }
 
 /** Returns a description of the problem if a file stamped by `boot` is outdated, or undefined if it is current. */
-export function olderCopyOf(boot: number, stampedBoot = 0): string | undefined {
+export function describeOutdated(boot: number, stampedBoot = 0): string | undefined {
   if (boot >= stampedBoot) return undefined;
   return `an outdated copy: it predates boot ${stampedBoot} of this node, and later writes may be lost`;
 }

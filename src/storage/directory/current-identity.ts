@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import { FlotillaError, LIMITS } from '../../base/index.js';
-import { type Disk, listIfPresent, readSlots, rethrowEnvironmentFailure, unlessDamaged } from '../disk/index.js';
+import { type Disk, listIfPresent, readSlots, rethrowEnvironmentFailure, unlessDataLoss } from '../disk/index.js';
 import { nodeDisk } from '../level/index.js';
-import { olderCopyOf } from './boot-stamps.js';
+import { describeOutdated } from './boot-stamps.js';
 import { readKnownMembers } from './known-members.js';
 import {
   groupIdsAmong,
@@ -11,7 +11,7 @@ import {
   identityPath,
   type NodeIdentity,
   readIdentity,
-  startedAgain,
+  withNextBoot,
 } from './node-files.js';
 
 /**
@@ -23,15 +23,15 @@ export async function readCurrentIdentity(nodePath: string, disk: Disk = nodeDis
   const found = await readIdentity(nodePath, disk);
   if (found?.clusterId === undefined) return found;
   const lastBoot = await lastStampIn(disk, groupsPathOf(nodePath));
-  const older = olderCopyOf(found.bootCounter, lastBoot);
+  const older = describeOutdated(found.bootCounter, lastBoot);
   if (older === undefined) return found;
-  const known = await unlessDamaged(readKnownMembers(disk, nodePath));
+  const known = await unlessDataLoss(readKnownMembers(disk, nodePath));
   if (known !== undefined && (known.clusterId !== found.clusterId || known.self.instance !== found.instance))
     throw new FlotillaError('DATA_LOSS', `${identityPath(nodePath)} is ${older}`);
   const { trackedBoot: _, ...untracked } = found;
   // The forgotten boots get new ids, so that peers still notice the rollback.
   let identity = { ...untracked, bootCounter: Math.max(found.bootCounter, lastBoot - LIMITS.bootsRemembered) };
-  while (identity.bootCounter < lastBoot) identity = startedAgain(identity);
+  while (identity.bootCounter < lastBoot) identity = withNextBoot(identity);
   return { ...identity, stampedBoot: lastBoot };
 }
 

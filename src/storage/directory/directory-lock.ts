@@ -26,7 +26,7 @@ const owned = new Set<string>();
  * this or another process already holds a lock.
  */
 export function lockDirectory(lockPath: string): Promise<DirectoryLock | undefined> {
-  return explained(lockPath, async (locks) => {
+  return withLockErrors(lockPath, async (locks) => {
     await mkdir(lockPath, { mode: 0o700 }).catch((error: unknown) => {
       if (systemCodeOf(error) !== 'EEXIST') throw error;
     });
@@ -47,7 +47,7 @@ export function lockDirectory(lockPath: string): Promise<DirectoryLock | undefin
  * is locked exclusively.
  */
 export function lockDirectoryForReading(lockPath: string): Promise<DirectoryLock | undefined> {
-  return explained(lockPath, async (locks) => {
+  return withLockErrors(lockPath, async (locks) => {
     let unlockFile: Unlock | undefined = () => undefined;
     try {
       unlockFile = locks.lockFile(lockFileIn(lockPath), 'shared');
@@ -83,7 +83,7 @@ function withFolderLock(
   };
 }
 
-async function explained(
+async function withLockErrors(
   lockPath: string,
   lock: (locks: KernelLocks) => Promise<DirectoryLock | undefined>,
 ): Promise<DirectoryLock | undefined> {

@@ -7,5 +7,5 @@ export { lockDirectory, lockDirectoryForReading } from './directory-lock.js';
 export { KnownMembers, readKnownMembers } from './known-members.js';
 export * from './node-directory.js';
 export * from './node-files.js';
-export { nextSetAsidePath, setAsideFolders } from './predecessor.js';
+export { listQuarantineDirectories, nextQuarantinePath } from './predecessor.js';
 export { openPrivateDirectory } from './private-directory.js';

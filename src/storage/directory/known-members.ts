@@ -7,7 +7,7 @@ import {
   readCheckedFile,
   replaceCheckedFile,
   unlessCorrupt,
-  unlessDamaged,
+  unlessDataLoss,
 } from '../disk/index.js';
 
 const pathOf = (nodePath: string): string => join(nodePath, 'known-members');
@@ -60,7 +60,7 @@ export class KnownMembers {
   }
 
   static async open(disk: Disk, nodePath: string): Promise<KnownMembers> {
-    return new KnownMembers(disk, pathOf(nodePath), await unlessDamaged(readKnownMembers(disk, nodePath)));
+    return new KnownMembers(disk, pathOf(nodePath), await unlessDataLoss(readKnownMembers(disk, nodePath)));
   }
 
   /** The write in progress, if any. */

@@ -30,13 +30,13 @@ import {
   identityPath,
   type NodeIdentity,
   newIdentity,
-  numbersBehind,
+  numericSuffixes,
   readIdentity,
   requireNoPlan,
-  startedAgain,
+  withNextBoot,
   writeIdentity,
 } from './node-files.js';
-import { aloneWithDamage, beginAnew, hasOtherMembers } from './predecessor.js';
+import { hasOtherMembers, resync, singleNodeCorruptionError } from './predecessor.js';
 
 export interface NodeDirectoryOptions {
   /** Contains one directory per node, so nodes on one host can share it. Created if missing. */
@@ -72,8 +72,9 @@ export async function openNodeDirectory(options: NodeDirectoryOptions): Promise<
   const { dataDir, actor, hasPeers, guard, ballasted = nodeDisk } = options;
   const path = nodePathOf(resolve(dataDir), actor);
   const others = (await actorsIn(dataDir)).filter((other) => other !== actor);
-  if (!hasPeers && others.length > 0 && !(await exists(identityPath(path)))) throw notMeant(dataDir, actor, others);
-  await writing(path, async () => {
+  if (!hasPeers && others.length > 0 && !(await exists(identityPath(path))))
+    throw wrongActorError(dataDir, actor, others);
+  await withWriteErrors(path, async () => {
     await makeDirectories(path);
     await access(path, constants.R_OK | constants.W_OK | constants.X_OK);
   });
@@ -202,17 +203,17 @@ export class NodeDirectory {
    * predecessor.ts). The Raft groups must be closed. Returns the quarantine path. Throws without changing anything if
    * no other member is known.
    */
-  async beginAnew(why: FlotillaError): Promise<string | undefined> {
+  async resync(why: FlotillaError): Promise<string | undefined> {
     await this.changing;
     const { current: found, hasPeers } = this;
     const former = { actor: found.actor, found, known: this.known.cluster, hasPeers };
     this.guard?.check();
     // The resync replaces the watched `groups` directory.
     this.guard?.stop();
-    const begun = await beginAnew(this.path, former, why.message);
+    const begun = await resync(this.path, former, why.message);
     this.watch();
-    if (begun === undefined) throw found.clusterId === undefined ? why : aloneWithDamage(why, this.path);
-    await this.change(() => startedAgain(begun.identity));
+    if (begun === undefined) throw found.clusterId === undefined ? why : singleNodeCorruptionError(why, this.path);
+    await this.change(() => withNextBoot(begun.identity));
     return begun.aside;
   }
 
@@ -279,19 +280,19 @@ async function establishIdentity(
   const groups = await groupsIn(path);
   let identity: NodeIdentity;
   try {
-    const found = await readSoundIdentity(path);
+    const found = await readValidIdentity(path);
     requireSameNode(path, actor, found, groups);
     identity = found ?? newIdentity(actor);
   } catch (error) {
     // A node that has lost its identity or its Raft groups resyncs, provided that it has peers.
-    if (!(error instanceof LostPart)) throw error;
+    if (!(error instanceof LostStateError)) throw error;
     const former = { actor, found: error.found, known: known.cluster, hasPeers };
-    const begun = await beginAnew(path, former, error.message);
+    const begun = await resync(path, former, error.message);
     if (begun === undefined) throw error;
     identity = begun.identity;
   }
-  const started = startedAgain(identity);
-  await writing(path, async () => {
+  const started = withNextBoot(identity);
+  await withWriteErrors(path, async () => {
     await mkdir(groupsPathOf(path), { recursive: true, mode: 0o700 });
     await writeIdentity(path, started);
   });
@@ -299,7 +300,7 @@ async function establishIdentity(
 }
 
 /** The identity or the Raft groups are lost, so the node cannot continue as the same instance. */
-class LostPart extends FlotillaError {
+class LostStateError extends FlotillaError {
   /** The identity, if it was readable. */
   readonly found: NodeIdentity | undefined;
 
@@ -309,12 +310,12 @@ class LostPart extends FlotillaError {
   }
 }
 
-async function readSoundIdentity(path: string): Promise<NodeIdentity | undefined> {
+async function readValidIdentity(path: string): Promise<NodeIdentity | undefined> {
   try {
     return await readCurrentIdentity(path);
   } catch (error) {
     if (!(error instanceof FlotillaError) || error.code !== 'DATA_LOSS') throw error;
-    throw new LostPart(
+    throw new LostStateError(
       `${error.message}: put back a copy of this file, ` +
         'which identifies the node, or restore a backup with "flotilla restore"',
       undefined,
@@ -326,7 +327,7 @@ async function readSoundIdentity(path: string): Promise<NodeIdentity | undefined
 function requireSameNode(path: string, actor: ActorId, found: NodeIdentity | undefined, groups: number): void {
   if (found === undefined) {
     if (groups === 0) return;
-    throw new LostPart(
+    throw new LostStateError(
       `${path} holds data, but its identity file is missing: put the file back, ` +
         'or restore a backup with "flotilla restore"; or, to start over as an empty node, move the folder away',
       undefined,
@@ -340,7 +341,7 @@ function requireSameNode(path: string, actor: ActorId, found: NodeIdentity | und
     );
   }
   if (found.clusterId !== undefined && groups === 0) {
-    throw new LostPart(
+    throw new LostStateError(
       `${path} belongs to cluster ${found.clusterId}, but its data is missing: restore the folder "groups", ` +
         'or a backup with "flotilla restore"; a node that lost its votes must not rejoin with the same identity',
       found,
@@ -350,10 +351,10 @@ function requireSameNode(path: string, actor: ActorId, found: NodeIdentity | und
 
 /** Lists the actor ids in a data directory in ascending order. */
 export async function actorsIn(dataDir: string): Promise<number[]> {
-  return numbersBehind(NODE_PREFIX, await namesIn(dataDir));
+  return numericSuffixes(NODE_PREFIX, await namesIn(dataDir));
 }
 
-function notMeant(dataDir: string, actor: ActorId, others: readonly number[]): FlotillaError {
+function wrongActorError(dataDir: string, actor: ActorId, others: readonly number[]): FlotillaError {
   const there = others.length === 1 ? `actor ${others[0]}` : `actors ${others.join(', ')}`;
   return new FlotillaError(
     'INVALID_ARGUMENT',
@@ -391,7 +392,7 @@ async function exists(path: string): Promise<boolean> {
 }
 
 /** Runs `action` and converts system errors to INVALID_ARGUMENT with advice for the operator. */
-async function writing(path: string, action: () => Promise<void>): Promise<void> {
+async function withWriteErrors(path: string, action: () => Promise<void>): Promise<void> {
   try {
     await action();
   } catch (error) {

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { type ActorId, FlotillaError, type GroupId, groupId, LIMITS, type Member } from '../../base/index.js';
 import { NodeKey } from '../../wire/index.js';
-import { type Disk, NEWEST_GUARD_FORMAT, readCheckedFile, replaceCheckedFile, unlessDamaged } from '../disk/index.js';
+import { type Disk, NEWEST_GUARD_FORMAT, readCheckedFile, replaceCheckedFile, unlessDataLoss } from '../disk/index.js';
 import { nodeDisk } from '../level/index.js';
 
 export const identityPath = (nodePath: string): string => join(nodePath, 'identity');
@@ -55,7 +55,7 @@ export function newIdentity(actor: ActorId): NodeIdentity {
 }
 
 /** Returns the identity with one more boot recorded. */
-export function startedAgain(identity: NodeIdentity): NodeIdentity {
+export function withNextBoot(identity: NodeIdentity): NodeIdentity {
   const boots = [...identity.boots, randomBytes(8).toString('hex')].slice(-LIMITS.bootsRemembered);
   const bootCounter = identity.bootCounter + 1;
   return {
@@ -80,7 +80,7 @@ export async function writeIdentity(nodePath: string, identity: NodeIdentity, di
 }
 
 /** Returns the numeric suffixes of the names that start with `prefix`, in ascending order. */
-export function numbersBehind(prefix: string, names: readonly string[]): number[] {
+export function numericSuffixes(prefix: string, names: readonly string[]): number[] {
   const numbers = names.filter((name) => name.startsWith(prefix)).map((name) => Number(name.slice(prefix.length)));
   return numbers.filter((number) => Number.isSafeInteger(number)).sort((a, b) => a - b);
 }
@@ -105,7 +105,7 @@ export async function readPlan(disk: Disk, nodePath: string): Promise<NewCluster
   const plan = await readPlanFile(disk, nodePath);
   if (plan?.boot === undefined) return plan;
   // A node cannot start before its plan is complete. Running the plan again could split a cluster that has grown since.
-  const { bootCounter = 0 } = (await unlessDamaged(readIdentity(nodePath, disk))) ?? {};
+  const { bootCounter = 0 } = (await unlessDataLoss(readIdentity(nodePath, disk))) ?? {};
   if (bootCounter <= plan.boot) return plan;
   throw new FlotillaError(
     'DATA_LOSS',

@@ -9,7 +9,7 @@ import {
   groupsPathOf,
   type NodeIdentity,
   newIdentity,
-  numbersBehind,
+  numericSuffixes,
   type Predecessor,
 } from './node-files.js';
 
@@ -26,7 +26,7 @@ import {
  * instance never sends another message, and the members add its successor only if they have a quorum without it.
  */
 
-const ASIDE_PREFIX = 'damaged-';
+const QUARANTINE_PREFIX = 'damaged-';
 
 /** The available information about the node's identity before the resync. */
 export interface FormerNode {
@@ -41,14 +41,14 @@ export interface FormerNode {
  * Starts a resync. `reason` describes the corruption. The Raft groups must be closed. Returns the new identity, which
  * the caller must write, and the quarantine path. Returns undefined and changes nothing if no other member is known.
  */
-export async function beginAnew(
+export async function resync(
   nodePath: string,
   former: FormerNode,
   reason: string,
 ): Promise<{ readonly identity: NodeIdentity; readonly aside: string | undefined } | undefined> {
   const predecessor = predecessorOf(former, reason);
   if (predecessor === undefined) return undefined;
-  const aside = await setGroupsAside(nodePath, groupsPathOf(nodePath));
+  const aside = await quarantineAllGroups(nodePath, groupsPathOf(nodePath));
   const { format } = former.found ?? {};
   return { identity: { ...newIdentity(former.actor), ...(format !== undefined && { format }), predecessor }, aside };
 }
@@ -56,7 +56,7 @@ export async function beginAnew(
 function predecessorOf({ actor, found, known, hasPeers }: FormerNode, reason: string): Predecessor | undefined {
   if (found?.predecessor !== undefined && found.clusterId === undefined) return found.predecessor;
   // Ignore a `known-members` file that predates a forced recovery or comes from another directory.
-  const noted = known !== undefined && isOf(known, actor, found) ? known : undefined;
+  const noted = known !== undefined && belongsToNode(known, actor, found) ? known : undefined;
   const clusterId = found?.clusterId ?? noted?.clusterId;
   const instance = found?.instance ?? noted?.self.instance;
   if (clusterId === undefined || instance === undefined) return undefined;
@@ -72,7 +72,7 @@ function predecessorOf({ actor, found, known, hasPeers }: FormerNode, reason: st
   };
 }
 
-function isOf(known: KnownCluster, actor: ActorId, found: NodeIdentity | undefined): boolean {
+function belongsToNode(known: KnownCluster, actor: ActorId, found: NodeIdentity | undefined): boolean {
   if (known.self.actor !== actor) return false;
   return (
     found === undefined ||
@@ -86,14 +86,14 @@ export function hasOtherMembers(node: FormerNode): boolean {
 }
 
 /** Returns the path of the next unused `damaged-<n>/`. */
-export async function nextSetAsidePath(disk: Disk, nodePath: string): Promise<string> {
-  const earlier = numbersBehind(ASIDE_PREFIX, await disk.list(nodePath));
-  return join(nodePath, `${ASIDE_PREFIX}${(earlier.at(-1) ?? 0) + 1}`);
+export async function nextQuarantinePath(disk: Disk, nodePath: string): Promise<string> {
+  const earlier = numericSuffixes(QUARANTINE_PREFIX, await disk.list(nodePath));
+  return join(nodePath, `${QUARANTINE_PREFIX}${(earlier.at(-1) ?? 0) + 1}`);
 }
 
 /** Performs step 1. Returns the quarantine path, or undefined if there were no Raft groups. */
-async function setGroupsAside(nodePath: string, groupsPath: string): Promise<string | undefined> {
-  const aside = await nextSetAsidePath(nodeDisk, nodePath);
+async function quarantineAllGroups(nodePath: string, groupsPath: string): Promise<string | undefined> {
+  const aside = await nextQuarantinePath(nodeDisk, nodePath);
   const present = await hasEntries(groupsPath);
   if (present) await nodeDisk.rename(groupsPath, aside);
   await mkdir(groupsPath, { recursive: true, mode: 0o700 });
@@ -102,18 +102,23 @@ async function setGroupsAside(nodePath: string, groupsPath: string): Promise<str
 }
 
 /** A quarantine directory, `damaged-<n>/`. */
-export interface SetAsideFolder {
+export interface QuarantineDirectory {
   readonly path: string;
   /** Undefined if the directory is unreadable. */
   readonly groups: readonly GroupId[] | undefined;
 }
 
 /** Lists the quarantine directories, oldest first. Reads only names, because any file in them may be corrupt. */
-export async function setAsideFolders(nodePath: string, disk: Disk = nodeDisk): Promise<SetAsideFolder[]> {
+export async function listQuarantineDirectories(
+  nodePath: string,
+  disk: Disk = nodeDisk,
+): Promise<QuarantineDirectory[]> {
   const names = await disk.list(nodePath).catch((error: unknown) => {
     throw new FlotillaError('INTERNAL', `${nodePath} can't be read: ${messageOf(error)}`, { cause: error });
   });
-  const paths = numbersBehind(ASIDE_PREFIX, names).map((number) => join(nodePath, `${ASIDE_PREFIX}${number}`));
+  const paths = numericSuffixes(QUARANTINE_PREFIX, names).map((number) =>
+    join(nodePath, `${QUARANTINE_PREFIX}${number}`),
+  );
   return await Promise.all(
     paths.map(async (path) => ({ path, groups: await disk.list(path).then(groupIdsAmong, () => undefined) })),
   );
@@ -129,7 +134,7 @@ async function hasEntries(path: string): Promise<boolean> {
 }
 
 /** Adds recovery advice to an error of a single node, whose events have no other copy. */
-export function aloneWithDamage(error: FlotillaError, nodePath: string): FlotillaError {
+export function singleNodeCorruptionError(error: FlotillaError, nodePath: string): FlotillaError {
   return new FlotillaError(
     error.code,
     `${error.message}. No other node has this data; nothing was changed. Run "flotilla verify" to list ` +

@@ -2,14 +2,14 @@ import type { ActorId } from '../../base/index.js';
 import type { Disk } from '../disk/index.js';
 import { KnownMembers } from './known-members.js';
 import { NodeDirectory, nodePathOf } from './node-directory.js';
-import { groupsPathOf, newIdentity, readIdentity, startedAgain, writeIdentity } from './node-files.js';
+import { groupsPathOf, newIdentity, readIdentity, withNextBoot, writeIdentity } from './node-files.js';
 
 /** Opens a node's directory at the root of an in-memory disk that only this node uses, so it needs no lock. */
 export async function openPrivateDirectory(disk: Disk, actor: ActorId, hasPeers: boolean): Promise<NodeDirectory> {
   const path = nodePathOf('/', actor);
   const found = await readIdentity(path, disk);
   if (found === undefined) for (const folder of [path, groupsPathOf(path)]) await disk.makeDirectory(folder);
-  const identity = startedAgain(found ?? newIdentity(actor));
+  const identity = withNextBoot(found ?? newIdentity(actor));
   await writeIdentity(path, identity, disk);
   return new NodeDirectory(path, identity, { known: await KnownMembers.open(disk, path), hasPeers, disk });
 }

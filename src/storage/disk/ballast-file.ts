@@ -66,7 +66,7 @@ export class BallastFile {
     this.onUsed = onUsed;
     this.size = size;
     // If the existing file is larger, an earlier run needed that size.
-    this.wanted = Math.max(size, LIMITS.runningSpareBytes + bytesToOpen(LEAST_AHEAD_BYTES));
+    this.wanted = Math.max(size, LIMITS.runningSpareBytes + bytesToOpen(MIN_HEADROOM_BYTES));
   }
 
   static async find(options: BallastFileOptions): Promise<BallastFile> {
@@ -110,7 +110,7 @@ export class BallastFile {
     const needed = besideBytes + bytesToOpen(logBytes);
     if (needed <= this.size) return;
     // Reserve 50% extra, so that a steadily growing log does not resize the ballast on every write.
-    const aheadBytes = Math.min(LIMITS.ballastAheadBytes, Math.max(LEAST_AHEAD_BYTES, logBytes / 2));
+    const aheadBytes = Math.min(LIMITS.ballastAheadBytes, Math.max(MIN_HEADROOM_BYTES, logBytes / 2));
     if (needed > this.wanted) this.wanted = besideBytes + bytesToOpen(logBytes + aheadBytes);
     await this.refill();
   }
@@ -257,7 +257,7 @@ export class BallastFile {
  */
 const PIECE_BYTES = 64 * 1024;
 /** The minimum headroom that the ballast reserves for the growth of a write-ahead log. */
-const LEAST_AHEAD_BYTES = 512 * 1024;
+const MIN_HEADROOM_BYTES = 512 * 1024;
 
 const BLOCK_BYTES = 4096;
 

@@ -131,13 +131,13 @@ export function systemCodeOf(error: unknown): string | undefined {
 
 const FULL_CODES: ReadonlySet<string | undefined> = new Set(['ENOSPC', 'EDQUOT']);
 /** The same errors as they appear in LevelDB's messages. */
-const FULL_WORDS = ['No space left on device', 'Disk quota exceeded'];
+const DISK_FULL_MESSAGES = ['No space left on device', 'Disk quota exceeded'];
 
 /** Whether an operation failed because the disk is full or the user's quota is exhausted. */
 export function isDiskFull(error: unknown): boolean {
   for (let cause = error; isError(cause); cause = cause.cause) {
     const { message } = cause;
-    if (FULL_CODES.has(systemCodeOf(cause)) || FULL_WORDS.some((words) => message.includes(words))) return true;
+    if (FULL_CODES.has(systemCodeOf(cause)) || DISK_FULL_MESSAGES.some((words) => message.includes(words))) return true;
   }
   return false;
 }

@@ -129,16 +129,16 @@ function checksumOf(json: string): string {
 }
 
 /** Whether an error reports corrupt or missing data. */
-export function isDamage(error: unknown): error is FlotillaError {
+export function isDataLoss(error: unknown): error is FlotillaError {
   return error instanceof FlotillaError && error.code === 'DATA_LOSS';
 }
 
 /** Returns the result of a read, or undefined if it fails with DATA_LOSS. Rethrows other errors. */
-export async function unlessDamaged<Result>(reading: Promise<Result>): Promise<Result | undefined> {
+export async function unlessDataLoss<Result>(reading: Promise<Result>): Promise<Result | undefined> {
   try {
     return await reading;
   } catch (error) {
-    if (isDamage(error)) return undefined;
+    if (isDataLoss(error)) return undefined;
     throw error;
   }
 }

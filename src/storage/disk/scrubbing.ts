@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { FlotillaError } from '../../base/index.js';
 import { systemCodeOf } from './disk.js';
-import { isDamage, STORED_FORMAT } from './durable-files.js';
+import { isDataLoss, STORED_FORMAT } from './durable-files.js';
 
 /**
  * Counts bytes that the scrub has read, and waits as long as the rate limit requires. Rejects if the scrub has stopped.
@@ -21,7 +21,7 @@ export async function unlessCorrupt<Result>(reading: Promise<Result>): Promise<R
     return await reading;
   } catch (error) {
     const isForeign = error instanceof FlotillaError && error.code === 'FOREIGN_NODE';
-    if (isDamage(error) || isForeign || systemCodeOf(error) === 'EIO') return undefined;
+    if (isDataLoss(error) || isForeign || systemCodeOf(error) === 'EIO') return undefined;
     throw error;
   }
 }

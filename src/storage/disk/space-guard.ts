@@ -4,7 +4,7 @@ import type { Clock, Logger, Timer } from '../../raft-group/index.js';
 import { type BallastFile, bytesToOpen } from './ballast-file.js';
 
 /** The storage statistics that the guard needs. */
-export interface WrittenStorage {
+export interface StorageActivity {
   /** The total bytes of records written so far. */
   readonly bytesWritten: number;
   /** Whether no write is running or queued. */
@@ -19,7 +19,7 @@ export type Ballast = Pick<
 
 export interface SpaceGuardOptions {
   readonly ballast: Ballast;
-  readonly storage: WrittenStorage;
+  readonly storage: StorageActivity;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly segmentBytes: number;
@@ -30,7 +30,7 @@ export interface SpaceGuardOptions {
 /**
  * Hysteresis factor. Free space must reach this multiple of a threshold to clear the pressure, which prevents flapping.
  */
-const RELIEF = 1.25;
+const HYSTERESIS_FACTOR = 1.25;
 
 /** The worst-case fill rate, 4 GB/s. The next poll happens before that rate could use up the spare space. */
 const FILLING_BYTES_PER_MS = 4_000_000;
@@ -180,7 +180,7 @@ export class SpaceGuard {
 
 /** `now` is the current level. Leaving a level requires more free space than entering it. */
 function pressureOf(freeBytes: number, threshold: number, now: DiskPressure): DiskPressure {
-  const isBelow = (bound: number, was: boolean): boolean => freeBytes < (was ? RELIEF * bound : bound);
+  const isBelow = (bound: number, was: boolean): boolean => freeBytes < (was ? HYSTERESIS_FACTOR * bound : bound);
   if (isBelow(threshold / 2, now === 'full')) return 'full';
   return isBelow(threshold, now !== 'ok') ? 'low' : 'ok';
 }

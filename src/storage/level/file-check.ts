@@ -2,7 +2,7 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { LIMITS, messageOf } from '../../base/index.js';
-import { type DatabaseFault, type IndexRange, isDamage, systemCodeOf } from '../disk/index.js';
+import { type DatabaseFault, type IndexRange, isDataLoss, systemCodeOf } from '../disk/index.js';
 import { type LogFault, verifiedRecords } from './log-format.js';
 import { liveTables } from './manifest.js';
 import { indexesPutBy, readLog } from './recovery-check.js';
@@ -13,7 +13,7 @@ export async function checkLevelFiles(directory: string, required: IndexRange): 
   try {
     return await firstFault(directory, required);
   } catch (error) {
-    if (!isDamage(error) && systemCodeOf(error) !== 'ENOENT') throw error;
+    if (!isDataLoss(error) && systemCodeOf(error) !== 'ENOENT') throw error;
     return { problem: messageOf(error), isInTable: false };
   }
 }

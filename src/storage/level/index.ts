@@ -2,6 +2,6 @@
 
 export { openLevelDatabase } from './level-database.js';
 export { liveTables } from './manifest.js';
-export { isThere, withMirror, withOriginalPath } from './mirror.js';
+export { pathExists, withMirror, withOriginalPath } from './mirror.js';
 export { nodeDisk } from './node-disk.js';
 export { type DatabasePiece, piecesOfDatabase } from './raw-scan.js';

@@ -12,7 +12,7 @@ import {
 } from '../disk/index.js';
 import { type LiveTable, liveTables } from './manifest.js';
 import { requireLosslessRecovery } from './recovery-check.js';
-import { type Hole, inspect, without } from './table-check.js';
+import { type Hole, inspect, subtractRange } from './table-check.js';
 
 type Level = ClassicLevel<Uint8Array, Uint8Array>;
 
@@ -72,9 +72,9 @@ class LevelDatabase implements DiskDatabase {
   async write(entries: readonly DatabaseEntry[], deleteFrom: number, deleteTo: number): Promise<void> {
     await this.put(entries, deleteFrom, deleteTo);
     // Newly written keys shadow those in corrupt table blocks.
-    if (deleteFrom <= deleteTo) this.holes = without(this.holes, deleteFrom, deleteTo);
+    if (deleteFrom <= deleteTo) this.holes = subtractRange(this.holes, deleteFrom, deleteTo);
     const [first, last] = [entries.at(0), entries.at(-1)];
-    if (first !== undefined && last !== undefined) this.holes = without(this.holes, first.index, last.index);
+    if (first !== undefined && last !== undefined) this.holes = subtractRange(this.holes, first.index, last.index);
   }
 
   private put(entries: readonly DatabaseEntry[], deleteFrom: number, deleteTo: number): Promise<void> {

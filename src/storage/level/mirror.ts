@@ -1,7 +1,7 @@
 import { copyFile, mkdir, open, readdir, readFile, rm, stat, symlink } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { FlotillaError, messageOf } from '../../base/index.js';
-import { EnvironmentFailure, isEnvironmentFailure, systemCodeOf, unlessDamaged } from '../disk/index.js';
+import { EnvironmentFailure, isEnvironmentFailure, systemCodeOf, unlessDataLoss } from '../disk/index.js';
 import { liveTables } from './manifest.js';
 
 /**
@@ -15,7 +15,7 @@ export async function withMirror<Result>(
   view: string,
   action: (view: string) => Promise<Result>,
 ): Promise<Result> {
-  if (!(await isThere(path))) throw new FlotillaError('DATA_LOSS', `${path} is missing`);
+  if (!(await pathExists(path))) throw new FlotillaError('DATA_LOSS', `${path} is missing`);
   try {
     await mirror(path, view).catch(async (error: unknown) => {
       // A fault in the scratch directory has the same error codes as one in the node's files.
@@ -23,7 +23,7 @@ export async function withMirror<Result>(
       throw copyFailure(error, view, path);
     });
     return await action(view).catch(async (error: unknown) => {
-      if (!(await isThere(view))) throw copyFailure(new Error('the copy was removed'), view, path);
+      if (!(await pathExists(view))) throw copyFailure(new Error('the copy was removed'), view, path);
       throw withOriginalPath(error, view, path);
     });
   } finally {
@@ -62,7 +62,7 @@ async function mirror(path: string, view: string): Promise<void> {
   await mkdir(view, { recursive: true });
   const entries = await readdir(path, { withFileTypes: true });
   // LevelDB may reuse the name of a table that its manifest does not list, and would then write through the link.
-  const tables = entries.some(({ name }) => name === 'CURRENT') ? await unlessDamaged(liveTables(resolve(path))) : [];
+  const tables = entries.some(({ name }) => name === 'CURRENT') ? await unlessDataLoss(liveTables(resolve(path))) : [];
   for (const entry of entries) {
     const [from, to] = [resolve(path, entry.name), join(view, entry.name)];
     // LevelDB silently skips a write-ahead log that it cannot open, and its records would seem to be lost.
@@ -78,7 +78,7 @@ const ONLY_READ = /^(\d+\.log|header|footer|checkpoint|namespaces)$/;
 /** LevelDB's lock and diagnostic log, and the files of the event index. */
 const NOT_NEEDED = /^(LOCK|LOG|LOG\.old|.*\.keys|.*\.events)$/;
 
-export async function isThere(path: string): Promise<boolean> {
+export async function pathExists(path: string): Promise<boolean> {
   try {
     await stat(path);
     return true;

@@ -5,7 +5,7 @@ import { uncompress } from 'snappyjs';
 import { viewOf } from '../../base/index.js';
 import { rethrowEnvironmentFailure, systemCodeOf } from '../disk/index.js';
 import { FormatReader, lastIndexUpTo, masked, maskedChecksum } from './format.js';
-import { dataBlocks, TableDamage, TableFile } from './table-check.js';
+import { CorruptTableError, dataBlocks, TableFile } from './table-check.js';
 
 /**
  * Part of a database's files. A `value` is the newest version of a key in the intact table blocks. A `block` is a
@@ -92,7 +92,7 @@ async function blocksOf(file: TableFile): Promise<Buffer[]> {
     const blocks = await dataBlocks(file, { path: '', level: 0, bytes: file.bytes, first: 0, last: 0 });
     return blocks.map(({ offset, bytes }) => content.subarray(offset, offset + bytes + TRAILER_BYTES));
   } catch (error) {
-    if (error instanceof TableDamage) return blocksByChecksum(content);
+    if (error instanceof CorruptTableError) return blocksByChecksum(content);
     throw error;
   }
 }

@@ -31,7 +31,7 @@ export async function inspect(
   if (hole === undefined) return { holes, writeBufferBytes };
   const logs = (await logSizesIn(path)).filter((bytes) => bytes > 0);
   const buffer = Math.max(writeBufferBytes, BYTES_IN_MEMORY * logs.reduce((sum, bytes) => sum + bytes, 0));
-  if (buffer > WRITE_BUFFER_BYTES_MAX || wouldMerge(tables, logs.length))
+  if (buffer > WRITE_BUFFER_BYTES_MAX || wouldCompact(tables, logs.length))
     throw new FlotillaError('DATA_LOSS', hole.what);
   return { holes, writeBufferBytes: buffer };
 }
@@ -48,7 +48,7 @@ const LEVEL_BYTES = 10 * 1024 * 1024;
  * Whether LevelDB would compact tables right after opening. Opening adds one table per write-ahead log, provided that
  * the log fits in the write buffer.
  */
-export function wouldMerge(tables: readonly LiveTable[], logs: number): boolean {
+export function wouldCompact(tables: readonly LiveTable[], logs: number): boolean {
   if (tables.filter(({ level }) => level === 0).length + logs >= TABLES_TO_MERGE) return true;
   return tables.some((table) => {
     const sameLevel = tables.filter(({ level }) => level === table.level);
@@ -77,7 +77,7 @@ export interface Hole {
 }
 
 /** Removes the range `from`..`to` from the holes. */
-export function without(holes: readonly Hole[], from: number, to: number): Hole[] {
+export function subtractRange(holes: readonly Hole[], from: number, to: number): Hole[] {
   return holes
     .flatMap((hole) => [
       { ...hole, to: Math.min(hole.to, from - 1) },
@@ -96,12 +96,12 @@ export async function holesIn(table: LiveTable): Promise<Hole[]> {
   try {
     handle = await open(table.path, 'r');
     const file = new TableFile(handle, table.bytes);
-    const damaged = await damagedBlocks(file, await dataBlocks(file, table));
+    const damaged = await corruptBlocks(file, await dataBlocks(file, table));
     return damaged.map((block) => hole(block.from, block.to, `the block at ${block.offset} is corrupt`));
   } catch (error) {
     // LevelDB detects a missing table itself, before it reads any.
     if (systemCodeOf(error) === 'ENOENT') return [];
-    if (error instanceof TableDamage || systemCodeOf(error) === 'EISDIR')
+    if (error instanceof CorruptTableError || systemCodeOf(error) === 'EISDIR')
       return [hole(table.first, table.last, messageOf(error))];
     throw error;
   } finally {
@@ -109,7 +109,7 @@ export async function holesIn(table: LiveTable): Promise<Hole[]> {
   }
 }
 
-export class TableDamage extends Error {}
+export class CorruptTableError extends Error {}
 
 /** A table file with its expected size. */
 export class TableFile {
@@ -148,7 +148,7 @@ interface Block {
 }
 
 /** A block with its index key, which sorts at or after the block's last key. */
-interface NamedBlock extends Block {
+interface IndexedBlock extends Block {
   readonly lastIndex: number;
 }
 
@@ -164,26 +164,26 @@ const TRAILER_BYTES = 5;
 const UNCOMPRESSED = 0;
 
 /**
- * Locates the data blocks through the table's index. Throws {@link TableDamage} if the footer, index or filter is
+ * Locates the data blocks through the table's index. Throws {@link CorruptTableError} if the footer, index or filter is
  * corrupt.
  */
 export async function dataBlocks(file: TableFile, table: LiveTable): Promise<DataBlock[]> {
   const footer = await file.read(file.bytes - FOOTER_BYTES, FOOTER_BYTES);
   if (footer === undefined || viewOf(footer).getBigUint64(FOOTER_BYTES - 8, true) !== MAGIC)
-    throw new TableDamage('invalid table footer');
+    throw new CorruptTableError('invalid table footer');
   try {
     const reader = new FormatReader(footer);
     const [meta, index] = [blockOf(reader), blockOf(reader)];
-    for (const filter of blocksNamedIn(await soundBlock(file, meta))) await soundBlock(file, filter);
+    for (const filter of parseIndexBlock(await readVerifiedBlock(file, meta))) await readVerifiedBlock(file, filter);
     let from = table.first;
-    return blocksNamedIn(await soundBlock(file, index)).map(({ offset, bytes, lastIndex }) => {
+    return parseIndexBlock(await readVerifiedBlock(file, index)).map(({ offset, bytes, lastIndex }) => {
       const block = { offset, bytes, from, to: Math.min(lastIndex, table.last) };
       from = block.to + 1;
       return block;
     });
   } catch (error) {
     rethrowEnvironmentFailure(error);
-    throw error instanceof RangeError ? new TableDamage(`its index can't be read: ${error.message}`) : error;
+    throw error instanceof RangeError ? new CorruptTableError(`its index can't be read: ${error.message}`) : error;
   }
 }
 
@@ -195,11 +195,11 @@ function blockOf(reader: FormatReader): Block {
  * Parses an index block, which maps keys to block locations. Each key is stored as the length of the prefix that it
  * shares with the previous key, and the remaining bytes.
  */
-function blocksNamedIn(block: Uint8Array): NamedBlock[] {
+function parseIndexBlock(block: Uint8Array): IndexedBlock[] {
   const restarts = viewOf(block).getUint32(block.byteLength - 4, true);
   const reader = new FormatReader(block.subarray(0, block.byteLength - 4 * (restarts + 1)));
   const key = new Uint8Array(KEY_BYTES_MAX);
-  const blocks: NamedBlock[] = [];
+  const blocks: IndexedBlock[] = [];
   while (!reader.isAtEnd) {
     const [shared, own] = [reader.varint(), reader.varint()];
     reader.varint(); // the value's length, which is not needed
@@ -209,25 +209,26 @@ function blocksNamedIn(block: Uint8Array): NamedBlock[] {
   return blocks;
 }
 
-export async function soundBlock(file: TableFile, { offset, bytes }: Block): Promise<Uint8Array> {
+export async function readVerifiedBlock(file: TableFile, { offset, bytes }: Block): Promise<Uint8Array> {
   const read = await file.read(offset, bytes + TRAILER_BYTES);
-  if (read === undefined || !isSound(read, 0, bytes)) throw new TableDamage(`the index block at ${offset} is corrupt`);
+  if (read === undefined || !hasValidChecksum(read, 0, bytes))
+    throw new CorruptTableError(`the index block at ${offset} is corrupt`);
   const block = read.subarray(0, bytes);
   try {
     return read[bytes] === UNCOMPRESSED ? block : uncompress(block);
   } catch (error) {
     rethrowEnvironmentFailure(error);
-    throw new TableDamage(`the block at ${offset} is not valid Snappy data: ${messageOf(error)}`);
+    throw new CorruptTableError(`the block at ${offset} is not valid Snappy data: ${messageOf(error)}`);
   }
 }
 
-function isSound(content: Buffer, from: number, bytes: number): boolean {
+function hasValidChecksum(content: Buffer, from: number, bytes: number): boolean {
   const end = from + bytes + 1;
   return maskedChecksum(content.subarray(from, end)) === content.readUInt32LE(end);
 }
 
 /** Returns the corrupt blocks. Blocks are contiguous, so each read covers many of them. */
-async function damagedBlocks(file: TableFile, blocks: readonly DataBlock[]): Promise<DataBlock[]> {
+async function corruptBlocks(file: TableFile, blocks: readonly DataBlock[]): Promise<DataBlock[]> {
   const damaged: DataBlock[] = [];
   for (let first = 0, end = 0; first < blocks.length; first = end) {
     const { offset } = present(blocks[first], 'block index out of range');
@@ -241,16 +242,18 @@ async function damagedBlocks(file: TableFile, blocks: readonly DataBlock[]): Pro
     const content = await file.read(offset, length);
     for (const block of blocks.slice(first, end)) {
       const sound =
-        content === undefined ? await isSoundAlone(file, block) : isSound(content, block.offset - offset, block.bytes);
+        content === undefined
+          ? await verifySingleBlock(file, block)
+          : hasValidChecksum(content, block.offset - offset, block.bytes);
       if (!sound) damaged.push(block);
     }
   }
   return damaged;
 }
 
-async function isSoundAlone(file: TableFile, { offset, bytes }: Block): Promise<boolean> {
+async function verifySingleBlock(file: TableFile, { offset, bytes }: Block): Promise<boolean> {
   const content = await file.read(offset, bytes + TRAILER_BYTES);
-  return content !== undefined && isSound(content, 0, bytes);
+  return content !== undefined && hasValidChecksum(content, 0, bytes);
 }
 
 function endOf({ offset, bytes }: Block): number {

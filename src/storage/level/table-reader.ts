@@ -3,7 +3,7 @@ import { firstWhere, viewOf } from '../../base/index.js';
 import { type DatabaseReader, logSizesIn, pooledReads } from '../disk/index.js';
 import { FormatReader, lastIndexUpTo } from './format.js';
 import { type LiveTable, liveTables } from './manifest.js';
-import { dataBlocks, soundBlock, TableFile } from './table-check.js';
+import { dataBlocks, readVerifiedBlock, TableFile } from './table-check.js';
 
 /** The blocks of a table: the last index in each, and each one's position and size. */
 interface TableLayout {
@@ -41,7 +41,7 @@ async function lookUp(layouts: readonly TableLayout[], index: number): Promise<U
   const at = firstWhere(layout.lasts, (last) => last >= index);
   const [offset, bytes] = [layout.offsets[at], layout.sizes[at]];
   if (offset === undefined || bytes === undefined) return undefined;
-  return valueIn(await withTable(layout.table, (file) => soundBlock(file, { offset, bytes })), index);
+  return valueIn(await withTable(layout.table, (file) => readVerifiedBlock(file, { offset, bytes })), index);
 }
 
 async function withTable<Result>(table: LiveTable, read: (file: TableFile) => Promise<Result>): Promise<Result> {

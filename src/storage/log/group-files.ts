@@ -1,9 +1,9 @@
 import { dirname, join } from 'node:path';
 import { FlotillaError, type GroupId, logIndex, term } from '../../base/index.js';
 import type { NewGroup } from '../../raft-group/index.js';
-import { EMPTY_LOG_TAIL, placeOf } from '../../wire/index.js';
-import { type Boots, hardStatePath, olderCopyOf } from '../directory/index.js';
-import { isDamage, isRemoved, readSlots, type SlotsOnDisk, TwoSlotFile } from '../disk/index.js';
+import { EMPTY_LOG_TAIL, logPositionOf } from '../../wire/index.js';
+import { type Boots, describeOutdated, hardStatePath } from '../directory/index.js';
+import { isDataLoss, isRemoved, readSlots, type SlotsOnDisk, TwoSlotFile } from '../disk/index.js';
 import { type IndexFileSettings, StoredIndexFolder } from '../index-files/index.js';
 import { type DatabaseSettings, prepareSegment, Segment } from '../segment/index.js';
 import { GroupStore } from './group-store.js';
@@ -77,7 +77,13 @@ export async function createGroupFiles(
     markerSequence: 1,
     replica: newId ?? tombstone?.replica,
   });
-  const marker: Marker = { ...placeOf(EMPTY_LOG_TAIL), commitIndex: none, beginIndex: none, lastSequence: 1, boot };
+  const marker: Marker = {
+    ...logPositionOf(EMPTY_LOG_TAIL),
+    commitIndex: none,
+    beginIndex: none,
+    lastSequence: 1,
+    boot,
+  };
   await TwoSlotFile.create(disk, markerPath(unfinished), marker);
   const segment = await Segment.begin(await prepareSegment(segmentsPath(unfinished), 1, settings), {
     ...identity,
@@ -93,7 +99,7 @@ export async function createGroupFiles(
 }
 
 /** Lists `groups/`, and deletes unfinished or partly removed directories that a crash left behind. */
-export async function tidyGroupsFolder({ disk }: GroupSettings, groupsPath: string): Promise<string[]> {
+export async function cleanGroupsDirectory({ disk }: GroupSettings, groupsPath: string): Promise<string[]> {
   const names = await disk.list(groupsPath);
   for (const name of names) {
     if (isUnfinished(name) || isRemoved(name)) await disk.remove(join(groupsPath, name));
@@ -105,20 +111,20 @@ export async function tidyGroupsFolder({ disk }: GroupSettings, groupsPath: stri
  * Returns a description of the problem if the marker predates the boot recorded in the hard state. Such a marker would
  * validate equally old segments, although more records have been acknowledged since.
  */
-export function olderMarkerOf(
+export function describeOutdatedMarker(
   marker: SlotsOnDisk<Marker> | undefined,
   { boot, markerSequence }: StoredHardState,
 ): string | undefined {
   if (marker?.newest === undefined || markerSequence === undefined) return undefined;
   // The offline tools of older releases drop the marker's stamp without changing the hard state.
-  return olderCopyOf(marker.newest.boot ?? (marker.sequence < markerSequence ? -1 : boot), boot);
+  return describeOutdated(marker.newest.boot ?? (marker.sequence < markerSequence ? -1 : boot), boot);
 }
 
 /**
  * Returns a description of the problem if the segment headers predate the recovery that gave the log its current
  * incarnation.
  */
-export function otherIncarnationOf(marker: Marker, incarnation: string): string | undefined {
+export function describeIncarnationMismatch(marker: Marker, incarnation: string): string | undefined {
   if (marker.incarnation === undefined || marker.incarnation === incarnation) return undefined;
   return `an outdated copy: its incarnation is ${incarnation}, but the marker records ${marker.incarnation}`;
 }
@@ -142,10 +148,10 @@ export async function openGroup(
   try {
     const hardState = await HardStateFile.open(disk, hardStatePath(directory));
     opened.push(hardState);
-    older = olderCopyOf(hardState.stored.boot, stampedBoot);
+    older = describeOutdated(hardState.stored.boot, stampedBoot);
     // Check this first. Opening the marker advances its sequence, and its content determines which segments are
     // deleted.
-    const olderMarker = olderMarkerOf(await readSlots<Marker>(disk, markerPath(directory)), hardState.stored);
+    const olderMarker = describeOutdatedMarker(await readSlots<Marker>(disk, markerPath(directory)), hardState.stored);
     if (olderMarker !== undefined) throw new FlotillaError('DATA_LOSS', `${markerPath(directory)} is ${olderMarker}`);
     const marker = await TwoSlotFile.open<Marker>(disk, markerPath(directory));
     opened.push(marker);
@@ -156,7 +162,7 @@ export async function openGroup(
     opened.push(log);
     const { segments: _, lastSequence, ...recovered } = found;
     const { begin, tail, incarnation } = recovered;
-    const other = otherIncarnationOf(marker.current, incarnation);
+    const other = describeIncarnationMismatch(marker.current, incarnation);
     if (other !== undefined) throw new FlotillaError('DATA_LOSS', `${segments} is ${other}`);
     if (tail.term > hardState.current.term)
       throw new FlotillaError(
@@ -170,7 +176,7 @@ export async function openGroup(
     // LevelDB's recovery has made all recovered records durable, so the marker can advance to the end of the log before
     // anything relies on them.
     const boot = Math.max(bootCounter, hardState.stored.boot);
-    const advanced = { ...placeOf(tail), commitIndex, beginIndex: begin.index, lastSequence, boot, incarnation };
+    const advanced = { ...logPositionOf(tail), commitIndex, beginIndex: begin.index, lastSequence, boot, incarnation };
     if (boot > hardState.stored.boot) {
       // Write both marker slots first, so that neither a crash nor one corrupt slot makes the marker look outdated.
       await marker.writeBoth(advanced);
@@ -187,6 +193,6 @@ export async function openGroup(
     return store;
   } catch (error) {
     await Promise.allSettled(opened.map((file) => file.close()));
-    throw older !== undefined && isDamage(error) ? new OutdatedReplica(error) : error;
+    throw older !== undefined && isDataLoss(error) ? new OutdatedReplica(error) : error;
   }
 }

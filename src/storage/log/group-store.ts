@@ -1,7 +1,7 @@
 import { assert, type Counter, FlotillaError, type LogIndex, logIndex, type TimeBound } from '../../base/index.js';
 import type { RecoveredGroup } from '../../raft-group/index.js';
 import type { StreamLog } from '../../stream/index.js';
-import { type Checkpoint, type LogPlace, type LogRecord, type LogTail, placeOf } from '../../wire/index.js';
+import { type Checkpoint, type LogPosition, type LogRecord, type LogTail, logPositionOf } from '../../wire/index.js';
 import { type Pace, PooledHandle, TWO_SLOT_FILE_BYTES, type TwoSlotFile } from '../disk/index.js';
 import type { StoredIndexFolder } from '../index-files/index.js';
 import type { DatabaseSettings } from '../segment/index.js';
@@ -137,7 +137,7 @@ export class GroupStore implements StreamLog {
   /**
    * Marks the replica corrupt. The next write runs `moveAway` instead, with the records that are only in the journal.
    */
-  condemn(damage: FlotillaError, moveAway: NonNullable<GroupStore['moveAway']>): void {
+  markCorrupt(damage: FlotillaError, moveAway: NonNullable<GroupStore['moveAway']>): void {
     this.damage = damage;
     this.moveAway = moveAway;
   }
@@ -337,7 +337,7 @@ export class GroupStore implements StreamLog {
     return tail;
   }
 
-  private markerAt(place: LogPlace): Marker {
+  private markerAt(place: LogPosition): Marker {
     assert(!this.isHolding, 'cannot write the marker while records are only in the journal');
     const commitIndex = logIndex(Math.min(this.committed, place.index));
     const { boot, incarnation } = this.marker.current;
@@ -347,7 +347,7 @@ export class GroupStore implements StreamLog {
       commitIndex,
       beginIndex: this.begin,
       lastSequence: this.log.lastSequence,
-      ...placeOf(place),
+      ...logPositionOf(place),
     };
   }
 }

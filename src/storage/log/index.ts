@@ -1,16 +1,16 @@
 /** Stores each Raft group's hard state, marker and segmented log, and the journal that they share. */
 
 export {
+  cleanGroupsDirectory,
   createGroupFiles,
+  describeIncarnationMismatch,
+  describeOutdatedMarker,
   type GroupSettings,
   isUnfinished,
   markerPath,
   OutdatedReplica,
-  olderMarkerOf,
   openGroup,
-  otherIncarnationOf,
   segmentsPath,
-  tidyGroupsFolder,
   unfinishedPathOf,
 } from './group-files.js';
 export type { GroupStore } from './group-store.js';
@@ -24,10 +24,10 @@ export {
   readJournal,
   writeJournal,
 } from './journal-file.js';
-export { type JournalRemains, readJournalRemains } from './journal-remains.js';
 export type { Marker } from './log-recovery.js';
 export { moveToQuarantine, quarantineNotePath, readQuarantineNotes } from './quarantine-files.js';
-export { lostReplicas, ReplicaNotes } from './replica-notes.js';
+export { lostReplicas, ReplicaMarkers } from './replica-markers.js';
+export { type SalvagedJournal, salvageJournal } from './salvaged-journal.js';
 export { scrubRound } from './scrub-round.js';
 export { Scrubber } from './scrubber.js';
 export { isStagedLogCurrent, stagedPath } from './segment-swap.js';

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { crc32 } from '@node-rs/crc32';
 import { FlotillaError, type GroupId, groupId, LIMITS, readUint64, viewOf, writeUint64 } from '../../base/index.js';
 import { follows, type LogRecord, type LogTail, openRecord, tailAfter } from '../../wire/index.js';
-import { areStampsRequired, type Boots, olderCopyOf } from '../directory/index.js';
+import { areStampsRequired, type Boots, describeOutdated } from '../directory/index.js';
 import { type Disk, type DiskFile, readSlots, TwoSlotFile } from '../disk/index.js';
 import type { DatabaseSettings } from '../segment/index.js';
 import { MarkerFile } from './marker-file.js';
@@ -189,7 +189,7 @@ export async function readJournal(disk: Disk, groupsPath: string, boots?: Boots)
   const found = new Map<GroupId, LogRecord[]>();
   // The removal of the marker is not fsynced, so a zero marker can survive later restarts.
   if (marker === undefined || (marker.bytes === 0 && content.byteLength === 0 && !wasInUse)) return found;
-  const older = olderJournalOf(marker, boots);
+  const older = describeOutdatedJournal(marker, boots);
   if (older !== undefined) throw new FlotillaError('DATA_LOSS', `${markerPath} is ${older}`);
   if (frameAt(content, 0) !== undefined && !hasSaltOf(marker, content, 0)) {
     // A rewind changes the marker first, once every record is in its segment.
@@ -218,8 +218,8 @@ export async function readJournal(disk: Disk, groupsPath: string, boots?: Boots)
  * Returns a description of the problem if the journal is outdated. Every startup removes the journal, so one from an
  * earlier boot has been restored, possibly over a newer one.
  */
-export function olderJournalOf({ boot }: JournalMarker, boots: Boots | undefined): string | undefined {
-  return boot === undefined && !areStampsRequired(boots) ? undefined : olderCopyOf(boot ?? 0, boots?.stampedBoot);
+export function describeOutdatedJournal({ boot }: JournalMarker, boots: Boots | undefined): string | undefined {
+  return boot === undefined && !areStampsRequired(boots) ? undefined : describeOutdated(boot ?? 0, boots?.stampedBoot);
 }
 
 export function hasSaltOf({ salt }: JournalMarker, content: Uint8Array, frameOffset: number): boolean {

@@ -1,7 +1,7 @@
 import { FlotillaError, LIMITS, type LogIndex, logIndex, messageOf, present } from '../../base/index.js';
 import type { GroupLog, IndexedState, StateMachine, StoredMachine } from '../../raft-group/index.js';
 import type { Checkpoint } from '../../wire/index.js';
-import { type Pace, unlessCorrupt, unlessDamaged } from '../disk/index.js';
+import { type Pace, unlessCorrupt, unlessDataLoss } from '../disk/index.js';
 import {
   type CheckpointPlace,
   checkpointPath,
@@ -10,7 +10,7 @@ import {
   type Segment,
   writeCheckpoint,
 } from '../segment/index.js';
-import { givenUp, type LogParts } from './segment-list.js';
+import { type LogParts, positionRemovedError } from './segment-list.js';
 
 /** Manages the checkpoints of a log's segments, which determine where its prefix can be deleted. */
 export class LogCheckpoints {
@@ -117,9 +117,9 @@ export class LogCheckpoints {
       const inner = this.innerAt(index);
       if (inner !== undefined) return inner;
       const segment = segments.lastWhere(({ before }) => before.index <= index);
-      if (segment?.before.index !== index) throw givenUp(index, (this.inner ?? segments.oldest).before);
+      if (segment?.before.index !== index) throw positionRemovedError(index, (this.inner ?? segments.oldest).before);
       // Prefer the stored checkpoint, because rebuilding a large state from earlier ones is slow.
-      const found = await unlessDamaged(readCheckpoint(settings.disk, segment));
+      const found = await unlessDataLoss(readCheckpoint(settings.disk, segment));
       const state = found === undefined ? (await this.stateAt(index)).encode() : Uint8Array.from(found);
       return { ...originOf(segment.header), state };
     });
@@ -135,7 +135,7 @@ export class LogCheckpoints {
     await this.keepFirst();
     for (const { before } of [...segments.all]) {
       // If the records needed to rebuild it are corrupt too, it is rebuilt on demand after they have been repaired.
-      if (before.index < index) await unlessDamaged(this.stateAt(before.index));
+      if (before.index < index) await unlessDataLoss(this.stateAt(before.index));
     }
     const state = await this.stateAt(index);
     this.through = index;
@@ -176,7 +176,7 @@ export class LogCheckpoints {
     const unsound: CheckpointPlace[] = [];
     let state: StateMachine | undefined;
     for (const place of later.reverse()) {
-      state = await unlessDamaged(this.decodedAt(place));
+      state = await unlessDataLoss(this.decodedAt(place));
       if (state !== undefined) break;
       unsound.unshift(place);
     }

@@ -2,8 +2,8 @@ import { join } from 'node:path';
 import { FlotillaError, type GroupId, type LogIndex, present } from '../../base/index.js';
 import type { TermStart } from '../../raft/index.js';
 import type { MachineKinds, RecoveredGroup, StoredMachine } from '../../raft-group/index.js';
-import { type IndexedMembership, isSamePlace, type LogPlace, type LogTail } from '../../wire/index.js';
-import { type Disk, isRemoved, removeDirectories, rethrowEnvironmentFailure, unlessDamaged } from '../disk/index.js';
+import { type IndexedMembership, isSamePosition, type LogPosition, type LogTail } from '../../wire/index.js';
+import { type Disk, isRemoved, removeDirectories, rethrowEnvironmentFailure, unlessDataLoss } from '../disk/index.js';
 import {
   type ContentsSummary,
   type DatabaseSettings,
@@ -26,7 +26,7 @@ import { type JournaledRecords, journaledAfter } from './journal-file.js';
  * process crash. A power failure may roll it back to its last fsync. Records that are only in the journal are covered
  * by the journal's marker.
  */
-export interface Marker extends LogPlace {
+export interface Marker extends LogPosition {
   /** The highest index known to be committed. At most `index`. */
   readonly commitIndex: LogIndex;
   /** The log starts after this index. It is 0 until a prefix is deleted. */
@@ -153,7 +153,7 @@ async function namesIn(disk: Disk, path: string): Promise<string[]> {
 
 function requireContinuation(tail: LogTail, { directory, header }: FoundSegment, oldest: SegmentHeader): void {
   const { before } = header;
-  const continues = isSamePlace(tail, before) && before.nextCounter === tail.nextCounter;
+  const continues = isSamePosition(tail, before) && before.nextCounter === tail.nextCounter;
   if (continues && header.incarnation === oldest.incarnation && header.machine === oldest.machine) return;
   throw new FlotillaError(
     'DATA_LOSS',
@@ -176,13 +176,13 @@ async function openSegment(
   settings: DatabaseSettings,
 ): Promise<{ segment: Segment; summary: ContentsSummary }> {
   const isYoungest = next === undefined;
-  const footer = await unlessDamaged(readFooter(settings.disk, directory));
+  const footer = await unlessDataLoss(readFooter(settings.disk, directory));
   if (footer !== undefined && !isYoungest)
     return { segment: Segment.existing(directory, header, settings, footer), summary: footer };
   const segment = Segment.existing(directory, header, settings);
   try {
-    let atMarker: LogPlace | undefined;
-    let atFooter: LogPlace | undefined;
+    let atMarker: LogPosition | undefined;
+    let atFooter: LogPosition | undefined;
     const knownEnd = next?.header.before.index ?? Math.max(marker.index, footer?.tail.index ?? 0);
     await segment.scan(knownEnd, (record) => {
       if (record.index === marker.index) atMarker = record;
@@ -190,9 +190,9 @@ async function openSegment(
     });
     const { summary, tail } = segment;
     if (isYoungest) {
-      if (footer !== undefined && footer.tail.index > header.before.index && !isSamePlace(footer.tail, atFooter))
+      if (footer !== undefined && footer.tail.index > header.before.index && !isSamePosition(footer.tail, atFooter))
         throw lost(header.group, directory, tail, footer.tail, 'its footer');
-      if (marker.index > header.before.index && !isSamePlace(marker, atMarker))
+      if (marker.index > header.before.index && !isSamePosition(marker, atMarker))
         throw lost(header.group, directory, tail, marker, 'the marker');
       await removeFooter(settings.disk, directory);
       const lacking = journaledAfter(tail, header.group, journaled);
@@ -227,10 +227,10 @@ async function requireMarked(
   );
   const place =
     marker.index === segment.tail.index ? segment.tail : (await segment.read(marker.index, marker.index, 1))[0];
-  if (!isSamePlace(marker, place)) throw lost(group, path, youngest.tail, marker, 'the marker');
+  if (!isSamePosition(marker, place)) throw lost(group, path, youngest.tail, marker, 'the marker');
 }
 
-function lost(group: GroupId, directory: string, tail: LogTail, place: LogPlace, source: string): FlotillaError {
+function lost(group: GroupId, directory: string, tail: LogTail, place: LogPosition, source: string): FlotillaError {
   const what =
     tail.index < place.index ? `ends with record ${tail.index}` : `contains a different record ${place.index}`;
   return new FlotillaError(

@@ -1,6 +1,6 @@
 import { LIMITS, type LogIndex, logIndex } from '../../base/index.js';
 import type { LogRecord } from '../../wire/index.js';
-import { bytesToOpen, unlessDamaged } from '../disk/index.js';
+import { bytesToOpen, unlessDataLoss } from '../disk/index.js';
 import type { LogParts } from './segment-list.js';
 
 /*
@@ -28,12 +28,12 @@ export async function isWorthRewriting({ segments, settings }: LogParts, index: 
  */
 export async function recordsToKeep(parts: LogParts, index: LogIndex): Promise<LogRecord[] | undefined> {
   const { segments } = parts;
-  if ((await unlessDamaged(isWorthRewriting(parts, index))) !== true) return undefined;
+  if ((await unlessDataLoss(isWorthRewriting(parts, index))) !== true) return undefined;
   const records: LogRecord[] = [];
   while (index + records.length < segments.youngest.tail.index) {
     const next = logIndex(index + records.length + 1);
     const segment = segments.holding(next);
-    const part = await unlessDamaged(segment.read(next, segment.tail.index, LIMITS.readChunkBytes));
+    const part = await unlessDataLoss(segment.read(next, segment.tail.index, LIMITS.readChunkBytes));
     if (part === undefined) return undefined;
     for (const record of part) records.push(record);
   }

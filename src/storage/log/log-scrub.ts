@@ -1,13 +1,13 @@
 import { LIMITS, logIndex } from '../../base/index.js';
-import { isSamePlace } from '../../wire/index.js';
+import { isSamePosition } from '../../wire/index.js';
 import { type DatabaseFault, isStoredAs, type Pace, unlessCorrupt } from '../disk/index.js';
 import {
+  CorruptSegmentError,
   footerPath,
   headerPath,
   readFooter,
   readHeader,
   type Segment,
-  SegmentDamage,
   writeHeader,
 } from '../segment/index.js';
 import type { LogCheckpoints } from './log-checkpoints.js';
@@ -77,9 +77,9 @@ export class LogScrub {
     return this.log.mending(async () => {
       if (!segment.isSealed || !this.isCurrent(segment)) return;
       const footer = await unlessCorrupt(readFooter(this.log.settings.disk, segment.directory));
-      if (!this.isCurrent(segment) || isSamePlace(segment.tail, footer?.tail)) return;
+      if (!this.isCurrent(segment) || isSamePosition(segment.tail, footer?.tail)) return;
       const problem = `${footerPath(segment.directory)} is corrupt, missing or outdated`;
-      throw new SegmentDamage(segment, `group ${segment.group}: ${problem}`);
+      throw new CorruptSegmentError(segment, `group ${segment.group}: ${problem}`);
     });
   }
 
@@ -110,12 +110,12 @@ export class LogScrub {
     const fault = await this.confirmedFault(segment);
     if (fault === undefined || !this.isCurrent(segment)) return;
     const { group, directory, database } = segment;
-    const damage = new SegmentDamage(segment, `group ${group}: ${fault.problem}`);
+    const damage = new CorruptSegmentError(segment, `group ${group}: ${fault.problem}`);
     if (fault.isInTable) await database.close();
     // An empty segment cannot be sealed. If a write cannot open it, the replica is quarantined then.
     if (segment.tail.index === segment.before.index)
       this.log.settings.healing.observer.damaged(group, directory, damage);
-    else await this.log.repairs.mend(damage);
+    else await this.log.repairs.repairNow(damage);
   }
 
   private async confirmedFault({ database }: Segment): Promise<DatabaseFault | undefined> {

@@ -2,8 +2,8 @@ import { dirname, join } from 'node:path';
 import type { GroupId } from '../../base/index.js';
 import type { QuarantineNote } from '../../raft-group/index.js';
 import type { LogRecord } from '../../wire/index.js';
-import { groupIdsAmong, nextSetAsidePath } from '../directory/index.js';
-import { type Disk, readCheckedFile, replaceCheckedFile, unlessDamaged } from '../disk/index.js';
+import { groupIdsAmong, nextQuarantinePath } from '../directory/index.js';
+import { type Disk, readCheckedFile, replaceCheckedFile, unlessDataLoss } from '../disk/index.js';
 import { writeJournal } from './journal-file.js';
 import { tombstoneName } from './tombstones.js';
 
@@ -25,7 +25,7 @@ export async function readQuarantineNotes(
   const names = (listed ?? (await disk.list(groupsPath))).filter((name) => name.endsWith(SUFFIX));
   const notes = new Map<GroupId, QuarantineNote>();
   for (const group of groupIdsAmong(names.map((name) => name.slice(0, -SUFFIX.length)))) {
-    const found = await unlessDamaged(readCheckedFile<QuarantineNote>(disk, quarantineNotePath(groupsPath, group)));
+    const found = await unlessDataLoss(readCheckedFile<QuarantineNote>(disk, quarantineNotePath(groupsPath, group)));
     const { reason, path, atMs } = found ?? UNREADABLE;
     notes.set(group, { reason, path, atMs });
   }
@@ -48,7 +48,7 @@ export async function moveToQuarantine(
   { group, journaled, reason, atMs }: CorruptReplica,
 ): Promise<QuarantineNote> {
   const nodePath = dirname(groupsPath);
-  const path = await nextSetAsidePath(disk, nodePath);
+  const path = await nextQuarantinePath(disk, nodePath);
   const note = { reason, path, atMs };
   await disk.makeDirectory(path);
   await disk.syncDirectory(nodePath);

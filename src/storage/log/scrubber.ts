@@ -1,14 +1,14 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import type { Clock, Timer } from '../../raft-group/index.js';
 import { type Pace, systemCodeOf } from '../disk/index.js';
-import type { HealingObserver } from '../segment/index.js';
+import type { RepairObserver } from '../segment/index.js';
 
 /** Verifies some files and repairs them. A failed step does not prevent the next one. */
 export type ScrubStep = (pace: Pace) => Promise<void>;
 
 export interface ScrubberOptions {
   readonly clock: Clock;
-  readonly observer: HealingObserver;
+  readonly observer: RepairObserver;
   /** Returns the steps of one round. */
   readonly steps: () => Iterable<ScrubStep>;
 }

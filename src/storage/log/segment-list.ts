@@ -79,7 +79,7 @@ export class SegmentList {
 }
 
 /** Returns the error for a record before the start of the log. */
-export function givenUp(index: LogIndex, before: LogTail): FlotillaError {
+export function positionRemovedError(index: LogIndex, before: LogTail): FlotillaError {
   return new FlotillaError(
     'POSITION_REMOVED',
     `record ${index} was deleted; the log begins with record ${before.index + 1}`,

@@ -1,13 +1,13 @@
 import { basename, dirname, join } from 'node:path';
 import { FlotillaError, LIMITS, logIndex } from '../../base/index.js';
-import { follows, isSamePlace, type LogRecord, type LogTail, tailAfter } from '../../wire/index.js';
-import { bytesToOpen, type Disk, isRemoved, removedPath, replaceFile, unlessDamaged } from '../disk/index.js';
+import { follows, isSamePosition, type LogRecord, type LogTail, tailAfter } from '../../wire/index.js';
+import { bytesToOpen, type Disk, isRemoved, removedPath, replaceFile, unlessDataLoss } from '../disk/index.js';
 import {
+  type CorruptSegmentError,
   checkpointPath,
   headerPath,
   prepareSegment,
   Segment,
-  type SegmentDamage,
   segmentName,
   segmentSequenceOf,
 } from '../segment/index.js';
@@ -60,7 +60,7 @@ export class SegmentRepairs {
    * Resolves when the read can be retried, because the segment was repaired, removed or replaced. If that does not
    * happen in time, rejects with an error that describes the corruption and how to recover.
    */
-  async mend(damage: SegmentDamage): Promise<void> {
+  async repairNow(damage: CorruptSegmentError): Promise<void> {
     const { segments, settings } = this.parts;
     const { clock, healing } = settings;
     const deadlineMs = clock.nowMs() + LIMITS.repairWaitMs;
@@ -74,19 +74,19 @@ export class SegmentRepairs {
       await new Promise<void>((resolve) => clock.after(LIMITS.repairRetryMs, resolve));
     }
     if (healing.source !== undefined) this.requireSpace(damage.segment);
-    throw beyondRepair(damage);
+    throw unrepairableError(damage);
   }
 
   /** Seals the open segment using the summary in memory, so that it can be rebuilt like any sealed segment. */
-  private async sealEarly(damage: SegmentDamage, deadlineMs: number): Promise<void> {
+  private async sealEarly(damage: CorruptSegmentError, deadlineMs: number): Promise<void> {
     const { clock, healing, wakeWriter } = this.parts.settings;
     const { segment } = damage;
-    if (healing.source === undefined || wakeWriter === undefined) throw beyondRepair(damage);
+    if (healing.source === undefined || wakeWriter === undefined) throw unrepairableError(damage);
     this.requireSpace(segment);
     if (!segment.awaitsSeal) wakeWriter();
     segment.awaitsSeal = true;
     while (segment.awaitsSeal && !segment.isRetired && !this.closed) {
-      if (clock.nowMs() > deadlineMs) throw beyondRepair(damage);
+      if (clock.nowMs() > deadlineMs) throw unrepairableError(damage);
       await new Promise<void>((resolve) => clock.after(SEAL_POLL_MS, resolve));
     }
   }
@@ -104,7 +104,7 @@ export class SegmentRepairs {
     await Promise.all(this.underWay.values());
   }
 
-  private attempt(damage: SegmentDamage): Promise<boolean> {
+  private attempt(damage: CorruptSegmentError): Promise<boolean> {
     const { directory } = damage.segment;
     let attempt = this.underWay.get(directory);
     if (attempt === undefined) {
@@ -116,7 +116,7 @@ export class SegmentRepairs {
   }
 
   /** Never rejects, because a failed write stops the node. */
-  private async repair(damage: SegmentDamage): Promise<boolean> {
+  private async repair(damage: CorruptSegmentError): Promise<boolean> {
     const { settings } = this.parts;
     const { observer } = settings.healing;
     const { segment } = damage;
@@ -180,18 +180,18 @@ export class SegmentRepairs {
       const { tail } = rebuilt;
       const next = logIndex(tail.index + 1);
       // A read stops before the first corrupt record.
-      const held = await unlessDamaged(damaged.read(next, end.index, LIMITS.readChunkBytes));
-      let records = continuing(tail, held ?? []);
+      const held = await unlessDataLoss(damaged.read(next, end.index, LIMITS.readChunkBytes));
+      let records = contiguousPrefix(tail, held ?? []);
       if (records.length === 0) {
         requireWanted();
-        records = continuing(tail, (await source?.fetch(damaged.group, next, end.index)) ?? []);
+        records = contiguousPrefix(tail, (await source?.fetch(damaged.group, next, end.index)) ?? []);
         fetched += records.length;
       }
       if (records.length === 0) throw new FlotillaError('DATA_LOSS', `no reachable node has record ${next}`);
       await rebuilt.write(tail, records);
     }
     const { tail } = rebuilt;
-    if (!isSamePlace(end, tail) || tail.nextCounter !== end.nextCounter)
+    if (!isSamePosition(end, tail) || tail.nextCounter !== end.nextCounter)
       throw new FlotillaError(
         'DATA_LOSS',
         `the rebuilt segment ends with record ${tail.index}, which does not match its footer`,
@@ -201,7 +201,7 @@ export class SegmentRepairs {
 }
 
 /** Returns the longest prefix of `records` that continues the log after `before`. */
-function continuing(before: LogTail, records: readonly LogRecord[]): LogRecord[] {
+function contiguousPrefix(before: LogTail, records: readonly LogRecord[]): LogRecord[] {
   let tail = before;
   const broken = records.findIndex((record) => {
     if (!follows(tail, record)) return true;
@@ -225,11 +225,11 @@ async function replaceSegment(segmentsPath: string, name: string, disk: Disk): P
   await disk.remove(old);
   await disk.rename(join(segmentsPath, name), old);
   await disk.syncDirectory(segmentsPath);
-  await takePlace(segmentsPath, name, disk);
+  await moveRebuiltIntoPlace(segmentsPath, name, disk);
   await disk.remove(old);
 }
 
-async function takePlace(segmentsPath: string, name: string, disk: Disk): Promise<void> {
+async function moveRebuiltIntoPlace(segmentsPath: string, name: string, disk: Disk): Promise<void> {
   const rebuilt = rebuiltPath(segmentsPath);
   await disk.rename(join(rebuilt, name), join(segmentsPath, name));
   await disk.syncDirectory(segmentsPath);
@@ -253,12 +253,12 @@ export async function recoverRebuild(segmentsPath: string, disk: Disk): Promise<
       whole !== undefined &&
       !segments.includes(whole) &&
       segments.some((name) => isRemoved(name) && name.endsWith(whole));
-    if (isAwaited) await takePlace(segmentsPath, whole, disk);
+    if (isAwaited) await moveRebuiltIntoPlace(segmentsPath, whole, disk);
   }
   await discardRebuilt(segmentsPath, disk);
 }
 
-function beyondRepair(damage: SegmentDamage): FlotillaError {
+function unrepairableError(damage: CorruptSegmentError): FlotillaError {
   const { before, tail, directory } = damage.segment;
   // Report event counters, because clients do not know record indexes.
   const events =

@@ -22,22 +22,22 @@ import {
 } from '../../wire/index.js';
 import { removeDirectories } from '../disk/index.js';
 import {
+  CorruptSegmentError,
   type DatabaseSettings,
-  nothingBehind,
   POINT_READ_RECORDS,
   type PreparedSegment,
   prepareSegment,
   Segment,
-  SegmentDamage,
   type SegmentHeader,
   segmentName,
   staggeredSegmentBytes,
+  stopAtCorruption,
 } from '../segment/index.js';
 import { LogCheckpoints } from './log-checkpoints.js';
 import { machineOf, type RecoveredLog } from './log-recovery.js';
 import { isWorthRewriting, recordsToKeep } from './log-rewrite.js';
 import { LogScrub } from './log-scrub.js';
-import { givenUp, type LogParts, RemovalBarrier, SegmentList } from './segment-list.js';
+import { type LogParts, positionRemovedError, RemovalBarrier, SegmentList } from './segment-list.js';
 import { SegmentRepairs } from './segment-repairs.js';
 import { stageSegments, swapSegments } from './segment-swap.js';
 
@@ -248,7 +248,7 @@ export class SegmentedLog {
         const segment = this.segments.holding(next);
         const part = await segment
           .read(next, logIndex(Math.min(last, segment.tail.index)), maxBytes - bytes)
-          .catch((error: unknown) => nothingBehind(records, error));
+          .catch((error: unknown) => stopAtCorruption(records, error));
         const size = part.reduce((sum, record) => sum + record.bytes.byteLength, 0);
         if (part.length === 0 || (records.length > 0 && bytes + size > maxBytes)) break;
         records.push(...part);
@@ -339,7 +339,7 @@ export class SegmentedLog {
 
   private requireHeld(index: LogIndex): void {
     const { before } = this.segments.oldest;
-    if (index <= before.index) throw givenUp(index, before);
+    if (index <= before.index) throw positionRemovedError(index, before);
   }
 
   /** Runs a read. If it finds corruption, repairs the segment and retries. */
@@ -349,11 +349,11 @@ export class SegmentedLog {
       try {
         return await this.removals.beside(action);
       } catch (error) {
-        if (!(error instanceof SegmentDamage)) throw error;
+        if (!(error instanceof CorruptSegmentError)) throw error;
         // Removing or replacing the segment has failed. The node is stopping, and the data is not corrupt.
         if (error.segment.isRetired && this.segments.includes(error.segment))
           throw new FlotillaError('SHUTTING_DOWN', 'the storage has failed', { cause: error });
-        await this.repairs.mend(error);
+        await this.repairs.repairNow(error);
       }
     }
   }

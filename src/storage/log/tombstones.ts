@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import { FlotillaError, type GroupId } from '../../base/index.js';
 import { type HardState, isBehind, type LastEntry } from '../../raft/index.js';
-import { areStampsRequired, type Boots, groupIdsAmong, olderCopyOf } from '../directory/index.js';
-import { type Disk, isDamage, readCheckedFile, replaceCheckedFile } from '../disk/index.js';
+import { areStampsRequired, type Boots, describeOutdated, groupIdsAmong } from '../directory/index.js';
+import { type Disk, isDataLoss, readCheckedFile, replaceCheckedFile } from '../disk/index.js';
 
 const SUFFIX = '.tombstone';
 
@@ -45,11 +45,11 @@ export class Tombstones {
       try {
         const tombstone = await readCheckedFile<Tombstone>(this.disk, this.pathOf(group));
         if (tombstone === undefined) continue;
-        const older = areStampsRequired(this.boots) && olderCopyOf(tombstone.boot ?? 0, this.boots?.stampedBoot);
+        const older = areStampsRequired(this.boots) && describeOutdated(tombstone.boot ?? 0, this.boots?.stampedBoot);
         if (older) throw new FlotillaError('DATA_LOSS', `${this.pathOf(group)} is ${older}`);
         this.known.set(group, tombstone);
       } catch (error) {
-        if (corrupt === undefined || !isDamage(error)) throw error;
+        if (corrupt === undefined || !isDataLoss(error)) throw error;
         corrupt.set(group, error);
       }
     }

@@ -4,7 +4,7 @@ import type { IndexedState, PersistRequest } from '../../raft-group/index.js';
 import type { Checkpoint, LogRecord } from '../../wire/index.js';
 
 /** A queued `persist` call. */
-export interface WaitingWrite {
+export interface PendingWrite {
   readonly requests: readonly PersistRequest[];
   readonly bytes: number;
   resolve(): void;
@@ -15,14 +15,14 @@ export interface WaitingWrite {
  * Implements group commit. Calls that arrive during a write are queued and combined into the next one, so throughput is
  * not limited to one call per fsync.
  */
-export class WriteQueue extends BoundedQueue<WaitingWrite> {
+export class WriteQueue extends BoundedQueue<PendingWrite> {
   constructor() {
     super(LIMITS.pendingPersists);
   }
 
   /** Dequeues the calls for the next write, oldest first: as many as fit in the size limit, but at least one. */
-  takeGroup(): WaitingWrite[] {
-    const taken: WaitingWrite[] = [];
+  takeGroup(): PendingWrite[] {
+    const taken: PendingWrite[] = [];
     for (let bytes = 0; ; ) {
       const next = this.peek();
       if (next === undefined || (taken.length > 0 && bytes + next.bytes > LIMITS.writeGroupBytes)) return taken;
@@ -58,7 +58,7 @@ export interface GroupWrite {
  * Merges the requests into one write per Raft group, with the same effect as running them in order. Records that a
  * later request truncates are never written, and only the last hard state is.
  */
-export function mergeByGroup(calls: readonly Pick<WaitingWrite, 'requests'>[]): Map<GroupId, GroupWrite> {
+export function mergeByGroup(calls: readonly Pick<PendingWrite, 'requests'>[]): Map<GroupId, GroupWrite> {
   const merged = new Map<GroupId, GroupWrite>();
   for (const { requests } of calls) {
     for (const request of requests) {

@@ -3,7 +3,7 @@ import type { PersistRequest } from '../../raft-group/index.js';
 import type { WriteBuffers } from '../segment/index.js';
 import type { GroupStore } from './group-store.js';
 import { Journal, type JournalOptions, type StoreWrite } from './journal.js';
-import { bytesOf, mergeByGroup, type WaitingWrite, WriteQueue } from './write-queue.js';
+import { bytesOf, mergeByGroup, type PendingWrite, WriteQueue } from './write-queue.js';
 
 export interface WriterOptions extends Omit<JournalOptions, 'onDraining'> {
   /** The writable Raft groups. `dismiss` removes entries from this map. */
@@ -96,14 +96,14 @@ export class Writer {
     this.writing = undefined;
   }
 
-  private settle(call: WaitingWrite): void {
+  private settle(call: PendingWrite): void {
     let damage: FlotillaError | undefined;
     for (const { group } of call.requests) damage ??= this.options.stores.get(group)?.damage;
     if (damage === undefined) call.resolve();
     else call.reject(damage);
   }
 
-  private async write(calls: readonly WaitingWrite[]): Promise<void> {
+  private async write(calls: readonly PendingWrite[]): Promise<void> {
     if (this.failure !== undefined) return;
     const writes: StoreWrite[] = [];
     for (const [group, write] of mergeByGroup(calls)) {

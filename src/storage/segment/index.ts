@@ -1,13 +1,13 @@
 /** Stores one log segment: its LevelDB database, header, footer and checkpoint. */
 
 export { type PreparedSegment, prepareSegment } from './prepared-segment.js';
-export { nothingBehind, POINT_READ_RECORDS, Segment, SegmentDamage } from './segment.js';
+export { CorruptSegmentError, POINT_READ_RECORDS, Segment, stopAtCorruption } from './segment.js';
 export { type ContentsSummary, SegmentContents, termAt } from './segment-contents.js';
 export {
   type DatabaseSettings,
-  type Healing,
-  type HealingObserver,
   OpenDatabaseCache,
+  type RepairContext,
+  type RepairObserver,
   UNOBSERVED,
 } from './segment-database.js';
 export * from './segment-files.js';

@@ -14,7 +14,7 @@ import {
 import { type Buffering, WriteBuffers } from './write-buffers.js';
 
 /** Receives reports of corruption and repairs, for logs and metrics. */
-export interface HealingObserver extends FileObserver {
+export interface RepairObserver extends FileObserver {
   /** Called when a corrupt record is found in a segment. The corrupt data is never served. */
   damaged(group: GroupId, segment: string, damage: FlotillaError): void;
   /** Called when a segment has been rebuilt. `fetched` is the number of records that came from peers. */
@@ -30,14 +30,14 @@ export interface HealingObserver extends FileObserver {
 }
 
 /** The repair dependencies that all logs of a node share. `source` is set once the peer links exist. */
-export interface Healing {
+export interface RepairContext {
   source: RecordSource | undefined;
-  readonly observer: HealingObserver;
+  readonly observer: RepairObserver;
   /** Reports whether the disk has space for a given number of bytes. */
   readonly disk: { readonly hasSpaceFor: (bytes: number) => boolean };
 }
 
-export const UNOBSERVED: HealingObserver = {
+export const UNOBSERVED: RepairObserver = {
   damaged: () => undefined,
   repaired: () => undefined,
   notRepaired: () => undefined,
@@ -53,7 +53,7 @@ export interface DatabaseSettings {
   readonly machines: MachineKinds;
   readonly openDatabases: OpenDatabaseCache;
   readonly tableReaders: OpenDatabaseCache;
-  readonly healing: Healing;
+  readonly healing: RepairContext;
   /** Quarantines the replica if `error` reports corruption. Returns whether it is being quarantined. */
   readonly contain?: (error: unknown) => boolean;
   /** Queues an empty write, after which the writer seals a full or corrupt segment. */

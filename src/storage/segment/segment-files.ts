@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { FlotillaError, type GroupId } from '../../base/index.js';
-import { isSamePlace, type LogOrigin, type LogPlace, type LogTail, placeOf } from '../../wire/index.js';
+import { isSamePosition, type LogOrigin, type LogPosition, type LogTail, logPositionOf } from '../../wire/index.js';
 import { type Disk, readCheckedFile, readCheckedFileAndRest, replaceCheckedFile } from '../disk/index.js';
 import type { ContentsSummary } from './segment-contents.js';
 
@@ -91,7 +91,7 @@ export async function removeFooter(disk: Disk, directory: string): Promise<void>
  *
  * The format is a checked file followed by the state. It records its log position, so a misplaced copy is detected.
  */
-interface CheckpointFile extends LogPlace {
+interface CheckpointFile extends LogPosition {
   readonly stateBytes: number;
   /** The CRC-32 of the state. */
   readonly stateChecksum: number;
@@ -110,7 +110,7 @@ export async function writeCheckpoint(
   state: Uint8Array,
 ): Promise<void> {
   const content: CheckpointFile = {
-    ...placeOf(before),
+    ...logPositionOf(before),
     stateBytes: state.byteLength,
     stateChecksum: crc32(state),
   };
@@ -125,7 +125,7 @@ export async function readCheckpoint(disk: Disk, { directory, before }: Checkpoi
   const { content, rest } = found;
   const isWhole = content.stateBytes === rest.byteLength && content.stateChecksum === crc32(rest);
   if (!isWhole) throw new FlotillaError('DATA_LOSS', `${path} is corrupt: checksum mismatch`);
-  if (!isSamePlace(before, content))
+  if (!isSamePosition(before, content))
     throw new FlotillaError('DATA_LOSS', `${path} belongs to another position in the log: it was copied or renamed`);
   return rest;
 }

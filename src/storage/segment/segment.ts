@@ -25,7 +25,7 @@ import {
 } from './segment-files.js';
 
 /** Reports corrupt or unreadable data in a segment. */
-export class SegmentDamage extends FlotillaError {
+export class CorruptSegmentError extends FlotillaError {
   readonly segment: Segment;
 
   constructor(segment: Segment, message: string, cause?: unknown) {
@@ -38,8 +38,8 @@ export class SegmentDamage extends FlotillaError {
  * Suppresses a corruption error if some records were already read, so that they can be returned. The next read then
  * starts at the corruption and fails immediately.
  */
-export function nothingBehind(records: readonly LogRecord[], error: unknown): [] {
-  if (records.length > 0 && error instanceof SegmentDamage) return [];
+export function stopAtCorruption(records: readonly LogRecord[], error: unknown): [] {
+  if (records.length > 0 && error instanceof CorruptSegmentError) return [];
   throw error;
 }
 
@@ -186,7 +186,7 @@ export class Segment {
         }
       }
     } catch (error) {
-      return [...records, ...nothingBehind(records, error)];
+      return [...records, ...stopAtCorruption(records, error)];
     }
     return records;
   }
@@ -332,7 +332,7 @@ export class Segment {
   private async footer(): Promise<ContentsSummary> {
     const footer = await this.guard(() => readFooter(this.disk, this.directory));
     if (footer === undefined)
-      throw new SegmentDamage(this, `group ${this.group}: the footer of ${this.directory} is gone`);
+      throw new CorruptSegmentError(this, `group ${this.group}: the footer of ${this.directory} is gone`);
     return footer;
   }
 
@@ -345,7 +345,7 @@ export class Segment {
       this.guard(() => this.database.use((database) => database.read(from, last, maxBytes)));
     const values = await readTo(logIndex(Math.min(to, firstHeld - 1))).catch((error: unknown) => {
       // LevelDB reads ahead, so the corruption may be after the first record. Retry with that record alone.
-      if (from === to || !(error instanceof SegmentDamage)) throw error;
+      if (from === to || !(error instanceof CorruptSegmentError)) throw error;
       return readTo(from);
     });
     if (values.length === 0) throw this.damage(from, 'it is missing');
@@ -376,14 +376,19 @@ export class Segment {
     try {
       return await action();
     } catch (error) {
-      if (error instanceof SegmentDamage || (error instanceof FlotillaError && error.code !== 'DATA_LOSS')) throw error;
+      if (error instanceof CorruptSegmentError || (error instanceof FlotillaError && error.code !== 'DATA_LOSS'))
+        throw error;
       if (lacksDescriptors(error)) throw new FlotillaError('TOO_MANY_REQUESTS', messageOf(error), { cause: error });
-      throw new SegmentDamage(this, `group ${this.group}: ${this.directory} can't be read: ${messageOf(error)}`, error);
+      throw new CorruptSegmentError(
+        this,
+        `group ${this.group}: ${this.directory} can't be read: ${messageOf(error)}`,
+        error,
+      );
     }
   }
 
-  private damage(index: LogIndex, what: string, cause?: unknown): SegmentDamage {
-    return new SegmentDamage(this, `group ${this.group}: record ${index} in ${this.directory}: ${what}`, cause);
+  private damage(index: LogIndex, what: string, cause?: unknown): CorruptSegmentError {
+    return new CorruptSegmentError(this, `group ${this.group}: record ${index} in ${this.directory}: ${what}`, cause);
   }
 }
 

@@ -2,7 +2,7 @@ import type { LogIndex } from '../../base/index.js';
 import type { Glob, NamespaceFilter } from '../../event/index.js';
 import type { Search, SearchOptions } from '../event-index/index.js';
 import type { NamespaceListing } from '../namespace-list.js';
-import type { LogMatches, NamespaceCount, Turns } from '../ports.js';
+import type { LogMatches, NamespaceCount, TimeSlices } from '../ports.js';
 
 /** @deprecated Use `Stream.search` and `Stream.namespaces`. */
 export interface NamespaceReads {
@@ -15,11 +15,11 @@ export interface NamespaceReads {
 
 interface Searchable {
   search(namespaces: NamespaceFilter, options: SearchOptions): Search;
-  namespaces(listing: NamespaceListing, turns: Turns): AsyncGenerator<NamespaceCount>;
+  namespaces(listing: NamespaceListing, turns: TimeSlices): AsyncGenerator<NamespaceCount>;
 }
 
 /** Adapts a stream to the deprecated API. Its searches always return whole records. */
-export function namespaceReadsOf(stream: Searchable, turns: Turns): NamespaceReads {
+export function namespaceReadsOf(stream: Searchable, turns: TimeSlices): NamespaceReads {
   return {
     matching(namespaces) {
       const search = stream.search(namespaces, { turns });

@@ -5,7 +5,7 @@ import { parkedNamespaces } from './parked.js';
 import { groupFilter } from './selected.js';
 import { type Count, type CountedLog, EventSet, rangeOf, sumOf, Tally } from './tally.js';
 
-export interface BacklogFigures {
+export interface BacklogStats {
   /** Matching events that are retained and not settled, including replays. */
   readonly backlog: number;
   /** The age of the oldest event in the backlog, or 0. */
@@ -17,7 +17,7 @@ export interface BacklogFigures {
 }
 
 /** The figures that depend on which events the stream retains. */
-export interface CountedFigures extends BacklogFigures {
+export interface CountedStats extends BacklogStats {
   /** Retained events after the group's position, matching or not, plus replays. */
   readonly lag: number;
   readonly parked: number;
@@ -45,12 +45,12 @@ export class Backlog {
   }
 
   /** Returns the counts so far, without waiting. */
-  known(group: ConsumerGroup): CountedFigures {
+  known(group: ConsumerGroup): CountedStats {
     return this.snapshot(group).figures({});
   }
 
   /** Waits up to `waitMs` for the counts. Counting then continues in the background. */
-  async count(group: ConsumerGroup, waitMs: number): Promise<CountedFigures> {
+  async count(group: ConsumerGroup, waitMs: number): Promise<CountedStats> {
     const { sets, figures } = this.snapshot(group);
     const counts: Partial<Record<Part, Count>> = {};
     const counting = (['unsettled', 'replays', 'parked'] as const).map(async (part) => {
@@ -67,7 +67,7 @@ export class Backlog {
 
   private snapshot(group: ConsumerGroup): {
     readonly sets: Readonly<Record<Part, EventSet>>;
-    readonly figures: (counts: Partial<Record<Part, Count>>) => CountedFigures;
+    readonly figures: (counts: Partial<Record<Part, Count>>) => CountedStats;
   } {
     const { firstCounter } = firstOf(this.log.group);
     const { nextCounter } = this.log.group.state.machine;
@@ -79,7 +79,7 @@ export class Backlog {
       replays: new EventSet(group.replays, end),
       parked: new EventSet(recountsParked ? without(rangeOf(firstCounter, end), group.unparked) : [], end),
     };
-    const figures = (counts: Partial<Record<Part, Count>>): CountedFigures => {
+    const figures = (counts: Partial<Record<Part, Count>>): CountedStats => {
       const countOf = (part: Part): Count => counts[part] ?? this.tallies[part].known(sets[part]);
       const [unsettled, replays, parked] = [countOf('unsettled'), countOf('replays'), countOf('parked')];
       const { count, oldestMs } = sumOf([unsettled, replays]);

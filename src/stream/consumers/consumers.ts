@@ -10,12 +10,12 @@ import {
 } from '../../machine/stream/index.js';
 import type { EventIndex } from '../event-index/index.js';
 import { firstOf, type StreamOptions } from '../stream-group.js';
-import { Backlog, type CountedFigures } from './backlog.js';
+import { Backlog, type CountedStats } from './backlog.js';
+import type { ConsumerHandle, ConsumerPort, Delivery, Settlement } from './consumer.js';
 import { GroupShare } from './group-memory.js';
-import type { Delivery, MemberPort, Seat, Settlement } from './member.js';
-import type { AppendProgress } from './progress-keeper.js';
-import { PullingMember, type PullTerms } from './pulling-member.js';
-import { Runner, type RunnerFigures } from './runner.js';
+import type { AppendProgress } from './progress-committer.js';
+import { PullConsumer, type PullLimits } from './pull-consumer.js';
+import { Runner, type RunnerStats } from './runner.js';
 import { SkipCount } from './skip-count.js';
 import type { CountedLog } from './tally.js';
 
@@ -39,7 +39,7 @@ interface Counts {
   readonly skips: SkipCount;
 }
 
-export type GroupFigures = RunnerFigures & CountedFigures;
+export type ConsumerGroupStats = RunnerStats & CountedStats;
 
 /** Manages the consumer groups of a stream on this node. They run only on the stream's leader. */
 export class Consumers {
@@ -48,7 +48,7 @@ export class Consumers {
   };
   private readonly append: AppendProgress;
   private readonly running = new Map<string, Running>();
-  private readonly pulling = new Map<string, PullingMember>();
+  private readonly pulling = new Map<string, PullConsumer>();
   /** The number of progress entries that are proposed but not yet applied, per consumer group. */
   private readonly writing = new Map<string, number>();
   private readonly counts = new Map<string, Counts>();
@@ -66,12 +66,12 @@ export class Consumers {
   }
 
   /** Returns a consumer group's statistics on the leader, with the backlog as counted so far. */
-  figuresOf(state: ConsumerGroup): GroupFigures {
+  figuresOf(state: ConsumerGroup): ConsumerGroupStats {
     return { ...this.runnerFigures(state), ...this.backlogOf(state).known(state) };
   }
 
   /** Like {@link figuresOf}, but waits up to `waitMs` for the backlog to be counted. */
-  async count(state: ConsumerGroup, waitMs: number): Promise<GroupFigures> {
+  async count(state: ConsumerGroup, waitMs: number): Promise<ConsumerGroupStats> {
     return { ...this.runnerFigures(state), ...(await this.backlogOf(state).count(state, waitMs)) };
   }
 
@@ -86,7 +86,7 @@ export class Consumers {
     await remove();
     // Start a runner to commit the count. With `maxBytes`, that write could remove more events, so wait until a
     // consumer joins.
-    const mayWrite = group.leadsWithCertainty && group.state.machine.settings?.maxBytes === undefined;
+    const mayWrite = group.isEstablishedLeader && group.state.machine.settings?.maxBytes === undefined;
     for (const state of lagging().filter(({ name }) => !this.running.has(name))) {
       this.countsOf(state).skips.whileIdle();
       if (mayWrite && !this.writing.has(state.name)) this.begin(state);
@@ -98,7 +98,7 @@ export class Consumers {
     return { group, index, turns: budget.turns, countingReads: budget.countingReads };
   }
 
-  private runnerFigures(state: ConsumerGroup): RunnerFigures {
+  private runnerFigures(state: ConsumerGroup): RunnerStats {
     const running = this.running.get(state.name);
     if (running !== undefined) return running.runner.figures;
     return { inFlight: 0, members: [], skipped: state.skipped + this.countsOf(state).skips.whileIdle() };
@@ -164,7 +164,7 @@ export class Consumers {
   }
 
   /** Rejects with NOT_FOUND if the consumer group does not exist, or with NOT_LEADER on a follower. */
-  async join(name: string, port: MemberPort): Promise<Seat> {
+  async join(name: string, port: ConsumerPort): Promise<ConsumerHandle> {
     const { group } = this.options;
     // Ensures that a new leader has applied all entries from earlier terms.
     await group.confirmReadIndex();
@@ -177,7 +177,7 @@ export class Consumers {
   }
 
   /** Leases events to a caller, which must then {@link settle} them. Rejects like {@link join}. */
-  pull(name: string, terms: PullTerms, signal?: AbortSignal): Promise<readonly Delivery[]> {
+  pull(name: string, terms: PullLimits, signal?: AbortSignal): Promise<readonly Delivery[]> {
     return this.pullingMember(name).pull(terms, signal);
   }
 
@@ -186,13 +186,13 @@ export class Consumers {
     return this.pullingMember(name).settle(settlement);
   }
 
-  private pullingMember(name: string): PullingMember {
+  private pullingMember(name: string): PullConsumer {
     const { clock, group } = this.options;
     const state = group.state.machine.groups.get(name);
     if (state === undefined) throw unknownGroup(name);
     const known = this.pulling.get(state.name);
     if (known !== undefined) return known;
-    const member: PullingMember = new PullingMember({
+    const member: PullConsumer = new PullConsumer({
       clock,
       firstWaitMs:
         lagOf(state, group.state.machine.nextCounter, firstOf(group).firstCounter) > 0 ? LIMITS.firstPullMs : 0,
@@ -239,7 +239,8 @@ export class Consumers {
     if (group.role !== 'leader' || group.term !== term)
       return new FlotillaError('NOT_LEADER', "this node is no longer the stream's leader; connect to the new leader");
     if (state === undefined) return unknownGroup(name);
-    const keepsLeases = state.settings === settings || (webhook === undefined && selectAlike(state.settings, settings));
+    const keepsLeases =
+      state.settings === settings || (webhook === undefined && haveSameFilterAndOrder(state.settings, settings));
     if (state.generation === generation && keepsLeases && state.webhook === webhook) return undefined;
     return new FlotillaError('NOT_READY', `consumer group "${name}" was reset or changed; join it again`);
   }
@@ -300,7 +301,7 @@ export class Consumers {
   }
 }
 
-function selectAlike(one: GroupSettings, other: GroupSettings): boolean {
+function haveSameFilterAndOrder(one: GroupSettings, other: GroupSettings): boolean {
   return one.order === other.order && JSON.stringify(one.filter) === JSON.stringify(other.filter);
 }
 

@@ -1,6 +1,6 @@
 import { LIMITS } from '../../base/index.js';
 import type { FailedEvent } from '../../machine/stream/index.js';
-import type { Member } from './member.js';
+import type { ConsumerState } from './consumer.js';
 
 /** Each repeated loss of an event divides its batch limit by this factor. */
 const NARROWING = 16;
@@ -15,7 +15,7 @@ export class DeliveryHistory {
   batchLimit: number | undefined = undefined;
   lastError: string | undefined = undefined;
   /** The consumer on which the event timed out. The handler may still be running there, so others are preferred. */
-  lastMember: Member | undefined = undefined;
+  lastMember: ConsumerState | undefined = undefined;
 
   static from([, failures, retryMs, batchLimit]: FailedEvent): DeliveryHistory {
     const history = new DeliveryHistory();

@@ -1,9 +1,9 @@
 import { BoundedQueue, LIMITS, present } from '../../base/index.js';
 import type { GroupSettings } from '../../machine/stream/index.js';
 import type { Clock, Timer } from '../../raft-group/index.js';
+import type { ConsumerState, Delivery, Lease } from './consumer.js';
 import { type Lanes, takeFrom } from './lanes.js';
 import type { Leases } from './leases.js';
-import type { Delivery, Lease, Member } from './member.js';
 import type { OpenEvent } from './open-event.js';
 
 export interface DispatcherOptions {
@@ -16,16 +16,16 @@ export interface DispatcherOptions {
 
 /** Assigns ready events to consumers: first isolated events, then other redeliveries, then new events. */
 export class Dispatcher {
-  readonly members = new Set<Member>();
+  readonly members = new Set<ConsumerState>();
   settings: GroupSettings;
   private readonly options: DispatcherOptions;
   private readonly isolated = new BoundedQueue<OpenEvent>(Number.POSITIVE_INFINITY);
   private readonly returned = new BoundedQueue<OpenEvent>(Number.POSITIVE_INFINITY);
   /** The assignments of the current round, and how many more `maxInFlight` allows. */
-  private readonly batches = new Map<Member, OpenEvent[]>();
+  private readonly batches = new Map<ConsumerState, OpenEvent[]>();
   private left = 0;
   /** This consumer gets no other events, so that it can take an isolated one. */
-  private draining: Member | undefined;
+  private draining: ConsumerState | undefined;
   /** Limits draining, because a long job would otherwise keep the rest of its consumer idle. */
   private drainTimer: Timer | 'expired' | undefined;
 
@@ -54,7 +54,7 @@ export class Dispatcher {
     return again.concat(this.options.lanes.takeReady(matches));
   }
 
-  newLease(member: Member, isStarted: boolean): Lease {
+  newLease(member: ConsumerState, isStarted: boolean): Lease {
     const graceMs = member.port.kind === 'tracking' ? LIMITS.leaseGraceMs : 0;
     return { member, untilMs: this.options.clock.nowMs() + this.settings.ackTimeoutMs + graceMs, isStarted };
   }
@@ -92,7 +92,7 @@ export class Dispatcher {
     }
   }
 
-  private drain(member: Member): void {
+  private drain(member: ConsumerState): void {
     this.draining = member;
     this.drainTimer ??= this.options.clock.after(this.settings.ackTimeoutMs, () => {
       this.drainTimer = 'expired';
@@ -123,13 +123,13 @@ export class Dispatcher {
     }
   }
 
-  private batchOf(member: Member): OpenEvent[] {
+  private batchOf(member: ConsumerState): OpenEvent[] {
     const batch = this.batches.get(member) ?? [];
     this.batches.set(member, batch);
     return batch;
   }
 
-  private assign(open: OpenEvent, member: Member, batch: OpenEvent[]): void {
+  private assign(open: OpenEvent, member: ConsumerState, batch: OpenEvent[]): void {
     this.left--;
     member.credit--;
     member.inFlight++;
@@ -138,27 +138,27 @@ export class Dispatcher {
     batch.push(open);
   }
 
-  private memberFor({ history }: OpenEvent): Member | undefined {
+  private memberFor({ history }: OpenEvent): ConsumerState | undefined {
     return this.idlest(history?.lastMember) ?? this.idlest();
   }
 
   /** Returns the least loaded consumer that can accept another event. */
-  private idlest(except?: Member): Member | undefined {
-    let idlest: Member | undefined;
+  private idlest(except?: ConsumerState): ConsumerState | undefined {
+    let idlest: ConsumerState | undefined;
     for (const member of this.members)
       if (member !== except && this.hasRoom(member) && (idlest === undefined || member.inFlight < idlest.inFlight))
         idlest = member;
     return idlest;
   }
 
-  private hasRoom(member: Member): boolean {
+  private hasRoom(member: ConsumerState): boolean {
     const { credit, inFlight, limit, isWaiting, unsentBytes, lostInSilence } = member;
     if (isWaiting || lostInSilence > 0 || unsentBytes >= LIMITS.readResponseBytes) return false;
     return credit > 0 && inFlight < Math.min(limit, this.settings.maxInFlightPerMember) && member !== this.draining;
   }
 
   /** The events of a batch get consecutive ids in stream order. */
-  private send(member: Member, events: OpenEvent[]): void {
+  private send(member: ConsumerState, events: OpenEvent[]): void {
     if (events.length === 0) return;
     const { leases, plan } = this.options;
     if (member.port.kind === 'pool') member.limit = Number.POSITIVE_INFINITY;

@@ -2,14 +2,14 @@ import { advanced, counter, type LogIndex, logIndex } from '../../base/index.js'
 import type { Event } from '../../event/index.js';
 import { type ConsumerGroup, type CounterRange, isIn } from '../../machine/stream/index.js';
 import { Search } from '../event-index/index.js';
-import { inTurns } from '../read-turns.js';
 import type { GroupFilter } from '../schedule/due-copies.js';
 import { firstOf, isOvertaken } from '../stream-group.js';
+import { runSliced } from '../time-slicer.js';
 import { lastCounterOf, type ScannedLog } from './log-scan.js';
 import { EventCopier, type OpenEvent } from './open-event.js';
 import { groupFilter, selectedAs } from './selected.js';
 
-export interface FeedTerms {
+export interface FeedOptions {
   /** Returns the number of bytes to keep. Called after the read, since other consumer groups may have used memory. */
   quota(): number;
   isDeferred(event: Event): boolean;
@@ -52,7 +52,7 @@ export class Feed {
   /**
    * Performs one read. Returns no events if retention has overtaken the feed. In that case, call {@link skipRemoved}.
    */
-  async read(terms: FeedTerms): Promise<OpenEvent[]> {
+  async read(terms: FeedOptions): Promise<OpenEvent[]> {
     const { group } = this.log;
     const { firstCounter, index } = firstOf(group);
     try {
@@ -66,7 +66,7 @@ export class Feed {
     }
   }
 
-  private async readFrom(from: LogIndex, terms: FeedTerms): Promise<OpenEvent[]> {
+  private async readFrom(from: LogIndex, terms: FeedOptions): Promise<OpenEvent[]> {
     const { appliedIndex, machine } = this.log.group.state;
     const end = machine.nextCounter - 1;
     const found = await this.matching.next(from, appliedIndex);
@@ -84,7 +84,7 @@ export class Feed {
         events.push(open);
       }
     };
-    await inTurns(this.log.turns, selectedAs(keep, found, this.filter, this.through));
+    await runSliced(this.log.turns, selectedAs(keep, found, this.filter, this.through));
     if (firstLeft === undefined) {
       this.next = advanced(from, logIndex(found.through + 1), 'feeding a group');
       this.through = found.through === appliedIndex ? end : Math.max(this.through, lastCounterOf(found));

@@ -1,5 +1,5 @@
 import { present } from '../../base/index.js';
-import type { Lease } from './member.js';
+import type { Lease } from './consumer.js';
 import type { OpenEvent } from './open-event.js';
 
 /** An entry in a large map costs more than the rest of a delivery, so consecutive deliveries share one. */

@@ -2,16 +2,16 @@ import { counter, type LogIndex, logIndex } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
 import type { CounterRange } from '../../machine/stream/index.js';
 import { type EventIndex, Search } from '../event-index/index.js';
-import type { LogMatches, Turns } from '../ports.js';
-import { inTurns } from '../read-turns.js';
+import type { LogMatches, TimeSlices } from '../ports.js';
 import type { GroupFilter } from '../schedule/due-copies.js';
 import { firstOf, indexKeptFrom, isOvertaken, type StreamGroup } from '../stream-group.js';
+import { runSliced } from '../time-slicer.js';
 import { selected } from './selected.js';
 
 export interface ScannedLog {
   readonly group: StreamGroup;
   readonly index: EventIndex;
-  readonly turns: Turns;
+  readonly turns: TimeSlices;
 }
 
 export interface ScanStep {
@@ -45,7 +45,7 @@ export async function* scanLog(
       if (!isOvertaken(error, group, begin.firstCounter)) throw error;
       continue;
     }
-    const events = await inTurns(turns, selected(found, filter, from - 1));
+    const events = await runSliced(turns, selected(found, filter, from - 1));
     through = found.through >= end ? last : Math.max(through, lastCounterOf(found));
     yield { events: events.filter(({ id }) => id.counter <= last), through };
     next = logIndex(found.through + 1);

@@ -1,5 +1,5 @@
+import type { ConsumerState, Lease } from './consumer.js';
 import { type Leases, leaseOf } from './leases.js';
-import type { Lease, Member } from './member.js';
 import type { OpenEvent } from './open-event.js';
 
 export type LossCause = 'timeout' | 'disconnect';
@@ -14,7 +14,7 @@ const LOSS_ERRORS: Readonly<Record<LossCause, string>> = {
  * or block it, so a failure counts only if there is no other suspect. Returns the events charged with a failure.
  */
 export function endLostLeases(leases: Leases, lost: readonly OpenEvent[], cause: LossCause): Set<OpenEvent> {
-  const held = new Map<Lease | Member, number>();
+  const held = new Map<Lease | ConsumerState, number>();
   for (const open of leases.all()) {
     if (open.isSettling) continue;
     const lease = leaseOf(open);
@@ -42,7 +42,7 @@ export function endLostLeases(leases: Leases, lost: readonly OpenEvent[], cause:
 }
 
 /** Identifies the process that holds an event. */
-function processOf(lease: Lease): Lease | Member {
+function processOf(lease: Lease): Lease | ConsumerState {
   return lease.member.port.kind === 'pool' ? lease : lease.member;
 }
 

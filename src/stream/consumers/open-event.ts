@@ -2,8 +2,8 @@ import type { Counter } from '../../base/index.js';
 import { type Event, sizeOf } from '../../event/index.js';
 import type { CounterRange } from '../../machine/stream/index.js';
 import type { QueuedEvent } from '../schedule/due-copies.js';
+import type { Lease } from './consumer.js';
 import { DeliveryHistory } from './delivery-history.js';
-import type { Lease } from './member.js';
 
 /** Approximate memory overhead of an event, excluding its strings and data, and of each metadata pair. */
 const EVENT_OBJECT_BYTES = 512;

@@ -23,7 +23,7 @@ export interface ParkedEvent {
 }
 
 /** The metadata keys that are added to a parked copy. */
-const ABOUT = {
+const PARKED_KEYS = {
   id: 'parked-id',
   parentId: 'parked-parent-id',
   namespace: 'parked-namespace',
@@ -33,7 +33,7 @@ const ABOUT = {
   reason: 'parked-reason',
 } as const;
 
-const KEYS: ReadonlySet<string> = new Set(Object.values(ABOUT));
+const KEYS: ReadonlySet<string> = new Set(Object.values(PARKED_KEYS));
 
 /** The parent namespace of a consumer group's parked copies. Each copy's original namespace is appended to it. */
 function parkedNamespace(group: string): string {
@@ -56,14 +56,14 @@ export function parkedNamespaces(group: string): NamespaceFilter {
 export function parkedCopy(group: string, { event, history }: OpenEvent, reason: string): PackedBody {
   const { id, parentId, namespace, timestampMs, data, type, contentType, metadata } = event;
   const about = new Map<string, string>([
-    [ABOUT.id, formatEventId(id)],
-    [ABOUT.namespace, namespace],
-    [ABOUT.timestamp, new Date(timestampMs).toISOString()],
-    [ABOUT.attempts, String(history?.failures ?? 0)],
-    [ABOUT.reason, shortReason(reason)],
+    [PARKED_KEYS.id, formatEventId(id)],
+    [PARKED_KEYS.namespace, namespace],
+    [PARKED_KEYS.timestamp, new Date(timestampMs).toISOString()],
+    [PARKED_KEYS.attempts, String(history?.failures ?? 0)],
+    [PARKED_KEYS.reason, shortReason(reason)],
   ]);
-  if (parentId !== undefined) about.set(ABOUT.parentId, formatEventId(parentId));
-  if (event.deliverAt !== undefined) about.set(ABOUT.deliverAt, new Date(event.deliverAt).toISOString());
+  if (parentId !== undefined) about.set(PARKED_KEYS.parentId, formatEventId(parentId));
+  if (event.deliverAt !== undefined) about.set(PARKED_KEYS.deliverAt, new Date(event.deliverAt).toISOString());
   return packBody([
     {
       namespace: namespaceBelow(parkedNamespace(group), namespace),
@@ -79,14 +79,14 @@ export function parkedCopy(group: string, { event, history }: OpenEvent, reason:
 
 /** The inverse of {@link parkedCopy}. */
 export function parkedEventOf(copy: Event): ParkedEvent {
-  const about = (name: keyof typeof ABOUT): string => copy.metadata?.get(ABOUT[name]) ?? '';
+  const about = (name: keyof typeof PARKED_KEYS): string => copy.metadata?.get(PARKED_KEYS[name]) ?? '';
   const metadata = new Map([...(copy.metadata ?? [])].filter(([key]) => !KEYS.has(key)));
   const { data, type, contentType } = copy;
   const deliverAt = Date.parse(about('deliverAt'));
   return {
     event: {
-      id: parseEventId(about('id'), ABOUT.id),
-      parentId: about('parentId') === '' ? undefined : parseEventId(about('parentId'), ABOUT.parentId),
+      id: parseEventId(about('id'), PARKED_KEYS.id),
+      parentId: about('parentId') === '' ? undefined : parseEventId(about('parentId'), PARKED_KEYS.parentId),
       namespace: about('namespace'),
       timestampMs: Date.parse(about('timestamp')),
       data,

@@ -1,6 +1,6 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import { VERSION_4 } from '../../machine/index.js';
-import { type ConsumerGroup, joined, without } from '../../machine/stream/index.js';
+import { type ConsumerGroup, mergeRanges, without } from '../../machine/stream/index.js';
 import type { ActiveVersion, Clock, Timer } from '../../raft-group/index.js';
 import { firstOf } from '../stream-group.js';
 import { DeferredNamespaces } from './deferred-namespaces.js';
@@ -10,7 +10,7 @@ import type { Demand, GroupShare } from './group-memory.js';
 import type { Lanes } from './lanes.js';
 import type { ScannedLog } from './log-scan.js';
 import { EventCopier, type OpenEvent, weightOf } from './open-event.js';
-import type { ProgressKeeper } from './progress-keeper.js';
+import type { ProgressCommitter } from './progress-committer.js';
 import { Replays } from './replays.js';
 import type { SkipCount } from './skip-count.js';
 
@@ -23,7 +23,7 @@ export interface ReadAheadOptions {
   readonly memory: GroupShare;
   readonly skips: SkipCount;
   readonly lanes: Lanes;
-  readonly progress: ProgressKeeper;
+  readonly progress: ProgressCommitter;
   readonly dispatcher: Pick<Dispatcher, 'members' | 'readyCount' | 'isStarved'>;
   readonly signal: AbortSignal;
   /** Must add the events to the lanes. */
@@ -141,7 +141,7 @@ export class ReadAhead {
       }
     else if (this.covered < feed.through) {
       // The gaps contain deferred events. A gap must be settled before their cursor advances or is deleted.
-      const own = joined(events.map(({ counter }) => [counter, counter]));
+      const own = mergeRanges(events.map(({ counter }) => [counter, counter]));
       progress.pass({ gaps: without([[this.covered + 1, feed.through]], own) });
       this.covered = feed.through;
     }

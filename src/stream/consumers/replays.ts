@@ -1,5 +1,5 @@
 import type { Event } from '../../event/index.js';
-import { type CounterRange, joined, without } from '../../machine/stream/index.js';
+import { type CounterRange, mergeRanges, without } from '../../machine/stream/index.js';
 import type { ScannedLog } from './log-scan.js';
 import { parkedEventOf } from './parked.js';
 import { parkedCopies } from './parked-copies.js';
@@ -65,6 +65,6 @@ export class Replays {
   }
 
   private note(range: CounterRange): void {
-    this.seen = joined([...this.seen, range]);
+    this.seen = mergeRanges([...this.seen, range]);
   }
 }

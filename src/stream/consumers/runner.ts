@@ -4,15 +4,22 @@ import type { AttemptReport, ConsumerGroup, FailedEvent } from '../../machine/st
 import type { Timer } from '../../raft-group/index.js';
 import { firstOf } from '../stream-group.js';
 import { shortReason } from '../system-copy.js';
+import {
+  type ConsumerHandle,
+  type ConsumerPort,
+  ConsumerState,
+  ExpiredDeliveries,
+  type Nack,
+  type Settlement,
+} from './consumer.js';
 import { DeliveryHistory } from './delivery-history.js';
 import { Dispatcher } from './dispatcher.js';
 import { Lanes } from './lanes.js';
 import { Leases, leaseOf } from './leases.js';
 import { endLostLeases, type LossCause } from './lost-leases.js';
-import { ExpiredDeliveries, Member, type MemberPort, type Refusal, type Seat, type Settlement } from './member.js';
 import type { OpenEvent } from './open-event.js';
 import { parkedCopy } from './parked.js';
-import { type AppendProgress, NO_CHANGES, ProgressKeeper } from './progress-keeper.js';
+import { type AppendProgress, NO_CHANGES, ProgressCommitter } from './progress-committer.js';
 import { ReadAhead, type ReadAheadOptions } from './read-ahead.js';
 
 export interface RunnerOptions
@@ -25,7 +32,7 @@ export interface RunnerOptions
   readonly onStopped: () => void;
 }
 
-export interface RunnerFigures {
+export interface RunnerStats {
   /** The number of events that consumers hold. */
   readonly inFlight: number;
   readonly members: readonly { readonly address: string; readonly inFlight: number }[];
@@ -39,7 +46,7 @@ const EXPIRY_PAUSE_MS_PER_LEASE = 0.005;
 export class Runner {
   private readonly options: RunnerOptions;
   private readonly lanes: Lanes;
-  private readonly progress: ProgressKeeper;
+  private readonly progress: ProgressCommitter;
   private readonly leases: Leases;
   private readonly dispatcher: Dispatcher;
   private readonly readAhead: ReadAhead;
@@ -58,7 +65,7 @@ export class Runner {
     const { group, clock } = options;
     this.options = options;
     this.lanes = new Lanes(group.settings.order);
-    this.progress = new ProgressKeeper(group, options.term, options.append);
+    this.progress = new ProgressCommitter(group, options.term, options.append);
     this.leases = new Leases(options.firstDelivery);
     const { lanes, leases, progress } = this;
     this.dispatcher = new Dispatcher({ clock, lanes, leases, plan: () => this.plan() }, group.settings);
@@ -77,13 +84,13 @@ export class Runner {
     this.endWithoutMembers();
   }
 
-  get figures(): RunnerFigures {
+  get figures(): RunnerStats {
     const members = [...this.dispatcher.members].map(({ port: { address }, inFlight }) => ({ address, inFlight }));
     return { inFlight: this.leases.size, members, skipped: this.progress.totalSkipped };
   }
 
-  join(port: MemberPort): Seat {
-    const member = new Member(port);
+  join(port: ConsumerPort): ConsumerHandle {
+    const member = new ConsumerState(port);
     this.dispatcher.members.add(member);
     this.idleTimer?.cancel();
     this.readAhead.wake();
@@ -148,7 +155,7 @@ export class Runner {
     });
   }
 
-  private async settle(member: Member, settlement: Settlement): Promise<Proposed | undefined> {
+  private async settle(member: ConsumerState, settlement: Settlement): Promise<Proposed | undefined> {
     const { acknowledged, refused, extended, batch, report } = settlement;
     const ids = [...acknowledged, ...refused.map(({ id }) => id), ...extended];
     if (hasDuplicates(ids))
@@ -233,7 +240,7 @@ export class Runner {
   }
 
   /** Handles a negative acknowledgement. Resolves when the outcome is committed. */
-  private async refuse(open: OpenEvent, refusal: Refusal, report?: AttemptReport): Promise<void> {
+  private async refuse(open: OpenEvent, refusal: Nack, report?: AttemptReport): Promise<void> {
     const { backoffMs, backoffMaxMs, maxDeliveries, ackTimeoutMs } = this.dispatcher.settings;
     const { member } = leaseOf(open);
     this.leases.end(open);
@@ -322,7 +329,7 @@ export class Runner {
       this.progress.flush().catch(() => undefined);
   }
 
-  private leave(member: Member, isDismissed: boolean): void {
+  private leave(member: ConsumerState, isDismissed: boolean): void {
     if (!this.dispatcher.members.delete(member)) return;
     const held = this.leases.all().filter((open) => open.lease?.member === member && !open.isSettling);
     member.credit = 0;

@@ -1,6 +1,6 @@
 import { FlotillaError, firstWhere } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
-import { type ConsumerGroup, type CounterRange, isIn, joined, without } from '../../machine/stream/index.js';
+import { type ConsumerGroup, type CounterRange, isIn, mergeRanges, without } from '../../machine/stream/index.js';
 import type { Semaphore } from '../../raft-group/index.js';
 import type { GroupFilter } from '../schedule/due-copies.js';
 import { type ScannedLog, type ScanStep, scanLog } from './log-scan.js';
@@ -17,7 +17,7 @@ export class EventSet {
     this.ranges = ranges;
     this.cursors = cursors;
     this.end = end;
-    this.extent = joined([...ranges, ...rangeOf(Math.min(...cursors.values()), end)]);
+    this.extent = mergeRanges([...ranges, ...rangeOf(Math.min(...cursors.values()), end)]);
   }
 
   /** The events from `first` to `end` that a consumer group has not settled. */
@@ -36,7 +36,7 @@ export class EventSet {
       const both = [this, other].map(({ cursors }) => cursors.get(namespace) ?? this.end + 1);
       return rangeOf(Math.min(...both), Math.max(...both) - 1);
     });
-    return joined([...without(this.ranges, other.ranges), ...without(other.ranges, this.ranges), ...moves]);
+    return mergeRanges([...without(this.ranges, other.ranges), ...without(other.ranges, this.ranges), ...moves]);
   }
 }
 
@@ -168,7 +168,7 @@ export class Tally {
 }
 
 function rangesOf(buckets: readonly Bucket[]): CounterRange[] {
-  return joined(buckets.map(({ first, through }) => [first, through]));
+  return mergeRanges(buckets.map(({ first, through }) => [first, through]));
 }
 
 export function sumOf(counts: readonly Count[]): Omit<Count, 'through'> {

@@ -5,7 +5,7 @@ import { cloudEventSource, type EventJson } from '../../wire/index.js';
 import type { WebhookTransport } from '../ports.js';
 import type { StreamGroup } from '../stream-group.js';
 import type { Consumers } from './consumers.js';
-import { attemptTo, WebhookMember } from './webhook-member.js';
+import { attemptDelivery, WebhookConsumer } from './webhook-consumer.js';
 
 export interface WebhooksOptions {
   readonly group: StreamGroup;
@@ -49,7 +49,7 @@ export class Webhooks {
     const { webhooks: transport, clock } = this.options;
     if (transport === undefined) throw new FlotillaError('NOT_READY', 'webhook delivery is disabled on this node');
     const request = { webhook, event, source: this.source };
-    return (await attemptTo({ transport, clock }, request, 1, new AbortController().signal)).attempt;
+    return (await attemptDelivery({ transport, clock }, request, 1, new AbortController().signal)).attempt;
   }
 
   private get source(): string {
@@ -65,7 +65,7 @@ export class Webhooks {
       return now?.webhook === webhook && now.settings === settings;
     };
     try {
-      await new WebhookMember({ ...this.options, group, transport, source: this.source }).run(
+      await new WebhookConsumer({ ...this.options, group, transport, source: this.source }).run(
         this.consumers,
         isCurrent,
       );

@@ -1,6 +1,6 @@
 import { LIMITS } from '../../base/index.js';
 import { type Clock, Semaphore, type Timer } from '../../raft-group/index.js';
-import { ReadTurns } from '../read-turns.js';
+import { TimeSlicer } from '../time-slicer.js';
 import type { BlockBudget, Run } from './run.js';
 
 /** An index that is in use. */
@@ -15,7 +15,7 @@ export interface BudgetUser {
 /** The memory and CPU time that the indexes of all streams on a node share. */
 export class IndexBudget implements BlockBudget {
   /** Separate from the readers' time slices, so that scans cannot starve a rebuild. */
-  readonly turns: ReadTurns;
+  readonly turns: TimeSlicer;
   readonly updates = new Semaphore(4);
   readonly flushes = new Semaphore(4);
   readonly merges = new Semaphore(1);
@@ -30,7 +30,7 @@ export class IndexBudget implements BlockBudget {
 
   constructor(clock: Clock) {
     this.clock = clock;
-    this.turns = new ReadTurns(clock);
+    this.turns = new TimeSlicer(clock);
   }
 
   get memoryBytes(): number {

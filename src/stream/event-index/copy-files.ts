@@ -1,6 +1,6 @@
 import { firstWhere, type Work } from '../../base/index.js';
-import type { Turns } from '../ports.js';
-import { inTurns } from '../read-turns.js';
+import type { TimeSlices } from '../ports.js';
+import { runSliced } from '../time-slicer.js';
 import { IndexFault, type IndexFolder, type IndexOutput, type IndexReader } from './folder.js';
 import type { MemoryTable } from './memory-table.js';
 
@@ -49,7 +49,11 @@ export class CopyFiles {
   }
 
   /** Writes a table's copies durably, overwriting any data from an interrupted attempt. */
-  async append(folder: IndexFolder, { after, copies: { address, sink } }: MemoryTable, turns: Turns): Promise<void> {
+  async append(
+    folder: IndexFolder,
+    { after, copies: { address, sink } }: MemoryTable,
+    turns: TimeSlices,
+  ): Promise<void> {
     if (sink.byteLength === 0) return;
     const { files } = this;
     const fileBytes = Math.max(folder.segmentBytes / 2, FILE_SHARE * (address - (files[0]?.address ?? address)));
@@ -58,7 +62,7 @@ export class CopyFiles {
     const file = hasSpace ? last : { name: `${after}-${address}.events`, after, address };
     if (!hasSpace) files.push(file);
     await folder.write(file.name, async (output) =>
-      inTurns(turns, writing(output, sink.bytes, address - file.address)),
+      runSliced(turns, writing(output, sink.bytes, address - file.address)),
     );
   }
 

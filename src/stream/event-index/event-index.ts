@@ -1,8 +1,8 @@
 import { FlotillaError, LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.js';
 import type { Clock, GroupLog, Timer } from '../../raft-group/index.js';
-import { isSamePlace, type LogRecord, type LogTail, plainSizeOf } from '../../wire/index.js';
+import { isSamePosition, type LogRecord, type LogTail, plainSizeOf } from '../../wire/index.js';
 import type { CommittedLog } from '../ports.js';
-import { inTurns } from '../read-turns.js';
+import { runSliced } from '../time-slicer.js';
 import type { BudgetUser, IndexBudget } from './budget.js';
 import { IndexFault, type IndexFolder, type IndexReader } from './folder.js';
 import { findIndexFault } from './index-check.js';
@@ -273,7 +273,7 @@ export class EventIndex implements BudgetUser {
     const { log, stored, budget } = this.options;
     // After a restart, a run may cover records that this node does not yet know to be committed.
     const contains = async (tail: LogTail): Promise<boolean> =>
-      isSamePlace(tail, (await stored.read(tail.index, tail.index, 1))[0]);
+      isSamePosition(tail, (await stored.read(tail.index, tail.index, 1))[0]);
     const { incarnation, begin } = log;
     const tree = await IndexTree.load({ folder: stored.indexFolder, budget, incarnation }, { begin, contains });
     if (this.isStopped) return;
@@ -287,7 +287,7 @@ export class EventIndex implements BudgetUser {
     const { log, budget } = this.options;
     if (budget.turns.isDue) await budget.turns.next();
     const records = await log.read(logIndex(tree.tail.index + 1), log.state.appliedIndex, 4 * this.smallBytes);
-    await inTurns(budget.turns, this.adding(tree, records));
+    await runSliced(budget.turns, this.adding(tree, records));
     if (!this.isBehind) this.debtBytes = 0;
   }
 

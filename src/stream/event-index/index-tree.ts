@@ -2,7 +2,7 @@ import { crc32 } from 'node:zlib';
 import { present } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
 import type { LogTail } from '../../wire/index.js';
-import { inTurns } from '../read-turns.js';
+import { runSliced } from '../time-slicer.js';
 import { verified } from './block.js';
 import type { IndexBudget } from './budget.js';
 import { CopyFiles } from './copy-files.js';
@@ -127,7 +127,7 @@ export class IndexTree {
     const run = await this.createRun(FLUSH_FILE, table, table.memoryBytes, async () => {
       await this.copies.append(folder, table, budget.turns);
       await folder.write(FLUSH_FILE, async (output) =>
-        inTurns(budget.turns, table.writing(new RunWriter(output, { incarnation, after, tail, copyEnd }))),
+        runSliced(budget.turns, table.writing(new RunWriter(output, { incarnation, after, tail, copyEnd }))),
       );
     });
     this.runs = [...this.runs, run];

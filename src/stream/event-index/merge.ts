@@ -1,5 +1,5 @@
 import { present } from '../../base/index.js';
-import { type Turns, UNDIVIDED } from '../ports.js';
+import { type TimeSlices, UNSLICED } from '../ports.js';
 import type { Block } from './block.js';
 import type { IndexFolder, MergeJob } from './folder.js';
 import { Run } from './run.js';
@@ -40,7 +40,7 @@ interface Input {
 export async function mergeRuns(
   folder: Pick<IndexFolder, 'read' | 'write'>,
   job: MergeJob,
-  turns: Turns = UNDIVIDED,
+  turns: TimeSlices = UNSLICED,
 ): Promise<void> {
   const runs = await Promise.all(job.inputs.map((name) => Run.open(folder, name)));
   const after = Math.max(present(runs[0], 'no runs to merge').after, job.removedThrough);

@@ -1,6 +1,6 @@
 import { actorId, counter, LIMITS } from '../../base/index.js';
 import type { NamespaceFilter } from '../../event/index.js';
-import type { NamespaceCount, Turns } from '../ports.js';
+import type { NamespaceCount, TimeSlices } from '../ports.js';
 import type { IndexTree } from './index-tree.js';
 import { compareKeys, keyAfter, keyOf, keyRangesOf, textOf } from './keys.js';
 import type { KeyCursor, KeySummary, Span } from './posting.js';
@@ -14,7 +14,11 @@ interface Head {
 /** The next page of the namespaces after `after` that have events in a span. An empty page is the last. */
 export async function countNamespaces(
   tree: IndexTree,
-  { namespaces, after, turns }: { readonly namespaces: NamespaceFilter; readonly after: string; readonly turns: Turns },
+  {
+    namespaces,
+    after,
+    turns,
+  }: { readonly namespaces: NamespaceFilter; readonly after: string; readonly turns: TimeSlices },
   span: Span,
 ): Promise<NamespaceCount[]> {
   const parts = tree.parts.filter((part) => part.after < span.to && part.tail.index >= span.from);

@@ -1,5 +1,5 @@
 import type { NamespaceFilter } from '../../event/index.js';
-import type { Turns } from '../ports.js';
+import type { TimeSlices } from '../ports.js';
 import type { IndexTree } from './index-tree.js';
 import { type KeyRange, keyAfter, textOf } from './keys.js';
 import type { KeyCursor, Posting, Span } from './posting.js';
@@ -10,7 +10,7 @@ export interface WindowQuery {
   readonly backwards: boolean;
   /** Postings whose events are all at or before this counter are skipped. */
   readonly afterCounter: number;
-  readonly turns: Turns;
+  readonly turns: TimeSlices;
 }
 
 export interface WindowLimits {

@@ -2,7 +2,7 @@ import { firstWhere, LIMITS, logIndex } from '../../base/index.js';
 import { SCHEDULE_FLAG, type ScheduleKey, scheduledIn, schedulePartsIn } from '../../event/index.js';
 import { decodeScheduleUpdate } from '../../machine/stream/index.js';
 import type { LogRecord } from '../../wire/index.js';
-import type { CommittedLog, Turns } from '../ports.js';
+import type { CommittedLog, TimeSlices } from '../ports.js';
 import { KEY_KINDS, keyAfter } from './keys.js';
 import type { KeyCursor, Span } from './posting.js';
 
@@ -60,7 +60,7 @@ export interface ScheduleQuery {
   readonly end: ScheduleKey;
   /** The number of index keys to examine, at least 2. */
   readonly limit: number;
-  readonly turns: Turns;
+  readonly turns: TimeSlices;
 }
 
 export interface SchedulePage {

@@ -1,7 +1,7 @@
 import { firstWhere, LIMITS, type LogIndex, logIndex, present } from '../../base/index.js';
 import { type Event, type NamespaceFilter, readBatch } from '../../event/index.js';
 import { type LogRecord, namespacesIn } from '../../wire/index.js';
-import { type LogMatches, type Turns, UNDIVIDED } from '../ports.js';
+import { type LogMatches, type TimeSlices, UNSLICED } from '../ports.js';
 import { BackwardScan } from './backward-scan.js';
 import type { EventIndex } from './event-index.js';
 import { ForwardScan } from './forward-scan.js';
@@ -16,7 +16,7 @@ export interface SearchOptions {
   readonly afterCounter?: number;
   /** The caller expects to stop after about this many events. */
   readonly limit?: number;
-  readonly turns?: Turns;
+  readonly turns?: TimeSlices;
 }
 
 /** These records must be read from the log. */
@@ -56,7 +56,7 @@ export class Search {
   private isFollowing = false;
 
   constructor(index: EventIndex, namespaces: NamespaceFilter, options: SearchOptions = {}) {
-    const { backwards = false, afterCounter = 0, limit = FIRST_POSTINGS, turns = UNDIVIDED } = options;
+    const { backwards = false, afterCounter = 0, limit = FIRST_POSTINGS, turns = UNSLICED } = options;
     this.index = index;
     this.query = { namespaces, ranges: keyRangesOf(namespaces), backwards, afterCounter, turns };
     this.logScan = backwards ? new BackwardScan(index.log) : new ForwardScan(index.log);

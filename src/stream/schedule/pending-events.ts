@@ -10,8 +10,8 @@ import {
   schedulePage,
 } from '../event-index/index.js';
 import type { EventLookup, LastBatch } from '../event-lookup.js';
-import type { Turns } from '../ports.js';
-import { firstOf, notOvertaken, type StreamGroup } from '../stream-group.js';
+import type { TimeSlices } from '../ports.js';
+import { firstOf, retryIfOvertaken, type StreamGroup } from '../stream-group.js';
 
 export interface ScheduleSource {
   readonly group: StreamGroup;
@@ -43,9 +43,9 @@ export class PendingEvents {
   private readonly nextCounter: number;
   private readonly first: ScheduleKey;
   private readonly source: ScheduleSource;
-  private readonly turns: Turns;
+  private readonly turns: TimeSlices;
 
-  constructor(source: ScheduleSource, turns: Turns) {
+  constructor(source: ScheduleSource, turns: TimeSlices) {
     const { appliedIndex, nextCounter, schedule } = source.group.state.machine;
     this.through = appliedIndex;
     this.nextCounter = nextCounter;
@@ -99,7 +99,7 @@ export class PendingEvents {
   ): Promise<Event | undefined> {
     const { source, turns } = this;
     if (turns.isDue) await turns.next();
-    const event = await notOvertaken(source.group, () => source.events.get(counter(key[1]), turns, last));
+    const event = await retryIfOvertaken(source.group, () => source.events.get(counter(key[1]), turns, last));
     if (event === undefined || namespaces?.matches(event.namespace) === false) return undefined;
     // A view of the data would retain the event's whole record.
     return { ...event, data: Buffer.from(event.data) };
@@ -136,6 +136,6 @@ export class PendingEvents {
         (each) => each >= firstCounter && each < this.nextCounter,
       );
     };
-    return await notOvertaken(group, async () => (await index.query(this.through, run)) ?? (await run()));
+    return await retryIfOvertaken(group, async () => (await index.query(this.through, run)) ?? (await run()));
   }
 }

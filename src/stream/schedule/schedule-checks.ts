@@ -31,7 +31,7 @@ export async function requireScheduling(
 }
 
 /** Returns an error if the batch has an event that would expire before it is due. */
-export function refusalByAge(options: StreamOptions, { body, count }: PackedBody): FlotillaError | undefined {
+export function maxAgeRejection(options: StreamOptions, { body, count }: PackedBody): FlotillaError | undefined {
   const { group, clock, initialSettings } = options;
   const { maxAgeMs = 0 } = group.state.machine.settings ?? initialSettings ?? {};
   if (maxAgeMs <= 0) return undefined;

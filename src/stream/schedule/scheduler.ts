@@ -13,7 +13,7 @@ import {
 } from '../../machine/stream/index.js';
 import { type Deadline, Semaphore } from '../../raft-group/index.js';
 import { type PackedBody, packBody } from '../../wire/index.js';
-import type { Turns } from '../ports.js';
+import type { TimeSlices } from '../ports.js';
 import type { StreamOptions } from '../stream-group.js';
 import { dueCopy } from './due-copies.js';
 import { PendingEvents, type PendingPage, type PendingSelection, type ScheduleSource } from './pending-events.js';
@@ -66,7 +66,7 @@ export class Scheduler {
     this.deadline.cancel();
   }
 
-  list(selection: PendingSelection, turns: Turns): Promise<PendingPage> {
+  list(selection: PendingSelection, turns: TimeSlices): Promise<PendingPage> {
     return new PendingEvents(this.source, turns).read(selection);
   }
 
@@ -114,7 +114,7 @@ export class Scheduler {
   private get nextDueMs(): number {
     const { group } = this.options;
     const { schedule } = group.state.machine;
-    return schedule !== undefined && group.leadsWithCertainty ? schedule.next[0] : NEVER_MS;
+    return schedule !== undefined && group.isEstablishedLeader ? schedule.next[0] : NEVER_MS;
   }
 
   /** A time that event timestamps and a majority's clocks have both reached, so one fast clock releases nothing. */

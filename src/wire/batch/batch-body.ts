@@ -267,7 +267,7 @@ export function namespacesIn(body: Uint8Array, limit: number = LIMITS.eventsPerB
 }
 
 /** Whether any event of a checked body has an empty namespace. Only the first columns are read. */
-export function isNameless(body: Uint8Array): boolean {
+export function hasEmptyNamespace(body: Uint8Array): boolean {
   const cursor = cursorAtNamespaces(body);
   for (let left = cursor.array('namespaces', LIMITS.eventsPerBatch); left > 0; left--)
     if (cursor.skipText('namespaces') === 0) return true;
@@ -283,7 +283,7 @@ function cursorAtNamespaces(body: Uint8Array): BodyCursor {
 }
 
 /** The number of strings to read between yields. */
-const TEXTS_AT_ONCE = 256;
+const TEXTS_PER_YIELD = 256;
 
 function* readTexts(cursor: BodyCursor, count: number, what: string): Work<TextColumn> {
   const length = cursor.array(what, count);
@@ -291,7 +291,7 @@ function* readTexts(cursor: BodyCursor, count: number, what: string): Work<TextC
   const distinct: string[] = [];
   while (distinct.length < length) {
     distinct.push(cursor.text(what));
-    if (distinct.length % TEXTS_AT_ONCE === 0) yield;
+    if (distinct.length % TEXTS_PER_YIELD === 0) yield;
   }
   if (length > 1) return { distinct, index: readIndex(cursor, count, length, what) };
   if (!cursor.skipNil()) throw malformed(`${what} has one distinct text and an index`);
@@ -370,7 +370,7 @@ function* readMetadata(cursor: BodyCursor, count: number): Work<NonNullable<Colu
     const pairs = cursor.skipNil() ? undefined : readPairs(cursor, events.at(-1));
     events.push(pairs);
     texts += 1 + (pairs?.length ?? 0);
-    if (texts < TEXTS_AT_ONCE) continue;
+    if (texts < TEXTS_PER_YIELD) continue;
     texts = 0;
     yield;
   }

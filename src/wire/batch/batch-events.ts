@@ -26,15 +26,15 @@ export function* openingStoredBatch(batch: StoredBatch): Work<BodyReader> {
   try {
     reader = yield* openingBody(batch.body);
   } catch (error) {
-    throw damaged(batch, messageOf(error), error);
+    throw corruptionError(batch, messageOf(error), error);
   }
   if (reader.count !== count)
-    throw damaged(batch, `its header specifies ${count} events, but its body has ${reader.count}`);
-  if (timestampMs > LATEST_TIMESTAMP_MS) throw damaged(batch, `its time is ${timestampMs}`);
+    throw corruptionError(batch, `its header specifies ${count} events, but its body has ${reader.count}`);
+  if (timestampMs > LATEST_TIMESTAMP_MS) throw corruptionError(batch, `its time is ${timestampMs}`);
   return reader;
 }
 
-function damaged({ header }: StoredBatch, why: string, cause?: unknown): FlotillaError {
+function corruptionError({ header }: StoredBatch, why: string, cause?: unknown): FlotillaError {
   return new FlotillaError('DATA_LOSS', `the batch at counter ${header.baseCounter} is corrupt: ${why}`, { cause });
 }
 
@@ -52,9 +52,9 @@ export function selectEvents(
 }
 
 /** The number of namespaces to match between yields. The worst case takes a few milliseconds. */
-const NAMES_AT_ONCE = 16;
+const NAMES_PER_YIELD = 16;
 /** The number of events to test between yields. */
-const EVENTS_AT_ONCE = 64;
+const EVENTS_PER_YIELD = 64;
 
 /**
  * Like {@link selectEvents}, but yields periodically, because every event may have a different long namespace. Pass
@@ -76,7 +76,7 @@ export function* selectingEvents(
   const wanted: boolean[] = [];
   for (const name of reader.namespaces) {
     wanted.push(namespaces.matches(name));
-    if (wanted.length % NAMES_AT_ONCE === 0) yield;
+    if (wanted.length % NAMES_PER_YIELD === 0) yield;
   }
   if (!wanted.includes(true)) return 'none';
   if (condition === undefined && first === 0 && end === count && !wanted.includes(false)) return 'all';
@@ -86,7 +86,7 @@ export function* selectingEvents(
     if (condition === undefined) positions.push(position);
     else {
       if (yield* condition(eventIn(batch, reader, position))) positions.push(position);
-      if (position % EVENTS_AT_ONCE === 0) yield;
+      if (position % EVENTS_PER_YIELD === 0) yield;
     }
   }
   if (positions.length === count) return 'all';

@@ -124,7 +124,7 @@ export class GatheredEvents {
     const body = openBody(bytes.subarray(bodyAt));
     const known = stamps.every(({ timestampMs }) => timestampMs <= LATEST_TIMESTAMP_MS);
     if (!known || end !== count || body.count !== count || count > LIMITS.eventsPerBatch)
-      throw damaged('its sections are inconsistent');
+      throw corruptionError('its sections are inconsistent');
     return new GatheredEvents(bytes, view, count, stamps, body);
   }
 
@@ -180,13 +180,13 @@ function stampsOf(events: readonly Event[]): Stamp[] {
 
 function wholeAt(source: Uint8Array, offset: number): Uint8Array {
   const left = source.byteLength - offset;
-  if (left < HEADER_BYTES) throw damaged('it ends in the header');
+  if (left < HEADER_BYTES) throw corruptionError('it ends in the header');
   const view = new DataView(source.buffer, source.byteOffset + offset, left);
   const columns = view.getUint32(4, true) * COUNTER_BYTES + view.getUint32(16, true) * STAMP_BYTES;
   const length = HEADER_BYTES + columns + view.getUint32(20, true);
-  if (length > left) throw damaged(`it ends after ${left} of ${length} bytes`);
+  if (length > left) throw corruptionError(`it ends after ${left} of ${length} bytes`);
   const bytes = source.subarray(offset, offset + length);
-  if (view.getUint32(CHECKSUM_OFFSET, true) !== checksumOf(bytes)) throw damaged('checksum mismatch');
+  if (view.getUint32(CHECKSUM_OFFSET, true) !== checksumOf(bytes)) throw corruptionError('checksum mismatch');
   return bytes;
 }
 
@@ -194,6 +194,6 @@ function checksumOf(bytes: Uint8Array): number {
   return crc32(bytes.subarray(CHECKSUM_OFFSET + 4), crc32(bytes.subarray(0, CHECKSUM_OFFSET)));
 }
 
-function damaged(why: string): FlotillaError {
+function corruptionError(why: string): FlotillaError {
   return new FlotillaError('DATA_LOSS', `packed events are corrupt: ${why}`);
 }

@@ -211,10 +211,10 @@ export function checkPackedBody(packed: PackedBody, limits: EventLimits): void {
 }
 
 /** The number of strings or events to check between yields. */
-const CHECKS_AT_ONCE = 256;
+const CHECKS_PER_YIELD = 256;
 
 function endsStep(at: number): boolean {
-  return at % CHECKS_AT_ONCE === CHECKS_AT_ONCE - 1;
+  return at % CHECKS_PER_YIELD === CHECKS_PER_YIELD - 1;
 }
 
 /** Like {@link checkPackedBody}, but yields periodically. */

@@ -14,7 +14,7 @@ import {
 } from '../../base/index.js';
 import { readBatch, type StoredBatch, savedBytesIn } from '../../event/index.js';
 import { type RecordKind, recordKindOf, traitsOf, VERSION_4, VERSION_5 } from '../../machine/index.js';
-import type { Configuration, EntryInfo, ReplicaSeat } from '../../raft/index.js';
+import type { Configuration, EntryInfo, ReplicaInstance } from '../../raft/index.js';
 
 /**
  * A log record is one Raft entry with a header, in the same format on disk and on the network.
@@ -76,13 +76,13 @@ export interface LogTail {
 }
 
 /** Identifies a record and, through the chained checksum, all records before it. */
-export type LogPlace = Pick<LogTail, 'index' | 'term' | 'checksum'>;
+export type LogPosition = Pick<LogTail, 'index' | 'term' | 'checksum'>;
 
-export function placeOf({ index, term: ofRecord, checksum }: LogPlace): LogPlace {
+export function logPositionOf({ index, term: ofRecord, checksum }: LogPosition): LogPosition {
   return { index, term: ofRecord, checksum };
 }
 
-export function isSamePlace(one: LogPlace, other: LogPlace | undefined): boolean {
+export function isSamePosition(one: LogPosition, other: LogPosition | undefined): boolean {
   return one.index === other?.index && one.term === other.term && one.checksum === other.checksum;
 }
 
@@ -151,9 +151,9 @@ export function openRecord(bytes: Uint8Array): LogRecord {
   const actual = checksumOf(bytes);
   if (checksum !== actual) throw damaged(`checksum ${actual} instead of ${checksum}`);
   const format = view.getUint8(0);
-  if (format !== RECORD_FORMAT) throw newer(`format ${format}`);
+  if (format !== RECORD_FORMAT) throw newerVersionError(`format ${format}`);
   const kind = recordKindOf(view.getUint8(1));
-  if (kind === undefined) throw newer(`kind ${view.getUint8(1)}`);
+  if (kind === undefined) throw newerVersionError(`kind ${view.getUint8(1)}`);
   if (view.getUint32(4, true) !== bytes.byteLength - RECORD_HEADER_BYTES) throw damaged('its length is wrong');
   return {
     kind,
@@ -188,7 +188,7 @@ export function withOwnMemory(records: readonly LogRecord[]): readonly LogRecord
 /** Records that fill this fraction of one buffer are not copied. That is typical of large ones, cached together. */
 const TIGHT_SHARE = 7 / 8;
 
-function newer(what: string): FlotillaError {
+function newerVersionError(what: string): FlotillaError {
   return new FlotillaError(
     'UPGRADE_NEEDED',
     `a log record of ${what} was written by a newer version of Flotilla; upgrade this node`,
@@ -243,7 +243,7 @@ export function partsOf(record: LogRecord): StoredBatch[] {
 
 /** The content of a configuration record: the voters and learners, and the identity of each. */
 export interface Membership extends Configuration {
-  readonly members: readonly ReplicaSeat[];
+  readonly members: readonly ReplicaInstance[];
 }
 
 /** A membership and the index of the record that set it, or 0 for the Raft group's initial one. */

@@ -1,7 +1,7 @@
 import type { Work } from '../../base/index.js';
 
 /** The number of characters to compare between yields. */
-const STEPS_AT_ONCE = 64 * 1024;
+const STEPS_PER_YIELD = 64 * 1024;
 
 /**
  * Matches a text against a SQL LIKE pattern: `%` matches any sequence, `_` matches one character, and a backslash
@@ -14,7 +14,7 @@ export function* matchesLike(text: string, pattern: readonly LikeToken[]): Work<
   let percent = -1;
   let retry = 0;
   for (let steps = 1; at < text.length; steps++) {
-    if (steps % STEPS_AT_ONCE === 0) yield;
+    if (steps % STEPS_PER_YIELD === 0) yield;
     const token = pattern[next];
     const length = (text.codePointAt(at) ?? 0) > 0xffff ? 2 : 1;
     if (token === 'any') {

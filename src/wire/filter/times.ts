@@ -25,6 +25,6 @@ function isPlausible(timeMs: number): boolean {
 }
 
 /** Throws INVALID_ARGUMENT if a field in Unix milliseconds holds a present-day time in seconds. */
-export function refuseSeconds(timeMs: number, field: string): void {
+export function rejectSeconds(timeMs: number, field: string): void {
   if (timeMs >= 1e9 && timeMs < 1e10) throw invalidArgument(`${field}: ${timeMs} ${timeProblem(timeMs)}`);
 }

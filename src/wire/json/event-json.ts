@@ -63,7 +63,7 @@ function contentToJson(event: NonDurableEvent): Omit<EventJson, 'id'> {
 function dataToJson(data: Uint8Array): { data?: string; dataBase64?: string } {
   if (data.byteLength === 0) return {};
   const bytes = Buffer.from(data.buffer, data.byteOffset, data.byteLength);
-  return isUtf8(bytes) && !swellsInJson(bytes)
+  return isUtf8(bytes) && !isShorterAsBase64(bytes)
     ? { data: bytes.toString('utf8') }
     : { dataBase64: bytes.toString('base64') };
 }
@@ -75,7 +75,7 @@ const BASE64_SAVES_BYTES = 64 * 1024;
  * Whether text has so many control characters, which take six bytes each in JSON, that Base64 is much shorter. Quotes
  * and backslashes, which are common in nested JSON, take only two and are not counted.
  */
-function swellsInJson(bytes: Uint8Array): boolean {
+function isShorterAsBase64(bytes: Uint8Array): boolean {
   const allowed = BASE64_SAVES_BYTES + bytes.length / 3;
   if (bytes.length * 5 <= allowed) return false;
   let controls = 0;

@@ -12,7 +12,7 @@ interface Container {
 /** Text that is nested more deeply is treated as invalid JSON. */
 const DEPTH_MAX = 1000;
 /** The number of characters to scan between yields. */
-const CHARACTERS_AT_ONCE = 64 * 1024;
+const CHARACTERS_PER_YIELD = 64 * 1024;
 
 const NUMBER = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
 const ESCAPE = /\\(?:["\\/bfnrt]|u[0-9a-fA-F]{4})/y;
@@ -30,7 +30,7 @@ export function* jsonScalarAt(text: string, path: readonly string[]): Work<strin
   let at = 0;
   let rested = 0;
   for (;;) {
-    if (at - rested > CHARACTERS_AT_ONCE) {
+    if (at - rested > CHARACTERS_PER_YIELD) {
       rested = at;
       yield;
     }

@@ -94,11 +94,11 @@ function addressed(message: Message, { replicas }: proto.DeliverRequest): Messag
 }
 
 /** The fields of a message type as they arrive, with plain numbers instead of branded ones. */
-type Arrived<Type extends Message['type'], Fields = Omit<Extract<Message, { type: Type }>, 'type'>> = {
+type WireFields<Type extends Message['type'], Fields = Omit<Extract<Message, { type: Type }>, 'type'>> = {
   [Field in keyof Fields]: Fields[Field] extends number ? number : Fields[Field];
 };
 
-function received<Type extends Message['type']>(type: Type, value: Arrived<Type>): Message {
+function received<Type extends Message['type']>(type: Type, value: WireFields<Type>): Message {
   return { type, ...value } as unknown as Message;
 }
 

@@ -7,7 +7,7 @@ export interface VersionRange {
 }
 
 /** The cluster versions that this build supports. */
-export const SPOKEN_VERSIONS: VersionRange = { lowest: 1, highest: VERSION_5 };
+export const SUPPORTED_VERSIONS: VersionRange = { lowest: 1, highest: VERSION_5 };
 
 /** Formats a range for the handshake, such as `1` or `1-2`. */
 export function formatVersions({ lowest, highest }: VersionRange): string {

@@ -41,7 +41,7 @@ const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const decodeUtf8 = (bytes: Uint8Array): string => strictUtf8.decode(bytes);
 
 /** A generated message type. */
-interface Decodes<T> {
+interface Decodable<T> {
   decode(input: BinaryReader): T;
 }
 
@@ -50,16 +50,16 @@ interface Decodes<T> {
  * bytes throw INVALID_ARGUMENT instead of being replaced, rounded or ignored. A node runs `scanMessage` on incoming
  * messages first.
  */
-export function decodeMessage<T>(type: Decodes<T>, bytes: Uint8Array): T {
+export function decodeMessage<T>(type: Decodable<T>, bytes: Uint8Array): T {
   return decode(type, new BinaryReader(bytes, decodeUtf8));
 }
 
 /** Decodes a message that passed `scanMessage`. Values above 2^53 - 1 mean unlimited and are clamped. */
-export function decodeScanned<T>(type: Decodes<T>, bytes: Uint8Array): T {
+export function decodeScanned<T>(type: Decodable<T>, bytes: Uint8Array): T {
   return decode(type, new SaturatingReader(bytes, decodeUtf8));
 }
 
-function decode<T>(type: Decodes<T>, reader: BinaryReader): T {
+function decode<T>(type: Decodable<T>, reader: BinaryReader): T {
   let message: T;
   try {
     message = type.decode(reader);

@@ -9,7 +9,7 @@ import { multiplexHandlers } from '../../../src/grpc/multiplex/multiplex-session
 import { proto } from '../../../src/wire/index.js';
 import { startFixture } from '../../rpc/rpc-fixture.js';
 import { clientOf, cluster, code, only } from '../../support/fakes/fake-cluster.js';
-import { held, untilReleased } from '../../support/held.js';
+import { openResources, untilReleased } from '../../support/open-resources.js';
 import { until } from '../../support/until.js';
 
 const EVENT = { namespace: '/a' };
@@ -47,7 +47,7 @@ test('batches that lose their shared connection are appended once', async (conte
 
 test('closing a client cancels only its own calls, and closing the last one releases the connections', async () => {
   const { nodes } = await cluster(1);
-  const before = held();
+  const before = openResources();
   const root = clientOf(nodes);
   const other = root.forStream('other');
   const [rootTail, otherTail] = [root.tail(), other.tail()];

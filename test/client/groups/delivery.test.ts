@@ -5,7 +5,7 @@ import { actorId, counter } from '../../../src/base/index.js';
 import { Delivery as DeliveryOf } from '../../../src/client/groups/delivery.js';
 import type { CallOptions, Delivery } from '../../../src/client/index.js';
 import { plainEvent } from '../../../src/client/read/event.js';
-import { AS_IT_IS } from '../../../src/client/typed/event-form.js';
+import { UNTYPED_FORM } from '../../../src/client/typed/event-form.js';
 
 /** Creates a delivery whose leader never responds. */
 function delivered(sent: string[]): Delivery {
@@ -23,7 +23,7 @@ function delivered(sent: string[]): Delivery {
   const id = { counter: counter(1), actor: actorId(1) };
   const none = { parentId: undefined, type: undefined, contentType: undefined, metadata: undefined };
   const event = plainEvent({ id, namespace: '/a', timestampMs: 0, data: new Uint8Array(0), ...none });
-  return new DeliveryOf(answers, { id: 1, attempt: 1, event }, AS_IT_IS);
+  return new DeliveryOf(answers, { id: 1, attempt: 1, event }, UNTYPED_FORM);
 }
 
 const ANSWERS: Readonly<Record<string, (delivery: Delivery, options: CallOptions) => Promise<unknown>>> = {

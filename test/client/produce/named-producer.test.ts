@@ -13,7 +13,7 @@ import { failureToProto, type proto } from '../../../src/wire/index.js';
 import { startFixture } from '../../rpc/rpc-fixture.js';
 
 const INCARNATION = '7'.repeat(32);
-const HOLDS_BACK: ReadonlySet<string> = new Set(['OUTCOME_UNKNOWN', 'NO_LEADER', 'TOO_MANY_REQUESTS']);
+const RETRYABLE_CODES: ReadonlySet<string> = new Set(['OUTCOME_UNKNOWN', 'NO_LEADER', 'TOO_MANY_REQUESTS']);
 
 interface Fixture {
   readonly client: FlotillaClient;
@@ -48,7 +48,7 @@ async function startProducer(context: TestContext, timeoutMs = 2000): Promise<Fi
     let refusal: proto.ProduceResponse['outcome'];
     await stream.receive(async (request) => {
       const outcome = refusal ?? (await answer(request));
-      if (outcome?.$case === 'failure' && HOLDS_BACK.has(outcome.value.code))
+      if (outcome?.$case === 'failure' && RETRYABLE_CODES.has(outcome.value.code))
         refusal = { $case: 'failure', value: { ...outcome.value, code: 'NOT_LEADER' } };
       await stream.send({ requestId: request.requestId, outcome });
     });

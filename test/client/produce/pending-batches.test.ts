@@ -4,7 +4,7 @@ import { FlotillaError, LIMITS } from '../../../src/base/index.js';
 import { PendingCall } from '../../../src/client/produce/batch.js';
 import { PendingBatches } from '../../../src/client/produce/pending-batches.js';
 
-const ANSWER_MS = 100;
+const RESPONSE_MS = 100;
 
 function pendingWith(deadlineMs: number): { pending: PendingBatches; call: PendingCall } {
   const pending = new PendingBatches({ callsPerBatch: 10, onEmpty: () => undefined });
@@ -14,8 +14,8 @@ function pendingWith(deadlineMs: number): { pending: PendingBatches; call: Pendi
 }
 
 /** Sends the next batch and simulates a definite rejection. Returns false if no batch could be sent. */
-function refuse(pending: PendingBatches, nowMs: number): boolean {
-  const batch = pending.sendNext(nowMs, ANSWER_MS);
+function sendAndReject(pending: PendingBatches, nowMs: number): boolean {
+  const batch = pending.sendNext(nowMs, RESPONSE_MS);
   if (batch === undefined) return false;
   pending.answered(batch.requestId);
   return true;
@@ -23,9 +23,9 @@ function refuse(pending: PendingBatches, nowMs: number): boolean {
 
 test('a rejected batch is retried only while there is enough time for a response', () => {
   const { pending, call } = pendingWith(1000);
-  assert.ok(refuse(pending, 0));
-  assert.ok(refuse(pending, 899));
-  assert.equal(refuse(pending, 900), false, 'the last attempt would have an unknown outcome');
+  assert.ok(sendAndReject(pending, 0));
+  assert.ok(sendAndReject(pending, 899));
+  assert.equal(sendAndReject(pending, 900), false, 'the last attempt would have an unknown outcome');
   const outcomes: (boolean | undefined)[] = [];
   call.promise.catch(() => undefined);
   pending.expire(1000, (batch) => {
@@ -37,21 +37,21 @@ test('a rejected batch is retried only while there is enough time for a response
 
 test('a first attempt, or a retry after an unknown outcome, may be sent close to the deadline', () => {
   const { pending } = pendingWith(1000);
-  const first = pending.sendNext(950, ANSWER_MS);
+  const first = pending.sendNext(950, RESPONSE_MS);
   assert.ok(first !== undefined);
   pending.answered(first.requestId);
   first.maybeProposed = true;
-  assert.ok(pending.sendNext(990, ANSWER_MS) !== undefined);
+  assert.ok(pending.sendNext(990, RESPONSE_MS) !== undefined);
 });
 
 test('a batch whose calls have all expired does not block later batches', () => {
   const { pending, call } = pendingWith(1000);
-  assert.ok(refuse(pending, 0));
+  assert.ok(sendAndReject(pending, 0));
   call.promise.catch(() => undefined);
   pending.expire(1000, () => new FlotillaError('NO_LEADER', 'expired'));
   const later = new PendingCall([{ namespace: '/a', data: Buffer.from('2') }], 10, 2000);
   pending.add(later);
-  assert.deepEqual(pending.sendNext(1001, ANSWER_MS)?.waitingCalls, [later]);
+  assert.deepEqual(pending.sendNext(1001, RESPONSE_MS)?.waitingCalls, [later]);
 });
 
 test('rejects calls above the hard limit with TOO_MANY_REQUESTS until others complete', () => {

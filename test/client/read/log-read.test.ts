@@ -9,13 +9,13 @@ import { StreamLog } from '../../offline/backup-fixture.js';
 
 type Sink = ServerStream<proto.ReadLogResponse>;
 /** A faulty handler that replaces the normal response to one call. */
-type Mischief = (request: proto.ReadLogRequest, sink: Sink) => Promise<void>;
+type FaultyHandler = (request: proto.ReadLogRequest, sink: Sink) => Promise<void>;
 
 /** Starts a node that serves `log`, optionally with injected faults. Returns its address and the requests received. */
 async function nodeWith(
   t: TestContext,
   log: StreamLog,
-  options: { mischief?: Mischief[]; through?: number } = {},
+  options: { mischief?: FaultyHandler[]; through?: number } = {},
 ): Promise<{ address: string; requests: proto.ReadLogRequest[] }> {
   const { mischief = [], through = log.records.length } = options;
   const requests: proto.ReadLogRequest[] = [];
@@ -56,7 +56,7 @@ async function sendStart(
 }
 
 /** Returns a handler that sends the start message and these records, then ends the call early. */
-function sends(log: StreamLog, records: readonly Uint8Array[], after: 'ended' | 'lost' = 'ended'): Mischief {
+function sends(log: StreamLog, records: readonly Uint8Array[], after: 'ended' | 'lost' = 'ended'): FaultyHandler {
   return async (request, sink) => {
     await sendStart(log, request, sink);
     await sink.send({ content: { $case: 'records', value: { records: [...records] } } });
@@ -64,7 +64,7 @@ function sends(log: StreamLog, records: readonly Uint8Array[], after: 'ended' | 
   };
 }
 
-async function copied(
+async function readAllParts(
   t: TestContext,
   hosts: string[],
   options: Parameters<FlotillaClient['readLog']>[0] = {},
@@ -89,7 +89,7 @@ function filledLog(): StreamLog {
 test('readLog yields a start with the reassembled checkpoint, then the records', async (t) => {
   const log = filledLog();
   const { address } = await nodeWith(t, log);
-  const [first, ...rest] = await copied(t, [address]);
+  const [first, ...rest] = await readAllParts(t, [address]);
   assert.ok(first?.kind === 'start');
   assert.deepEqual(first.start.checkpoint, encodeCheckpoint(log.checkpoint));
   assert.deepEqual([first.start.throughIndex, first.start.confirmed], [9, true]);
@@ -99,7 +99,9 @@ test('readLog yields a start with the reassembled checkpoint, then the records',
 test('readLog yields only a start if there are no new records', async (t) => {
   const log = filledLog();
   const { address } = await nodeWith(t, log);
-  const parts = await copied(t, [address], { after: { tail: log.tail, incarnation: log.checkpoint.incarnation } });
+  const parts = await readAllParts(t, [address], {
+    after: { tail: log.tail, incarnation: log.checkpoint.incarnation },
+  });
   assert.deepEqual(
     parts.map(({ kind }) => kind),
     ['start'],
@@ -122,7 +124,7 @@ test('readLog resumes from its last position after any fault', async (t) => {
       sends(log, bytes.slice(2, 4)),
     ],
   });
-  assert.deepEqual(indexesOf(await copied(t, [address], {}, 20_000)), [1, 2, 3, 4, 5, 6, 7, 8, 9]);
+  assert.deepEqual(indexesOf(await readAllParts(t, [address], {}, 20_000)), [1, 2, 3, 4, 5, 6, 7, 8, 9]);
   assert.deepEqual(
     requests.map(({ after, incarnation }) => [after?.index ?? 0, incarnation !== '']),
     [
@@ -148,19 +150,19 @@ test('readLog skips a lagging node', async (t) => {
     ],
   });
   const behind = await nodeWith(t, log, { through: 5 });
-  const parts = await copied(t, [lost.address, behind.address], {}, 20_000);
+  const parts = await readAllParts(t, [lost.address, behind.address], {}, 20_000);
   assert.deepEqual(indexesOf(parts), [1, 2, 3, 4, 5, 6, 7, 8, 9]);
   assert.ok(behind.requests.length > 0, 'the lagging node was tried');
 });
 
 test('readLog does not retry permanent errors, and rejects an oversized checkpoint', async (t) => {
   const log = filledLog();
-  const refuse = (code: 'POSITION_MISMATCH' | 'POSITION_REMOVED' | 'NOT_FOUND'): Mischief => {
+  const refuse = (code: 'POSITION_MISMATCH' | 'POSITION_REMOVED' | 'NOT_FOUND'): FaultyHandler => {
     return async () => await Promise.reject(new FlotillaError(code, 'no'));
   };
   for (const code of ['POSITION_MISMATCH', 'POSITION_REMOVED', 'NOT_FOUND'] as const) {
     const { address, requests } = await nodeWith(t, log, { mischief: [refuse(code)] });
-    await assert.rejects(copied(t, [address]), { code });
+    await assert.rejects(readAllParts(t, [address]), { code });
     assert.equal(requests.length, 1);
   }
   const started = {
@@ -177,5 +179,5 @@ test('readLog does not retry permanent errors, and rejects an oversized checkpoi
       },
     ],
   });
-  await assert.rejects(copied(t, [greedy.address]), { code: 'MESSAGE_TOO_LARGE' });
+  await assert.rejects(readAllParts(t, [greedy.address]), { code: 'MESSAGE_TOO_LARGE' });
 });

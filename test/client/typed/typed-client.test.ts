@@ -6,7 +6,7 @@ import { defineEvents, type FlotillaError } from '../../../src/client/index.js';
 import { clientOf, cluster } from '../../support/fakes/fake-cluster.js';
 import { shop } from './shop.js';
 
-const refusal = (code: string, message: RegExp) => (error: FlotillaError) => {
+const rejection = (code: string, message: RegExp) => (error: FlotillaError) => {
   assert.equal(error.code, code);
   assert.match(error.message, message);
   return true;
@@ -55,8 +55,8 @@ test('does not append events that do not match a definition', async () => {
     [{ namespace: '/orders/7/paid', data: new Map() }, /^events\[0\]\.data: it can't be written as application\/json/],
   ];
   for (const [event, message] of cases)
-    await assert.rejects(typed.produce(event as never), refusal('INVALID_ARGUMENT', message));
-  await assert.rejects(typed.append({} as never), refusal('INVALID_ARGUMENT', /^events: /));
+    await assert.rejects(typed.produce(event as never), rejection('INVALID_ARGUMENT', message));
+  await assert.rejects(typed.append({} as never), rejection('INVALID_ARGUMENT', /^events: /));
   assert.equal(log.batches.length, 0);
 });
 
@@ -71,10 +71,10 @@ test('an event that does not match its definition fails the read, and the error 
   assert.deepEqual((await events.next()).value?.data, { by: 'card' });
   await assert.rejects(
     events.next(),
-    refusal('UNEXPECTED_EVENT', new RegExp(`^event ${receipt.lastId.slice(0, 19)}2.*by: `)),
+    rejection('UNEXPECTED_EVENT', new RegExp(`^event ${receipt.lastId.slice(0, 19)}2.*by: `)),
   );
   assert.deepEqual(await events.next(), { done: true, value: undefined });
-  await assert.rejects(client.typed(shop).get(receipt.lastId), refusal('UNEXPECTED_EVENT', /can't be read as/));
+  await assert.rejects(client.typed(shop).get(receipt.lastId), rejection('UNEXPECTED_EVENT', /can't be read as/));
 });
 
 test('rejects invalid or ambiguous event definitions', () => {
@@ -88,5 +88,5 @@ test('rejects invalid or ambiguous event definitions', () => {
     [{ '/a/*': any }, /fills a whole path component/],
   ];
   for (const [schemas, message] of cases)
-    assert.throws(() => defineEvents(schemas as never), refusal('INVALID_ARGUMENT', message));
+    assert.throws(() => defineEvents(schemas as never), rejection('INVALID_ARGUMENT', message));
 });

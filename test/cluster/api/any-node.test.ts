@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RpcClient } from '../../../src/rpc/index.js';
 import { packBody, proto } from '../../../src/wire/index.js';
-import { PlainMember } from '../../support/clients/plain-member.js';
+import { PlainConsumer } from '../../support/clients/plain-consumer.js';
 import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
 import { until } from '../../support/until.js';
@@ -81,7 +81,7 @@ test(
     const seen = new Map<string, number>();
     const receipts: proto.Receipt[] = [];
     const refusals: string[] = [];
-    const member = new PlainMember({
+    const member = new PlainConsumer({
       address: follower.address,
       group: 'billing',
       answer: ({ event }) => {
@@ -135,7 +135,7 @@ test(
     const settings = { ...NO_SETTINGS, order: proto.GroupOrder.NONE, ackTimeoutMs: 4000 };
     await groups.unary('createGroup', { stream: '', name: 'billing', settings, start: undefined });
     const holds = (node: ClusterNode) =>
-      new PlainMember({ address: node.address, group: 'billing', credit: 50, answer: () => undefined });
+      new PlainConsumer({ address: node.address, group: 'billing', credit: 50, answer: () => undefined });
 
     const leaving = holds(follower);
     const paused = holds(follower);
@@ -147,7 +147,7 @@ test(
     });
     follower.pause();
     const done = new Set<string>();
-    const working = new PlainMember({
+    const working = new PlainConsumer({
       address: other.address,
       group: 'billing',
       answer: ({ event }) => {
@@ -182,9 +182,9 @@ test(
     const settings = { ...NO_SETTINGS, order: proto.GroupOrder.NONE, ackTimeoutMs: 600_000 };
     await groups.unary('createGroup', { stream: '', name: 'billing', settings, start: undefined });
     const figures = async () => (await groups.unary('getGroup', { stream: '', name: 'billing' })).group;
-    const slow = new PlainMember({ address: follower.address, group: 'billing', credit: 1000, stopsReading: true });
+    const slow = new PlainConsumer({ address: follower.address, group: 'billing', credit: 1000, stopsReading: true });
     await until('the slow consumer has received an event', () => slow.received > 0);
-    const working = new PlainMember({ address: other.address, group: 'billing' });
+    const working = new PlainConsumer({ address: other.address, group: 'billing' });
     const held = await until('the other consumer has processed the rest', async () => {
       const { inFlight = 0, acknowledged = 0 } = (await figures()) ?? {};
       return inFlight + acknowledged === LARGE_EVENTS && acknowledged === working.received ? inFlight : undefined;

@@ -24,10 +24,10 @@ test(
     const callers = cluster.nodes.map((node) => new RawCaller(node));
     for (const caller of callers) context.after(() => caller.close());
     for (const request of badRequests()) {
-      await context.test(request.name, () => refuses(callers, request));
+      await context.test(request.name, () => assertRejected(callers, request));
     }
     await context.test('a bad batch on a produce stream fails without affecting the batches around it', () =>
-      batchesStandAlone(cluster),
+      assertBatchesFailIndependently(cluster),
     );
 
     const after = await cluster.equalDumps();
@@ -54,7 +54,7 @@ test(
   }),
 );
 
-async function refuses(callers: readonly RawCaller[], request: BadRequest): Promise<void> {
+async function assertRejected(callers: readonly RawCaller[], request: BadRequest): Promise<void> {
   const {
     method = 'EventService/Append',
     bytes,
@@ -67,16 +67,16 @@ async function refuses(callers: readonly RawCaller[], request: BadRequest): Prom
     assert.equal(outcome.status, status, outcome.message);
     assert.equal(outcome.code, code === '' ? undefined : code, outcome.message);
     assert.match(outcome.message, says);
-    assertTidy(outcome);
+    assertCleanMessage(outcome);
   }
 }
 
-function assertTidy({ message }: RawOutcome): void {
+function assertCleanMessage({ message }: RawOutcome): void {
   assert.doesNotMatch(message, /\n|\bat \w+.*\(|node:internal|\.js:\d/, 'no stack trace');
   assert.ok(message.length < 600, `${message.length} characters`);
 }
 
-async function batchesStandAlone(cluster: Cluster): Promise<void> {
+async function assertBatchesFailIndependently(cluster: Cluster): Promise<void> {
   const caller = new RawCaller(cluster.node(2));
   const request = (requestId: number, namespace: string, data: string): Uint8Array =>
     encode(proto.ProduceRequest, {

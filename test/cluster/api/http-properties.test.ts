@@ -3,17 +3,17 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Ajv2020, type ValidateFunction } from 'ajv/dist/2020.js';
 import { ERRORS, isErrorCode } from '../../../src/base/index.js';
-import { NOTHING, PROBLEM } from '../../../src/http/openapi/answer-schemas.js';
+import { NOTHING, PROBLEM } from '../../../src/http/openapi/response-schemas.js';
 import type { Schema } from '../../../src/http/openapi/schema.js';
 import type { Operation } from '../../../src/http/routes/route.js';
 import type { Problem } from '../../../src/http/server/problem.js';
-import { routesOfNobody } from '../../support/clients/http-operations.js';
+import { documentedRoutes } from '../../support/clients/http-operations.js';
 import { fc } from '../../support/fast-check.js';
 import { withReadyCluster } from '../../support/processes/cluster.js';
 import { scaled } from '../../support/scale.js';
 
 const REQUESTS = scaled(1200, 4000);
-const AT_ONCE = 8;
+const CONCURRENCY = 8;
 const SEED = 1;
 /** An SSE response never ends, so only its headers are checked. */
 const STREAM_TYPE = 'text/event-stream';
@@ -73,7 +73,7 @@ function allowed(schema: Schema, name: string): fc.Arbitrary<unknown> {
 }
 
 /** Generates mostly valid values, and occasionally arbitrary JSON. */
-const nearly = (schema: Schema, name: string): fc.Arbitrary<unknown> =>
+const mostlyValid = (schema: Schema, name: string): fc.Arbitrary<unknown> =>
   fc.oneof({ arbitrary: allowed(schema, name), weight: 12 }, fc.jsonValue({ maxDepth: 3 }));
 
 interface HttpRequest {
@@ -86,7 +86,9 @@ interface HttpRequest {
 
 function bodyOf(type: string, schema: Schema): fc.Arbitrary<string> {
   const lengths = type.endsWith('ndjson') ? { maxLength: 4 } : { minLength: 1, maxLength: 1 };
-  const whole = fc.array(nearly(schema, ''), lengths).map((all) => all.map((each) => JSON.stringify(each)).join('\n'));
+  const whole = fc
+    .array(mostlyValid(schema, ''), lengths)
+    .map((all) => all.map((each) => JSON.stringify(each)).join('\n'));
   return fc.oneof(
     { arbitrary: whole, weight: 15 },
     whole.map((text) => text.slice(0, text.length / 2)),
@@ -98,11 +100,15 @@ function bodyOf(type: string, schema: Schema): fc.Arbitrary<string> {
 const headerText = (value: unknown): string =>
   (typeof value === 'string' ? value : JSON.stringify(value)).replace(/[^ -~]/g, '?');
 
-function requestsOf({ method, path, operation }: ReturnType<typeof routesOfNobody>[number]): fc.Arbitrary<HttpRequest> {
+function requestsOf({
+  method,
+  path,
+  operation,
+}: ReturnType<typeof documentedRoutes>[number]): fc.Arbitrary<HttpRequest> {
   const { query = {}, headers = {}, body, otherAnswers = {} } = operation;
   const names = [...path.matchAll(/\{(\w+)\}/g)].map(([, name = '']) => name);
   const optional = (schemas: Readonly<Record<string, Schema>>): fc.Arbitrary<Partial<Record<string, unknown>>> =>
-    fc.record(Object.fromEntries(Object.entries(schemas).map(([name, each]) => [name, nearly(each, name)])), {
+    fc.record(Object.fromEntries(Object.entries(schemas).map(([name, each]) => [name, mostlyValid(each, name)])), {
       requiredKeys: [],
       noNullPrototype: true,
     });
@@ -159,7 +165,7 @@ function requireDocumented(schema: Schema, text: string): void {
 }
 
 /** Sends a request. Throws if the response does not match the document. */
-async function ask(
+async function sendAndValidate(
   address: string,
   { operation, method, path, headers, body }: HttpRequest,
 ): Promise<{ readonly status: number; readonly text: string }> {
@@ -189,7 +195,7 @@ async function ask(
 test(
   "every operation's successful response matches the OpenAPI document",
   withReadyCluster({ nodes: 1 }, async (cluster) => {
-    const routes = routesOfNobody();
+    const routes = documentedRoutes();
     const left = new Set(routes);
     const call = async (route: (typeof routes)[number], sent?: object): Promise<string> => {
       const path = route.path
@@ -199,7 +205,7 @@ test(
         .replace(/\{\w+\}/g, 'one');
       const body = route.operation.body && JSON.stringify(sent ?? {});
       const request = { ...route, path, body, headers: { 'content-type': 'application/json' } };
-      const { status, text } = await ask(`127.0.0.1:${cluster.node(1).port + 1000}`, request);
+      const { status, text } = await sendAndValidate(`127.0.0.1:${cluster.node(1).port + 1000}`, request);
       assert.ok(status < 300, `${route.method} ${path}: ${text}`);
       left.delete(route);
       return text;
@@ -235,19 +241,19 @@ test(
     await cluster
       .client()
       .append(Array.from({ length: 9 }, (_, at) => ({ namespace: `/a/${at}`, data: '{"total":1}' })));
-    const requests = fc.sample(fc.oneof(...routesOfNobody().map(requestsOf)), { numRuns: REQUESTS, seed: SEED });
+    const requests = fc.sample(fc.oneof(...documentedRoutes().map(requestsOf)), { numRuns: REQUESTS, seed: SEED });
     const statuses = new Map<number, number>();
     const next = requests.values();
     const inTurn = async (): Promise<void> => {
       for (const request of next) {
         const { operation: _, ...shown } = request;
-        const { status } = await ask(`127.0.0.1:${node.port + 1000}`, request).catch((cause: unknown) => {
+        const { status } = await sendAndValidate(`127.0.0.1:${node.port + 1000}`, request).catch((cause: unknown) => {
           throw new Error(`${JSON.stringify(shown).slice(0, 2000)}: ${String(cause)}`, { cause });
         });
         statuses.set(status, (statuses.get(status) ?? 0) + 1);
       }
     };
-    await Promise.all(Array.from({ length: AT_ONCE }, inTurn));
+    await Promise.all(Array.from({ length: CONCURRENCY }, inTurn));
     context.diagnostic(JSON.stringify(Object.fromEntries(statuses)));
     assert.ok((statuses.get(200) ?? 0) > REQUESTS / 10, 'enough requests succeed');
     assert.ok(node.running);

@@ -13,7 +13,7 @@ import { append, newEvent } from '../../support/processes/cluster-node.js';
 import { CommandProcess, ROOT } from '../../support/processes/command-process.js';
 import { channelWith } from '../../support/processes/secure-cluster.js';
 
-async function shakeHands(options: ConnectionOptions): Promise<void> {
+async function handshake(options: ConnectionOptions): Promise<void> {
   const socket = connect({ host: '127.0.0.1', ...options });
   await once(socket, 'secureConnect').finally(() => socket.destroy());
 }
@@ -28,11 +28,11 @@ test(
       for (const port of [node.port, node.port + 1000])
         for (const servername of [NODE_NAME, 'localhost']) {
           const to = { port, servername, ca };
-          await shakeHands({ ...to, minVersion: 'TLSv1.3' });
-          await shakeHands({ ...to, maxVersion: 'TLSv1.2' });
-          const old = shakeHands({ ...to, minVersion: 'TLSv1', maxVersion: 'TLSv1.1', ciphers: 'ALL@SECLEVEL=0' });
+          await handshake({ ...to, minVersion: 'TLSv1.3' });
+          await handshake({ ...to, maxVersion: 'TLSv1.2' });
+          const old = handshake({ ...to, minVersion: 'TLSv1', maxVersion: 'TLSv1.1', ciphers: 'ALL@SECLEVEL=0' });
           await assert.rejects(old, { code: 'ERR_SSL_TLSV1_ALERT_PROTOCOL_VERSION' });
-          const weak = shakeHands({ ...to, maxVersion: 'TLSv1.2', ciphers: 'ALL:!AESGCM:!CHACHA20' });
+          const weak = handshake({ ...to, maxVersion: 'TLSv1.2', ciphers: 'ALL:!AESGCM:!CHACHA20' });
           await assert.rejects(weak, { code: /ALERT_HANDSHAKE_FAILURE/ });
         }
     });

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { LOOPBACK_WEBHOOKS } from '../../../scripts/compat/node-surface.js';
 import type { FlotillaClient, FlotillaError } from '../../../src/client/index.js';
 import { FIRST_VERSION, VERSION_4 } from '../../../src/machine/index.js';
-import { SPOKEN_VERSIONS } from '../../../src/wire/index.js';
+import { SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
 import { RecordedProducers } from '../../support/clients/recorded-producers.js';
 import { withCluster } from '../../support/processes/cluster.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
@@ -137,7 +137,7 @@ for (const { release, version, callCount } of RELEASES)
         await restart(first, released);
         await restart(third, ROOT);
         await restart(first, ROOT);
-        await until('the new version is active', () => isActive(SPOKEN_VERSIONS.highest));
+        await until('the new version is active', () => isActive(SUPPORTED_VERSIONS.highest));
         await cluster.client().setStream(recursive);
         await progress();
       } finally {

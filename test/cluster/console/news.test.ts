@@ -8,14 +8,14 @@ import { FlotillaClient } from '../../../src/client/index.js';
 import { launchChromium } from '../../support/browser/chromium.js';
 import { MARKUP, Tab } from '../../support/browser/tab.js';
 import { CommandProcess } from '../../support/processes/command-process.js';
-import { freeNeighbours } from '../../support/processes/free-ports.js';
+import { freePortRange } from '../../support/processes/free-ports.js';
 import { until } from '../../support/until.js';
 
 const EXAMPLE = fileURLToPath(new URL('../../../cluster-examples/news', import.meta.url));
 
 test('the news example delivers articles by topic and returns comments as their children', async (context) => {
   const folder = mkdtempSync(join(tmpdir(), 'flotilla-news-'));
-  const flotilla = { hosts: [`127.0.0.1:${await freeNeighbours(3)}`], stream: 'news' };
+  const flotilla = { hosts: [`127.0.0.1:${await freePortRange(3)}`], stream: 'news' };
   const configs = ['publisher', 'reader'].flatMap((app) => {
     const config = JSON.parse(readFileSync(join(EXAMPLE, app, 'config.json'), 'utf8'));
     writeFileSync(join(folder, app), JSON.stringify({ ...config, port: 0, flotilla }));

@@ -19,19 +19,19 @@ async function fill(cluster: Cluster, count = EVENTS): Promise<void> {
   );
 }
 
-interface Members {
+interface Consumers {
   /** Rejects if a consumer fails. */
   readonly ended: Promise<unknown>;
   readonly stop: () => Promise<void>;
 }
 
 /** Starts `count` consumers, each with its own client. */
-function members(
+function startConsumers(
   cluster: Cluster,
   count: number,
   options: GroupOptions,
   handler: (delivery: Delivery, member: number) => unknown,
-): Members {
+): Consumers {
   const stopping = new AbortController();
   const running = Array.from({ length: count }, async (_, member) => {
     const client = cluster.client();
@@ -60,7 +60,7 @@ test(
     const done = new Map<string, number>();
     const last = new Map<string, number>();
     const at = new Set<number>();
-    const group = members(cluster, 4, { glob: '/orders/*' }, async ({ event, attempt }, member) => {
+    const group = startConsumers(cluster, 4, { glob: '/orders/*' }, async ({ event, attempt }, member) => {
       at.add(member);
       if (attempt === 1 && !done.has(event.id)) {
         assert.ok(event.counter > (last.get(event.namespace) ?? 0), `${event.id} was delivered out of order`);
@@ -90,7 +90,7 @@ test(
   withReadyCluster({}, async (cluster) => {
     await fill(cluster, 300);
     let failures = 0;
-    const group = members(cluster, 3, { glob: '/orders/*', backoffMs: 10 }, async (delivery) => {
+    const group = startConsumers(cluster, 3, { glob: '/orders/*', backoffMs: 10 }, async (delivery) => {
       if (Math.random() < 0.2) {
         failures++;
         throw new Error('not now');
@@ -118,7 +118,7 @@ test(
     const seen: string[] = [];
     const options = { glob: '/orders/*', order: 'all', backoffMs: 5, maxDeliveries: 3 } as const;
     await client.group('billing', options).create();
-    const group = members(cluster, 2, options, ({ event }) => {
+    const group = startConsumers(cluster, 2, options, ({ event }) => {
       seen.push(event.text());
       if (event.text() === '7') throw new Error('no such order');
     });

@@ -24,7 +24,7 @@ function indexesOf(cluster: Cluster, { actor }: ClusterNode): string[] {
 }
 
 /** Flips a bit in every byte after the header. */
-function damage(path: string): void {
+function corrupt(path: string): void {
   writeFileSync(
     path,
     readFileSync(path).map((byte, at) => (at < 512 ? byte : byte ^ 1)),
@@ -62,7 +62,7 @@ test(
     }
 
     await Promise.all(cluster.nodes.map((node) => node.kill('SIGKILL')));
-    for (const index of indexesOf(cluster, cluster.node(1))) damage(index);
+    for (const index of indexesOf(cluster, cluster.node(1))) corrupt(index);
     await cluster.start();
     await cluster.equalDumps();
     for (const node of cluster.nodes) assert.deepEqual(await tracedBy(node, order.id), expected);

@@ -105,7 +105,7 @@ test(
 );
 
 /** The ways in which the target fails the first request for an event. */
-const MISHAPS: readonly (number | ((response: ServerResponse) => void))[] = [
+const TARGET_FAILURES: readonly (number | ((response: ServerResponse) => void))[] = [
   500,
   () => undefined,
   (response) => response.socket?.write('HTTP/1.1 200 OK\r\nContent-'),
@@ -118,10 +118,10 @@ test(
   'a faulty target gets all events in order while leaders are killed, each acknowledged once',
   withReadyCluster({ args: ALLOWED }, async (cluster) => {
     const client = cluster.client();
-    const ids = await append(client, 2 * MISHAPS.length);
+    const ids = await append(client, 2 * TARGET_FAILURES.length);
     const seen = new Set<string>();
     const receiver = await Receiver.start(({ id }) =>
-      seen.has(id) ? 204 : (MISHAPS[seen.add(id).size % MISHAPS.length] ?? 0),
+      seen.has(id) ? 204 : (TARGET_FAILURES[seen.add(id).size % TARGET_FAILURES.length] ?? 0),
     );
     const webhook = client.webhook('shop');
     const { secret } = await webhook.create({ url: receiver.url, backoffMs: 5, timeoutMs: 1000, maxRedirects: 1 });

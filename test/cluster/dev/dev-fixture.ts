@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { killCommands } from '../../support/processes/command-process.js';
-import { freeNeighbours } from '../../support/processes/free-ports.js';
+import { freePortRange } from '../../support/processes/free-ports.js';
 import { until } from '../../support/until.js';
 
 export const READY = /The cluster is ready/;
@@ -22,7 +22,7 @@ export interface DevFixture {
 export async function devFixture(context: TestContext, nodes: number): Promise<DevFixture> {
   const folder = mkdtempSync(join(tmpdir(), 'flotilla-dev-'));
   const dataDir = join(folder, 'data');
-  const port = await freeNeighbours(nodes);
+  const port = await freePortRange(nodes);
   const nodePids = (): number[] =>
     readdirSync('/proc')
       .map(Number)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { present, type Random, seededRandom } from '../../../src/base/index.js';
-import { ConsistentReader, Newest } from '../../support/clients/consistent-reader.js';
+import { ConsistentReader, NewestAcknowledged } from '../../support/clients/consistent-reader.js';
 import { RecordedProducers } from '../../support/clients/recorded-producers.js';
 import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
@@ -20,7 +20,7 @@ test(
   'random network and process faults cause no lost writes or stale consistent reads, and the cluster recovers',
   withReadyCluster({ proxies: true }, async (cluster, context) => {
     context.diagnostic(`CHAOS_SEED=${SEED}`);
-    const newest = new Newest();
+    const newest = new NewestAcknowledged();
     const producers = [
       produceThrough(cluster, newest, { name: 'one', workers: 4 }),
       produceThrough(cluster, newest, { name: 'other', workers: 4 }),
@@ -38,7 +38,7 @@ test(
 
     for (const writing of producers) await writing.stop();
     const refusedReads = await Promise.all(readers.map((reader) => reader.stop()));
-    tell(context, faults, producers, readers, refusedReads);
+    report(context, faults, producers, readers, refusedReads);
     const dump = await cluster.equalDumps();
     for (const writing of producers) writing.verify(dump);
     for (const reader of readers) assert.deepEqual(reader.stale, []);
@@ -47,7 +47,7 @@ test(
 
 function produceThrough(
   cluster: Cluster,
-  newest: Newest,
+  newest: NewestAcknowledged,
   options: { readonly name: string; readonly workers: number },
 ): RecordedProducers {
   const client = cluster.client();
@@ -153,7 +153,7 @@ const FAULTS = {
 
 const FAULT_NAMES = Object.keys(FAULTS) as (keyof typeof FAULTS)[];
 
-function tell(
+function report(
   context: TestContext,
   { counts }: Faults,
   producers: readonly RecordedProducers[],

@@ -43,7 +43,7 @@ async function show(cluster: Cluster, node: ClusterNode): Promise<StreamInfo> {
 }
 
 /** Exceeds maxEvents and waits for the deletion, which proves that the leader has also evaluated the age limit. */
-async function letRetentionLook(cluster: Cluster, leader: ClusterNode): Promise<void> {
+async function triggerRetention(cluster: Cluster, leader: ClusterNode): Promise<void> {
   const set = await cluster.command(leader, ['stream', 'set', '--max-events', String(EVENTS + 5)]);
   assert.equal(set.code, 0, set.stderr);
   await append(cluster, leader, 10);
@@ -79,7 +79,7 @@ test(
       const transfer = await cluster.command(leader, ['cluster', 'transfer', '3']);
       assert.equal(transfer.code, 0, transfer.stderr);
     }
-    await letRetentionLook(cluster, wrong);
+    await triggerRetention(cluster, wrong);
     assert.equal(await cluster.leader(), wrong);
 
     for (const node of cluster.nodes) {
@@ -109,7 +109,7 @@ test(
     const node = cluster.node(1);
     shift(node, DAYS_30_MS);
     await cluster.start();
-    await letRetentionLook(cluster, node);
+    await triggerRetention(cluster, node);
     assert.equal((await show(cluster, node)).events, EVENTS + 5);
     await node.kill('SIGTERM');
     shift(node, 0);

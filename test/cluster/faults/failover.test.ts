@@ -62,7 +62,7 @@ test(
     for (const [position, id] of printed.entries()) assert.equal(byId.get(id), `line ${position}`, id);
     assert.deepEqual(printed, [...printed].sort(), 'the ids are in the order of the lines');
     assert.equal(dump.length, all, 'no line is duplicated');
-    assert.ok(await followsEveryNode(cluster, dump.length));
+    assert.ok(await readsSameFromEveryNode(cluster, dump.length));
   }),
 );
 
@@ -83,7 +83,7 @@ async function printsIds(command: CommandProcess, count: number): Promise<void> 
 }
 
 /** Asserts that the CLI reads `events` events from each node. Returns whether the outputs are identical. */
-async function followsEveryNode(cluster: Cluster, events: number): Promise<boolean> {
+async function readsSameFromEveryNode(cluster: Cluster, events: number): Promise<boolean> {
   const outputs = await Promise.all(cluster.nodes.map((node) => cluster.command(node, ['consume', '--json'])));
   for (const { code, stdout, stderr } of outputs) {
     assert.equal(code, 0, stderr);

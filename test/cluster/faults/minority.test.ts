@@ -39,7 +39,7 @@ describe('two of three nodes are killed', { concurrency: true }, () => {
             // The code must come from the node's trailers. A transport-level UNAVAILABLE would map to UNREACHABLE.
             assert.equal(outcome.code, 'NO_LEADER', outcome.message);
           }
-          await readsGoOn(cluster, alone, client);
+          await assertReadsContinue(cluster, alone, client);
           const removal = cluster.client({ hosts: alone.address, timeoutMs: 5000 }).removeMember(others[0]?.actor ?? 0);
           await assert.rejects(removal, { code: 'NO_LEADER' });
           const health = await alone.readiness();
@@ -90,7 +90,7 @@ async function write(client: EventClient, data: string): Promise<Write> {
   }
 }
 
-async function readsGoOn(cluster: Cluster, alone: ClusterNode, client: EventClient): Promise<void> {
+async function assertReadsContinue(cluster: Cluster, alone: ClusterNode, client: EventClient): Promise<void> {
   const before = Array.from({ length: 20 }, (_, event) => `b${event}`);
   const datas = (await readThrough(client)).map(({ data }) => data);
   assert.deepEqual(datas.slice(0, 20), before);

@@ -17,7 +17,7 @@ const WRITE_PERIOD_MS = 5;
 const WORKERS = 4;
 
 /** A node's role and term, as reported by that node during the partition. */
-interface Sighting {
+interface Observation {
   readonly atMs: number;
   readonly actor: number;
   readonly role: proto.NodeRole;
@@ -83,9 +83,9 @@ describe('a one-way partition of the leader causes exactly one leader change', (
     );
 });
 
-interface Story {
+interface PartitionHistory {
   /** The observations during the partition, in order. */
-  readonly sightings: readonly Sighting[];
+  readonly sightings: readonly Observation[];
   /** The leader and term after the partition has healed and the node has caught up. */
   readonly afterwards: { readonly leader: number; readonly term: number };
 }
@@ -96,7 +96,7 @@ async function writeThroughCut(
   context: TestContext,
   cut: ClusterNode,
   direction: 'cannot send' | 'cannot receive',
-): Promise<Story> {
+): Promise<PartitionHistory> {
   const client = cluster.client();
   let lastMs = performance.now();
   let longestMs = 0;
@@ -115,11 +115,11 @@ async function writeThroughCut(
   const cutMs = performance.now();
   if (direction === 'cannot send') cluster.network.silence(cut.actor);
   else cluster.network.deafen(cut.actor);
-  const sightings: Sighting[] = [];
+  const sightings: Observation[] = [];
   await until(
     'the partition has lasted long enough',
     async () => {
-      sightings.push(...(await look(cluster, cutMs)));
+      sightings.push(...(await observe(cluster, cutMs)));
       return performance.now() - cutMs >= CUT_MS;
     },
     { timeoutMs: CUT_MS + 60_000 },
@@ -151,7 +151,7 @@ async function writeThroughCut(
   return { sightings, afterwards };
 }
 
-async function look(cluster: Cluster, sinceMs: number): Promise<Sighting[]> {
+async function observe(cluster: Cluster, sinceMs: number): Promise<Observation[]> {
   const rows = await Promise.all(cluster.nodes.map((node) => node.status()));
   const atMs = Math.round(performance.now() - sinceMs);
   return rows.flatMap((row) =>

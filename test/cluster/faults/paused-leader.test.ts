@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { proto } from '../../../src/wire/index.js';
-import { ConsistentReader, Newest } from '../../support/clients/consistent-reader.js';
+import { ConsistentReader, NewestAcknowledged } from '../../support/clients/consistent-reader.js';
 import { RecordedProducers } from '../../support/clients/recorded-producers.js';
 import { withReadyCluster } from '../../support/processes/cluster.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
@@ -18,7 +18,7 @@ test(
   withReadyCluster({}, async (cluster, context) => {
     const paused = await cluster.leader();
     const others = cluster.nodes.filter((node) => node !== paused);
-    const newest = new Newest();
+    const newest = new NewestAcknowledged();
     // One writer per node. The writer on the paused node blocks while the others continue.
     const producers = cluster.nodes.map((node) => {
       const client = cluster.client({ hosts: [node.address], followLeader: false });

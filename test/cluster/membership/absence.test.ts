@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { proto } from '../../../src/wire/index.js';
+import { waitForBalancedReplicas } from '../../support/clients/balanced-replicas.js';
 import { RecordedProducers } from '../../support/clients/recorded-producers.js';
-import { hasItsShare } from '../../support/clients/stream-shares.js';
 import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
 import { type ClusterNode, readThrough } from '../../support/processes/cluster-node.js';
 import { until } from '../../support/until.js';
@@ -33,14 +33,14 @@ test(
     assert.equal(await isAway(), false);
     await gone.kill('SIGKILL');
     await until('the member is marked as away', isAway);
-    await hasItsShare(cluster, client);
+    await waitForBalancedReplicas(cluster, client);
     for (const { name, actorIds } of await client.streams())
       if (name !== 'default') assert.deepEqual(actorIds, [1, 3, 4], name);
     await allProgress();
 
     gone.start();
     await until('the member is back', async () => (await isAway()) === false);
-    await hasItsShare(cluster, client);
+    await waitForBalancedReplicas(cluster, client);
     await allProgress();
     await Promise.all(producers.map((producer) => producer.stop()));
     const streams = await client.streams();
@@ -63,7 +63,7 @@ test(
       planned.stderr,
     );
     assert.deepEqual(await client.balanceStreams(), moves);
-    await hasItsShare(cluster, client);
+    await waitForBalancedReplicas(cluster, client);
     const even = await cluster.command(gone, ['cluster', 'balance']);
     assert.equal(even.stdout, 'nothing to move: the cluster is balanced\n', even.stderr);
   }),

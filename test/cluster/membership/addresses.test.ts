@@ -14,8 +14,8 @@ test(
     const producers = new RecordedProducers((event) => client.produce(event), { workers: 4, isPaced: true });
     await producers.progress(20);
     for (const node of cluster.nodes) {
-      await moves(node);
-      await knowsEverybody(cluster);
+      await restartOnNewPort(node);
+      await waitForAddresses(cluster);
       await producers.progress(20);
     }
     await producers.stop();
@@ -32,8 +32,8 @@ test(
   'the leader restarts on another port and remains a member',
   withReadyCluster({}, async (cluster) => {
     const leader = await cluster.leader();
-    await moves(leader);
-    await knowsEverybody(cluster);
+    await restartOnNewPort(leader);
+    await waitForAddresses(cluster);
     const { code, stderr } = await cluster.command(leader, ['cluster', 'transfer', String(leader.actor)]);
     assert.equal(code, 0, stderr);
     assert.equal(await cluster.leader(), leader);
@@ -52,7 +52,7 @@ test(
     two.peers = [`localhost:${one.port}`];
     three.peers = [one.address];
     await cluster.start();
-    await knowsEverybody(cluster);
+    await waitForAddresses(cluster);
     assert.equal((await cluster.command(three, ['produce', '-n', '/after', '-d', 'y'])).code, 0);
     assert.deepEqual(
       (await cluster.equalDumps()).map(({ data }) => data),
@@ -68,7 +68,7 @@ test(
     await Promise.all([two.kill('SIGTERM'), three.kill('SIGTERM')]);
     [two.port, three.port] = [three.port, two.port];
     await cluster.start();
-    await knowsEverybody(cluster);
+    await waitForAddresses(cluster);
     assert.equal((await cluster.command(two, ['produce', '-n', '/after', '-d', 'y'])).code, 0);
     await cluster.equalDumps();
   }),
@@ -80,14 +80,14 @@ async function newPorts(nodes: readonly ClusterNode[]): Promise<void> {
 }
 
 /** Restarts a node on a new port, with the original peer addresses. */
-async function moves(node: ClusterNode): Promise<void> {
+async function restartOnNewPort(node: ClusterNode): Promise<void> {
   assert.deepEqual(await node.kill('SIGTERM'), { code: 0, signal: null });
   await newPorts([node]);
   node.start();
 }
 
 /** Waits until every node reports every member as reachable at its current address. */
-async function knowsEverybody(cluster: Cluster): Promise<void> {
+async function waitForAddresses(cluster: Cluster): Promise<void> {
   await cluster.ready();
   for (const node of cluster.nodes) {
     await until(

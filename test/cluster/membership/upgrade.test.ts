@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { isCompressed } from '../../../src/event/index.js';
-import { compressBody, packBody, SPOKEN_VERSIONS } from '../../../src/wire/index.js';
+import { compressBody, packBody, SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
 import { RecordedProducers } from '../../support/clients/recorded-producers.js';
 import { batchesFrom } from '../../support/clients/stored-batches.js';
 import { withCluster } from '../../support/processes/cluster.js';
@@ -11,33 +11,33 @@ import { until } from '../../support/until.js';
 
 const VERSIONED_NODE = fileURLToPath(new URL('../../support/processes/versioned-node.mjs', import.meta.url));
 
-const TODAY = SPOKEN_VERSIONS.highest;
+const CURRENT = SUPPORTED_VERSIONS.highest;
 /** A hypothetical future cluster version. */
-const NEWER = TODAY + 1;
+const NEWER = CURRENT + 1;
 
 /** Returns the program for a node that supports every version up to `highest`. */
-const speaking = (highest: number): readonly string[] => [VERSIONED_NODE, String(highest)];
+const supporting = (highest: number): readonly string[] => [VERSIONED_NODE, String(highest)];
 
 test(
   'a rolling upgrade under load loses nothing, activates the new version last, and then prevents downgrades',
   withCluster({}, async (cluster) => {
-    for (const node of cluster.nodes) node.program = speaking(TODAY);
+    for (const node of cluster.nodes) node.program = supporting(CURRENT);
     await cluster.start();
     const client = cluster.client();
     const producers = new RecordedProducers((event) => client.produce(event), { workers: 4 });
     await producers.progress(20);
     for (const node of cluster.nodes) {
       for (const other of cluster.nodes)
-        assert.equal(await activeVersion(other), TODAY, `before node ${node.actor} is upgraded`);
-      await restartedAs(node, speaking(NEWER));
+        assert.equal(await activeVersion(other), CURRENT, `before node ${node.actor} is upgraded`);
+      await restartedAs(node, supporting(NEWER));
       await cluster.ready();
       await producers.progress(20);
       // Any node can be rolled back until the last one is upgraded.
       if (node.actor !== 2) continue;
-      await restartedAs(node, speaking(TODAY));
+      await restartedAs(node, supporting(CURRENT));
       await cluster.ready();
       await producers.progress(20);
-      await restartedAs(node, speaking(NEWER));
+      await restartedAs(node, supporting(NEWER));
       await cluster.ready();
     }
     for (const node of cluster.nodes)
@@ -50,18 +50,18 @@ test(
     producers.verify(await cluster.equalDumps());
 
     const [one, two] = [cluster.node(1), cluster.node(2)];
-    await restartedAs(one, speaking(TODAY));
+    await restartedAs(one, supporting(CURRENT));
     assert.equal((await one.end()).code, 1, 'an older version exits');
     assert.match(
       one.lastLogLines(),
       new RegExp(
-        `version ${NEWER} is active in this cluster, but this node supports only up to ${TODAY}: start this node ` +
+        `version ${NEWER} is active in this cluster, but this node supports only up to ${CURRENT}: start this node ` +
           'with a newer version',
       ),
     );
     const produced = await cluster.command(two, ['produce', '-n', '/after', '-d', 'x']);
     assert.equal(produced.code, 0, produced.stderr);
-    one.program = speaking(NEWER);
+    one.program = supporting(NEWER);
     await cluster.start();
     producers.verify(await cluster.equalDumps());
   }),
@@ -71,7 +71,7 @@ test(
   'batches stay uncompressed until version 4 is active, and the same client then compresses them',
   withCluster({}, async (cluster) => {
     const [node, old] = [cluster.node(1), cluster.node(3)];
-    old.program = speaking(3);
+    old.program = supporting(3);
     await cluster.start();
     const client = cluster.client({ compression: true });
     const event = { namespace: '/a', data: Buffer.alloc(10_000, 'text') };
@@ -82,7 +82,7 @@ test(
     await raw.unary('append', { ...request, packed: compressBody(packBody([event])) }, { timeoutMs: 10_000 });
     raw.close();
     assert.deepEqual(await areCompressed(), [false, false]);
-    await restartedAs(old, speaking(TODAY));
+    await restartedAs(old, supporting(CURRENT));
     await until('a batch is compressed', async () => {
       await client.produce(event);
       return (await areCompressed()).includes(true);
@@ -94,7 +94,7 @@ test(
   'a node cannot join a cluster with a higher active version until it is upgraded',
   withCluster({}, async (cluster) => {
     const [one, two, three] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    for (const node of [one, two]) node.program = speaking(NEWER);
+    for (const node of [one, two]) node.program = supporting(NEWER);
     one.peers = [two.address];
     two.peers = [one.address];
     one.start();
@@ -102,12 +102,12 @@ test(
     await cluster.ready();
     for (const node of [one, two])
       await until(`version ${NEWER} is active`, async () => (await activeVersion(node)) === NEWER);
-    three.program = speaking(TODAY);
+    three.program = supporting(CURRENT);
     three.start();
     assert.equal((await three.end()).code, 1);
     assert.match(
       three.lastLogLines(),
-      new RegExp(`speaks protocol ${NEWER}, and this node 1-${TODAY}: upgrade this node`),
+      new RegExp(`speaks protocol ${NEWER}, and this node 1-${CURRENT}: upgrade this node`),
     );
     three.program = one.program;
     three.start();

@@ -6,7 +6,7 @@ import { VERSION_4, VERSION_5 } from '../../../src/machine/index.js';
 import { BackupFolder } from '../../../src/offline/backup-folder.js';
 import { backUp, restoreInto } from '../../../src/offline/index.js';
 import { guardedFor } from '../../../src/storage/disk/index.js';
-import { SPOKEN_VERSIONS } from '../../../src/wire/index.js';
+import { SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
 import { Unpacked } from '../../migrate/fixtures.js';
 import { withCluster } from '../../support/processes/cluster.js';
 import { CommandProcess } from '../../support/processes/command-process.js';
@@ -90,7 +90,7 @@ test(
 
     await killAll(cluster);
     await start(cluster, 'current');
-    await versionActive(two, SPOKEN_VERSIONS.highest);
+    await versionActive(two, SUPPORTED_VERSIONS.highest);
     await two.kill('SIGTERM');
     await assertRefused(cluster, 'ad8c9e0', two, /identity has format 3/);
   }),
@@ -137,7 +137,7 @@ test(
 
     await killAll(cluster);
     await start(cluster, 'current');
-    await versionActive(two, SPOKEN_VERSIONS.highest);
+    await versionActive(two, SUPPORTED_VERSIONS.highest);
     await two.kill('SIGTERM');
     await assertRefused(cluster, '9d5ed7a', two, /identity has format 3/);
     await start(cluster, 'current', [two]);

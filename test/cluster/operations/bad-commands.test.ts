@@ -38,7 +38,7 @@ test('invalid server command lines exit 2 and name the option', async (context) 
   writeFileSync(join(folder, 'bad.yaml'), 'port: [3000');
   writeFileSync(join(folder, 'unknown.yaml'), 'prot: 3000\n');
   const peer = ['--actor-id', '1', '--peer-addr'];
-  await refuseAll(context, {
+  await assertAllRejected(context, {
     'actor id 0': { args: ['-d', folder, '--actor-id', '0'], code: 2, says: /--actor-id.*65535/ },
     'actor id 65536': { args: ['-d', folder, '--actor-id', '65536'], code: 2, says: /--actor-id.*65535/ },
     'a non-numeric actor id': { args: ['-d', folder, '-A', 'one'], code: 2, says: /-A|--actor-id/ },
@@ -64,7 +64,7 @@ test('invalid server command lines exit 2 and name the option', async (context) 
 });
 
 test('invalid client command lines exit 2 and name the option', async (context) => {
-  await refuseAll(context, {
+  await assertAllRejected(context, {
     'no namespace': { args: ['produce', '-d', 'x'], code: 2, says: /--namespace/ },
     'a blank namespace': { args: ['produce', '-n', ' '], code: 2, says: /--namespace/ },
     'a system namespace': { args: ['produce', '-n', '/$x'], code: 2, says: /--namespace/ },
@@ -94,7 +94,7 @@ test('invalid client command lines exit 2 and name the option', async (context) 
 test('a client command exits 3 if no node is listening', async (context) => {
   const port = await freePort();
   const nobody = { code: 3, says: new RegExp(`${port}.*UNREACHABLE`) };
-  await refuseAll(context, {
+  await assertAllRejected(context, {
     produce: { args: ['produce', '-n', '/a', '-p', String(port)], ...nobody },
     consume: { args: ['consume', '-p', String(port)], ...nobody },
     'cluster status': { args: ['cluster', 'status', '-p', String(port)], ...nobody },
@@ -116,7 +116,7 @@ test(
     const peers = ['--peer-addr', cluster.node(2).address];
     const port = ['-p', String(free)];
     try {
-      await refuseAll(context, {
+      await assertAllRejected(context, {
         'one actor twice on one directory': {
           args: ['-d', dataDir, ...port, '--actor-id', '1', ...peers],
           code: 1,
@@ -154,7 +154,7 @@ test(
           says: /nosuch.*NOT_FOUND/,
         },
       });
-      await context.test('an unwritable directory', () => refusesUnwritable(free));
+      await context.test('an unwritable directory', () => assertRejectsUnwritable(free));
     } finally {
       listener.close();
     }
@@ -163,7 +163,7 @@ test(
   }),
 );
 
-async function refusesUnwritable(port: number): Promise<void> {
+async function assertRejectsUnwritable(port: number): Promise<void> {
   const dataDir = join(folder, 'unwritable');
   mkdirSync(dataDir);
   chmodSync(dataDir, 0o555);
@@ -173,7 +173,7 @@ async function refusesUnwritable(port: number): Promise<void> {
   const isRoot = process.getuid?.() === 0;
   const options: CommandOptions = isRoot ? { uid: nobody, cwd: tmpdir() } : {};
   if (isRoot && !isReadableForAll(COMMAND)) args[1] = '/proc/flotilla';
-  assertRefused(await flotilla(args, isRoot && args[1] === dataDir ? options : {}), {
+  assertRejected(await flotilla(args, isRoot && args[1] === dataDir ? options : {}), {
     args,
     code: 1,
     says: /can't be written.*--data-dir/,
@@ -188,7 +188,7 @@ function isReadableForAll(path: string): boolean {
   return true;
 }
 
-async function refuseAll(
+async function assertAllRejected(
   context: { test(name: string, body: () => Promise<void>): Promise<void> },
   commands: Readonly<Record<string, BadCommand>>,
 ): Promise<void> {
@@ -196,7 +196,7 @@ async function refuseAll(
     Object.values(commands).map((command) => () => flotilla(command.args, { cwd: folder })),
   );
   for (const [position, [name, command]] of Object.entries(commands).entries()) {
-    await context.test(name, async () => assertRefused(present(results[position]), command));
+    await context.test(name, async () => assertRejected(present(results[position]), command));
   }
 }
 
@@ -211,7 +211,7 @@ async function inParallel<T>(jobs: (() => Promise<T>)[]): Promise<T[]> {
   return results;
 }
 
-function assertRefused(result: CommandResult, { code, says }: BadCommand): void {
+function assertRejected(result: CommandResult, { code, says }: BadCommand): void {
   assert.equal(result.code, code, `${result.stdout}\n${result.stderr}`);
   assert.match(result.stderr, says);
   assert.match(result.stderr, /^error: [^\n]{1,600}\n$/, 'one line');

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { CertificateAuthority, ClusterKey } from '../../../src/security/index.js';
-import { SPOKEN_VERSIONS } from '../../../src/wire/index.js';
+import { SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
 import { withCluster, withReadyCluster } from '../../support/processes/cluster.js';
 import { flotilla, QUICK_COMMAND, ROOT } from '../../support/processes/command-process.js';
 import { freePort } from '../../support/processes/free-ports.js';
@@ -73,7 +73,7 @@ test(
     });
 
     await context.test('warns about nodes with an older version', async () => {
-      const program = [support('processes/versioned-node.mjs'), String(SPOKEN_VERSIONS.highest + 1)];
+      const program = [support('processes/versioned-node.mjs'), String(SUPPORTED_VERSIONS.highest + 1)];
       await restart(cluster, three, { program });
       await finds(client, ['warning version 1', 'warning version 2']);
     });

@@ -6,7 +6,7 @@ import { type TestContext, test } from 'node:test';
 import { RecordedProducers } from '../../support/clients/recorded-producers.js';
 import { withCluster, withReadyCluster } from '../../support/processes/cluster.js';
 import { CommandProcess, killCommands, ROOT } from '../../support/processes/command-process.js';
-import { freeNeighbours } from '../../support/processes/free-ports.js';
+import { freePortRange } from '../../support/processes/free-ports.js';
 import { scaled } from '../../support/scale.js';
 import { until } from '../../support/until.js';
 
@@ -61,7 +61,7 @@ for (const signal of ['SIGTERM', 'SIGINT'] as const) {
 
 for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
   test(`${signal} to npm start leaves no orphan`, async (context) => {
-    const port = await freeNeighbours(3);
+    const port = await freePortRange(3);
     await leavesNoOrphan(
       context,
       signal,
@@ -70,7 +70,7 @@ for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
     );
   });
   test(`${signal} to npx flotilla leaves no orphan`, async (context) => {
-    const port = await freeNeighbours(1);
+    const port = await freePortRange(1);
     await leavesNoOrphan(context, signal, (dataDir) => ['npx', 'flotilla', '-d', dataDir, '-p', String(port)], [port]);
   });
 }

@@ -44,7 +44,7 @@ async function withNode(
 }
 
 /** Returns the last log line and the last error message. The log and stderr share one file. */
-function lastWords(node: ClusterNode): { readonly line: v.InferOutput<typeof lastLine>; readonly error: string } {
+function finalLogOutput(node: ClusterNode): { readonly line: v.InferOutput<typeof lastLine>; readonly error: string } {
   const lines = readFileSync(node.logPath, 'utf8').trimEnd().split('\n');
   const line = lines.findLast((text) => text.startsWith('{')) ?? '';
   return {
@@ -65,7 +65,7 @@ for (const [way, place] of [
     await withNode(way, args, async (node) => {
       process.kill(node.pid, 'SIGUSR2');
       assert.deepEqual(await node.end(), { code: null, signal: 'SIGABRT' });
-      const { line, error } = lastWords(node);
+      const { line, error } = finalLogOutput(node);
       if (place === undefined) assert.equal(line.stack, undefined);
       else assert.match(line.stack?.[0] ?? '', place);
       assert.ok(error.includes(line.msg) && error.includes(line.stack?.[0] ?? 'native code'), error);

@@ -7,7 +7,7 @@ import { readRequest } from '../../support/fakes/read-request.js';
 import { Cluster, withReadyCluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
 
-interface Listening {
+interface Subscriber {
   readonly heard: string[];
   /** Whether the tail had to reconnect to another node, and so may have missed events. */
   hasMoved: boolean;
@@ -16,8 +16,8 @@ interface Listening {
 }
 
 /** Tails a stream, including non-durable events. Resolves once the tail has caught up. */
-async function listen(client: FlotillaClient, options: ReadOptions = {}): Promise<Listening> {
-  const listening: Listening = { heard: [], hasMoved: false, isMoving: false };
+async function listen(client: FlotillaClient, options: ReadOptions = {}): Promise<Subscriber> {
+  const listening: Subscriber = { heard: [], hasMoved: false, isMoving: false };
   const onReconnect = (): void => {
     listening.hasMoved = true;
     listening.isMoving = true;
@@ -38,7 +38,7 @@ async function listen(client: FlotillaClient, options: ReadOptions = {}): Promis
 }
 
 /** Asserts that the tail received these events once and in order. Allows gaps if it has reconnected. */
-async function hears(listening: Listening, texts: readonly string[]): Promise<void> {
+async function assertReceived(listening: Subscriber, texts: readonly string[]): Promise<void> {
   const last = texts.at(-1) ?? '';
   await until(`${last} is received`, () => listening.hasMoved || listening.heard.includes(last));
   const heard = listening.heard.filter((text) => texts.includes(text));
@@ -72,9 +72,9 @@ test('non-durable events reach only their subscribers, in order and on any node'
       texts.map((data) => publisher.publish([{ namespace: isEven(data) ? '/a/1' : '/b/1', type: 'moved', data }])),
     );
     assert.ok(nodes.every((count) => count > 0 && count <= 3));
-    for (const each of all) await hears(each, texts);
-    await hears(part, texts.filter(isEven));
-    await hears(
+    for (const each of all) await assertReceived(each, texts);
+    await assertReceived(part, texts.filter(isEven));
+    await assertReceived(
       some,
       texts.filter((text) => !isEven(text)),
     );

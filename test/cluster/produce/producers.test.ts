@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import type { FlotillaClient, Producer } from '../../../src/client/index.js';
 import { RecordedProducers } from '../../support/clients/recorded-producers.js';
 import { outputOf } from '../../support/docs.js';
-import { AnswerDropper } from '../../support/faults/answer-dropper.js';
+import { ResponseDropper } from '../../support/faults/response-dropper.js';
 import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
 import { newEvent } from '../../support/processes/cluster-node.js';
 import { startFlotilla } from '../../support/processes/command-process.js';
@@ -18,7 +18,7 @@ const DIAL_THROUGH = fileURLToPath(new URL('../../support/faults/dial-through.cj
 test(
   'a default producer stores each event once while leaders are killed and every third response is lost',
   withReadyCluster({}, async (cluster, context) => {
-    const droppers = await Promise.all(cluster.nodes.map(({ port }) => AnswerDropper.to(port, { every: 3 })));
+    const droppers = await Promise.all(cluster.nodes.map(({ port }) => ResponseDropper.to(port, { every: 3 })));
     context.after(() => Promise.all(droppers.map((dropper) => dropper.close())));
     const through = Object.fromEntries(cluster.nodes.map(({ port }, at) => [port, droppers[at]?.port]));
     const hosts = cluster.nodes.map(({ address }) => address).join(',');

@@ -8,7 +8,7 @@ import { until } from '../../support/until.js';
 
 const STREAMS = Number(process.env['STREAMS'] ?? scaled(15, 40));
 
-async function figuresOf(node: ClusterNode) {
+async function metricsOf(node: ClusterNode) {
   const lines = (await node.http('/metrics'))?.text.split('\n') ?? [];
   const read = (name: string): number => Number(lines.find((line) => line.startsWith(`${name} `))?.split(' ')[1]);
   return {
@@ -20,11 +20,11 @@ async function figuresOf(node: ClusterNode) {
 
 /** Waits until every running node has `streams` streams plus Raft group 0, all quiesced and with a leader. */
 async function allQuiesced(cluster: Cluster, streams: number): Promise<number[]> {
-  let figures: Awaited<ReturnType<typeof figuresOf>>[] = [];
+  let figures: Awaited<ReturnType<typeof metricsOf>>[] = [];
   await until(
     'every group has a leader and has quiesced',
     async () => {
-      figures = await Promise.all(cluster.running.map(figuresOf));
+      figures = await Promise.all(cluster.running.map(metricsOf));
       const areLed = figures.reduce((sum, { led }) => sum + led, 0) === streams;
       return areLed && figures.every(({ quiesced, leaderless }) => quiesced === streams + 1 && leaderless === 0);
     },
@@ -80,7 +80,7 @@ test(
     const others = cluster.nodes.filter((node) => node !== paused);
     paused.pause();
     await until('another node leads', async () =>
-      (await Promise.all(others.map(figuresOf))).some(({ led }) => led > 0),
+      (await Promise.all(others.map(metricsOf))).some(({ led }) => led > 0),
     );
     await cluster
       .client({ hosts: others.map(({ address }) => address) })

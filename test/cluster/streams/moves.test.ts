@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { proto } from '../../../src/wire/index.js';
+import { waitForBalancedReplicas } from '../../support/clients/balanced-replicas.js';
 import { RecordedProducers } from '../../support/clients/recorded-producers.js';
-import { hasItsShare } from '../../support/clients/stream-shares.js';
 import { withCluster } from '../../support/processes/cluster.js';
 import { readThrough } from '../../support/processes/cluster-node.js';
 import { until } from '../../support/until.js';
@@ -37,7 +37,7 @@ test(
       }
       await cluster.ready();
     }
-    await hasItsShare(cluster, client);
+    await waitForBalancedReplicas(cluster, client);
     await client
       .removeMember(2)
       .catch((error: unknown) =>
@@ -53,7 +53,7 @@ test(
     await two.kill('SIGKILL');
     await cluster.ready();
     await allProgress();
-    await hasItsShare(cluster, client);
+    await waitForBalancedReplicas(cluster, client);
     await Promise.all(producers.map((producer) => producer.stop()));
     for (const [position, name] of names.entries()) {
       const { actorIds } = (await client.streams()).find((stream) => stream.name === name) ?? assert.fail(name);

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { FlotillaClient } from '../../../src/client/index.js';
-import { hasItsShare } from '../../support/clients/stream-shares.js';
+import { waitForBalancedReplicas } from '../../support/clients/balanced-replicas.js';
 import { withTestCluster } from '../../support/in-memory.js';
 import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
@@ -40,7 +40,7 @@ test(
 );
 
 /** Creates three single-replica streams on nodes 1 and 2. Node 3 leads none, so `balance` would move one to it. */
-async function withoutShareOfThree(cluster: Cluster): Promise<FlotillaClient> {
+async function createStreamsExceptOnThree(cluster: Cluster): Promise<FlotillaClient> {
   const client = cluster.client({ hosts: cluster.node(1).address });
   await client.drainMember(3);
   for (const stream of ['a', 'b', 'c']) await client.createStream(stream, { replicas: 1 });
@@ -56,7 +56,7 @@ async function killThree(cluster: Cluster, client: FlotillaClient): Promise<void
 test(
   'a member that died before a stream moved to it can be removed',
   withReadyCluster({}, async (cluster) => {
-    const client = await withoutShareOfThree(cluster);
+    const client = await createStreamsExceptOnThree(cluster);
     cluster.node(3).pause();
     const [{ stream } = assert.fail('nothing moves')] = await client.balanceStreams();
     await killThree(cluster, client);
@@ -68,9 +68,9 @@ test(
 test(
   "a member that died after a stream's only replica moved to it cannot be removed",
   withReadyCluster({}, async (cluster) => {
-    const client = await withoutShareOfThree(cluster);
+    const client = await createStreamsExceptOnThree(cluster);
     await client.balanceStreams();
-    await hasItsShare(cluster, client);
+    await waitForBalancedReplicas(cluster, client);
     await killThree(cluster, client);
     await assert.rejects(client.removeMember(3), { code: 'QUORUM_AT_RISK', message: /may still need actor 3/ });
   }),

@@ -63,7 +63,7 @@ test(
     const events = await cluster.equalDumps();
     assert.equal(events.length, KEPT);
     assert.equal(events[0]?.id, firstId);
-    await refusesBelow(cluster, firstId);
+    await assertRemovedBefore(cluster, firstId);
 
     // The command-line flags must not restore the initial settings.
     for (const node of cluster.nodes) await node.kill('SIGTERM');
@@ -103,7 +103,7 @@ async function segmentsOf(cluster: Cluster, node: ClusterNode): Promise<number> 
   return (await readdir(join(cluster.dataDir, `node-${node.actor}`, 'groups', '1', 'segments'))).length;
 }
 
-async function refusesBelow(cluster: Cluster, firstId: string): Promise<void> {
+async function assertRemovedBefore(cluster: Cluster, firstId: string): Promise<void> {
   const { actor } = parseEventId(firstId, 'first');
   for (const node of cluster.nodes) {
     const client = node.connect();

@@ -25,7 +25,7 @@ interface Plan {
 }
 
 /** One run of a worker process, from start to exit. */
-interface Life {
+interface WorkerRun {
   readonly concurrency: number;
   readonly running: Set<string>;
   readonly stop: AbortController;
@@ -34,7 +34,7 @@ interface Life {
 class Model {
   readonly plans: Plan[] = [];
   readonly violations: string[] = [];
-  readonly lives: Life[] = [];
+  readonly lives: WorkerRun[] = [];
   isOver = false;
   private readonly group: ConsumerGroup;
   private readonly random: Random;
@@ -84,7 +84,7 @@ class Model {
     }
   }
 
-  private async handle(delivery: Delivery, life: Life): Promise<void> {
+  private async handle(delivery: Delivery, life: WorkerRun): Promise<void> {
     const number = Number(delivery.event.text());
     const plan = present(this.plans[number], 'the job was planned');
     const { namespace } = plan;
@@ -107,7 +107,7 @@ class Model {
   }
 }
 
-async function work(plan: Plan, delivery: Delivery, life: Life): Promise<void> {
+async function work(plan: Plan, delivery: Delivery, life: WorkerRun): Promise<void> {
   const fault = plan.runs++ === 0 || plan.isPoison ? plan.fault : undefined;
   await sleep(plan.takesMs);
   plan.isDone ||= fault === undefined;

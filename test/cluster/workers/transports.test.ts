@@ -14,7 +14,7 @@ interface Message {
 }
 
 /** Acknowledges, retries and releases one delivery each, and also acknowledges an expired one. */
-function answersTo({ deliveries = [] }: Message): object {
+function settlementsFor({ deliveries = [] }: Message): object {
   const [done, failed, released] = deliveries.map(({ deliveryId }) => deliveryId);
   return { acknowledge: [7, done], retry: [{ deliveryId: failed, error: 'declined' }], release: [released] };
 }
@@ -32,7 +32,7 @@ test(
       const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
       return (await (await fetch(`http://${base}/groups/http/${path}`, request)).json()) as Message;
     };
-    const results = [await post('ack', answersTo(await post('pull', { waitMs: 10_000 })))];
+    const results = [await post('ack', settlementsFor(await post('pull', { waitMs: 10_000 })))];
 
     const socket = new WebSocket(`ws://${base}/socket`);
     context.after(() => socket.terminate());
@@ -43,7 +43,7 @@ test(
       'open',
     );
     socket.send(JSON.stringify({ op: 'subscribe', id: 's', group: 'socket' }));
-    socket.send(JSON.stringify({ op: 'ack', id: 's', stop: true, ...answersTo(await message('deliveries')) }));
+    socket.send(JSON.stringify({ op: 'ack', id: 's', stop: true, ...settlementsFor(await message('deliveries')) }));
     results.push(await message('error'));
 
     for (const { code, expired } of results) assert.deepEqual([code, expired], ['DELIVERY_EXPIRED', [7]]);

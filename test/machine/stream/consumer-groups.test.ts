@@ -6,7 +6,7 @@ import {
   type CounterRange,
   type GroupProgress,
   isIn,
-  joined,
+  mergeRanges,
   without,
 } from '../../../src/machine/stream/index.js';
 import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
@@ -90,13 +90,13 @@ test('progress of another generation, or of a group that is gone, changes nothin
 test('what some ranges have, and others have not, is what is left of them', () => {
   const anyRanges = fc
     .array(fc.tuple(fc.integer({ min: 1, max: 40 }), fc.nat({ max: 6 })), { maxLength: 8 })
-    .map((all) => joined(all.map(([first, more]): CounterRange => [first, first + more])));
+    .map((all) => mergeRanges(all.map(([first, more]): CounterRange => [first, first + more])));
   fc.assert(
     fc.property(anyRanges, anyRanges, (ranges, others) => {
       const left = without(ranges, others);
       for (let counter = 0; counter <= 50; counter++)
         assert.equal(isIn(left, counter), isIn(ranges, counter) && !isIn(others, counter), String(counter));
-      assert.deepEqual(joined(left), left, 'they are ascending and apart');
+      assert.deepEqual(mergeRanges(left), left, 'they are ascending and apart');
     }),
   );
 });

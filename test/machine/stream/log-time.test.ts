@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS, logIndex, type TimedPlace } from '../../../src/base/index.js';
+import { LIMITS, logIndex, type TimedPosition } from '../../../src/base/index.js';
 import { corrected, type LogTimeCorrection, timeBound } from '../../../src/machine/stream/index.js';
 import { fc } from '../../support/fast-check.js';
 
 /** A log whose time rises, but where it is set back; and the corrections as the machine keeps them. */
 function logOf(times: readonly { timeMs: number; setBack: boolean }[]): {
-  places: TimedPlace[];
+  places: TimedPosition[];
   corrections: LogTimeCorrection[];
 } {
-  const places: TimedPlace[] = [];
+  const places: TimedPosition[] = [];
   let corrections: LogTimeCorrection[] = [];
   for (const { timeMs, setBack } of times) {
     const place = {
@@ -23,7 +23,7 @@ function logOf(times: readonly { timeMs: number; setBack: boolean }[]): {
 }
 
 /** A record was appended no later than any record behind it. */
-function appendedBy(places: readonly TimedPlace[], position: number): number {
+function appendedBy(places: readonly TimedPosition[], position: number): number {
   return Math.min(...places.slice(position).map(({ timeMs }) => timeMs));
 }
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { actorId, FlotillaError, type Member } from '../../../src/base/index.js';
 import { KnownMembers } from '../../../src/storage/directory/known-members.js';
-import { type NodeDirectory, openNodeDirectory, setAsideFolders } from '../../../src/storage/index.js';
+import { listQuarantineDirectories, type NodeDirectory, openNodeDirectory } from '../../../src/storage/index.js';
 import { nodeDisk } from '../../../src/storage/level/node-disk.js';
 import { append, CLUSTER, groupPath, membersOf, newNode, openNode, RecordChain, scratchDirectory } from '../fixture.js';
 
@@ -32,7 +32,7 @@ async function memberOfThree(t: TestContext): Promise<{ dir: string; path: strin
 test('beginning anew sets the groups aside, and makes the node its own successor', async (t) => {
   const { dir, path, instance, secret } = await memberOfThree(t);
   const directory = await open(dir);
-  const aside = await directory.beginAnew(new FlotillaError('DATA_LOSS', 'the marker is gone'));
+  const aside = await directory.resync(new FlotillaError('DATA_LOSS', 'the marker is gone'));
   assert.equal(aside, join(path, 'damaged-1'));
   const { identity } = directory;
   assert.notEqual(identity.instance, instance);
@@ -55,7 +55,7 @@ test('beginning anew sets the groups aside, and makes the node its own successor
 test('beginning anew keeps what was set aside before', async (t) => {
   const { dir, path } = await memberOfThree(t);
   const directory = await open(dir);
-  await directory.beginAnew(new FlotillaError('DATA_LOSS', 'once'));
+  await directory.resync(new FlotillaError('DATA_LOSS', 'once'));
   await directory.close();
   const node = await newNode(t, dir);
   assert.equal(node.directory.identity.predecessor, undefined, 'it has joined');
@@ -63,7 +63,7 @@ test('beginning anew keeps what was set aside before', async (t) => {
   await node.directory.follow(CLUSTER, self, { members: [self, ...others], vouchers: [] });
   await node.close();
   const again = await open(dir);
-  await again.beginAnew(new FlotillaError('DATA_LOSS', 'twice'));
+  await again.resync(new FlotillaError('DATA_LOSS', 'twice'));
   await again.close();
   assert.deepEqual(
     (await readdir(path)).filter((name) => name.startsWith('damaged-')),
@@ -77,7 +77,7 @@ test('a start keeps the groups that were set aside just before a crash', async (
   const { identity, close } = await opened(dir);
   await close();
   assert.equal(identity.predecessor?.instance, instance);
-  assert.deepEqual(await setAsideFolders(path), [{ path: join(path, 'damaged-1'), groups: [1] }]);
+  assert.deepEqual(await listQuarantineDirectories(path), [{ path: join(path, 'damaged-1'), groups: [1] }]);
 });
 
 test('a node without peers does not begin anew: it changes nothing, and names the tools', async (t) => {
@@ -87,7 +87,7 @@ test('a node without peers does not begin anew: it changes nothing, and names th
   const self = { actor: actorId(1), instance: directory.identity.instance, address: '127.0.0.1:3001' };
   await directory.follow(CLUSTER, self, { members: [self], vouchers: [] });
   const before = directory.identity;
-  await assert.rejects(directory.beginAnew(new FlotillaError('DATA_LOSS', 'record 7 is missing')), {
+  await assert.rejects(directory.resync(new FlotillaError('DATA_LOSS', 'record 7 is missing')), {
     code: 'DATA_LOSS',
     message: /record 7 is missing.*flotilla verify.*flotilla restore.*recovery\.md/,
   });

@@ -8,7 +8,7 @@ import { FlotillaError } from '../../../src/base/index.js';
 import type { DiskDatabase } from '../../../src/storage/index.js';
 import { createLevelDatabase, openLevelDatabase } from '../../../src/storage/level/level-database.js';
 import type { LiveTable } from '../../../src/storage/level/manifest.js';
-import { wouldMerge } from '../../../src/storage/level/table-check.js';
+import { wouldCompact } from '../../../src/storage/level/table-check.js';
 import { scaled } from '../../support/scale.js';
 import { scratchDirectory } from '../fixture.js';
 
@@ -221,12 +221,12 @@ test('what LevelDB would merge at once is not opened: four tables with logs, or 
     last,
   });
   const [one, two, three] = [table(0, 1, 1, 9), table(0, 1, 5, 20), table(0, 1, 1, 30)];
-  assert.ok(!wouldMerge([one, two], 1));
-  assert.ok(wouldMerge([one, two], 2));
-  assert.ok(wouldMerge([one, two, three], 1));
-  assert.ok(wouldMerge([table(1, 6, 1, 10), table(1, 6, 11, 20), table(2, 9, 20, 30)], 0));
-  assert.ok(!wouldMerge([table(1, 6, 1, 10), table(1, 6, 11, 20), table(2, 9, 21, 30)], 0));
-  assert.ok(!wouldMerge([table(1, 9, 1, 10), table(2, 90, 1, 30), table(3, 1, 1, 30)], 0));
+  assert.ok(!wouldCompact([one, two], 1));
+  assert.ok(wouldCompact([one, two], 2));
+  assert.ok(wouldCompact([one, two, three], 1));
+  assert.ok(wouldCompact([table(1, 6, 1, 10), table(1, 6, 11, 20), table(2, 9, 20, 30)], 0));
+  assert.ok(!wouldCompact([table(1, 6, 1, 10), table(1, 6, 11, 20), table(2, 9, 21, 30)], 0));
+  assert.ok(!wouldCompact([table(1, 9, 1, 10), table(2, 90, 1, 30), table(3, 1, 1, 30)], 0));
 });
 
 test('a database that does not name its manifest is damaged, whatever else it says', async (t) => {

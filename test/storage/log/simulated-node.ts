@@ -5,7 +5,7 @@ import { MACHINES } from '../../../src/cluster/index.js';
 import { SimulatedDisk } from '../../../src/sim/runtime/disk.js';
 import { SimulatedDirectory } from '../../../src/sim/runtime/disk-tree.js';
 import { EventQueue, HostClock } from '../../../src/sim/runtime/time.js';
-import { startedAgain, withStamps } from '../../../src/storage/directory/index.js';
+import { withNextBoot, withStamps } from '../../../src/storage/directory/index.js';
 import { diskBudget } from '../../../src/storage/disk/index.js';
 import {
   type LevelStorage,
@@ -59,7 +59,7 @@ export class SimulatedNode {
         if (this.life === life) run();
       });
     disk.attach(schedule);
-    this.identity = startedAgain(this.identity);
+    this.identity = withNextBoot(this.identity);
     const clock = new HostClock({ queue, schedule, rate: 1, offsetMs: () => 0 });
     const { databases } = this;
     if (databases !== undefined) Object.assign(disk, { budget: diskBudget({ databases, indexFiles: 1 }, clock) });

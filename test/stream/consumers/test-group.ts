@@ -1,12 +1,19 @@
 import { present } from '../../../src/base/index.js';
 import type { ConsumerGroup, GroupSettings } from '../../../src/machine/stream/index.js';
-import type { Delivery, GroupFigures, MemberPort, Seat, Settlement, Stream } from '../../../src/stream/index.js';
+import type {
+  ConsumerGroupStats,
+  ConsumerHandle,
+  ConsumerPort,
+  Delivery,
+  Settlement,
+  Stream,
+} from '../../../src/stream/index.js';
 import { packBody } from '../../../src/wire/index.js';
 import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
 import { TestCluster, type TestClusterOptions } from '../../support/fakes/test-cluster.js';
 
-export interface TestMember {
-  readonly seat: Seat;
+export interface TestConsumer {
+  readonly seat: ConsumerHandle;
   /** Deliveries that the test has not taken yet. */
   readonly inbox: Delivery[];
 }
@@ -51,23 +58,28 @@ export class TestGroup {
     );
   }
 
-  async join(credit = 1000, kind?: MemberPort['kind']): Promise<TestMember> {
+  async join(credit = 1000, kind?: ConsumerPort['kind']): Promise<TestConsumer> {
     const inbox: Delivery[] = [];
-    const port: MemberPort = { address: '', kind, deliver: (some) => void inbox.push(...some), ended: () => undefined };
+    const port: ConsumerPort = {
+      address: '',
+      kind,
+      deliver: (some) => void inbox.push(...some),
+      ended: () => undefined,
+    };
     const seat = await this.run(this.stream.consumers.join('a', port));
     seat.grant(credit);
     await this.cluster.settle();
     return { seat, inbox };
   }
 
-  async settle({ seat }: TestMember, answers: Partial<Settlement>): Promise<void> {
+  async settle({ seat }: TestConsumer, answers: Partial<Settlement>): Promise<void> {
     const settlement = { acknowledged: [], refused: [], extended: [], ...answers };
     seat.grant(settlement.acknowledged.length + settlement.refused.length);
     await this.run(seat.settle(settlement));
   }
 
   /** Acknowledges events until none arrive, and returns their counters. Stuck ones are retried after `retryMs`. */
-  async work(member: TestMember, isStuck = (_: Delivery): boolean => false, retryMs = 600_000): Promise<number[]> {
+  async work(member: TestConsumer, isStuck = (_: Delivery): boolean => false, retryMs = 600_000): Promise<number[]> {
     const counters: number[] = [];
     for (;;) {
       if (member.inbox.length === 0) await this.cluster.advance(500);
@@ -80,7 +92,7 @@ export class TestGroup {
     }
   }
 
-  figures(): Promise<GroupFigures> {
+  figures(): Promise<ConsumerGroupStats> {
     return this.run(this.stream.consumers.count(this.state, 1000));
   }
 

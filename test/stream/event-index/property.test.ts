@@ -3,24 +3,24 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, LIMITS, seededRandom } from '../../../src/base/index.js';
 import { packBody } from '../../../src/wire/index.js';
-import { fateOf } from '../../support/fakes/group-parts.js';
+import { trackPromise } from '../../support/fakes/group-parts.js';
 import { GROUP, TestCluster } from '../../support/fakes/test-cluster.js';
 import { scaled } from '../../support/scale.js';
-import { compareWithScan, Draws } from './scan-model.js';
+import { compareWithScan, RandomInputs } from './scan-model.js';
 
 const ACTORS = [1, 2, 3];
 const filesOf = (cluster: TestCluster, actor: number) => cluster.node(actor).storage.indexFiles(GROUP);
 
 /** Appends one record of up to three batches. */
-async function append(cluster: TestCluster, leader: number, draws: Draws) {
+async function append(cluster: TestCluster, leader: number, draws: RandomInputs) {
   const stream = cluster.stream(leader);
   for (let batches = draws.pick([1, 1, 3]); batches > 0; batches--)
-    fateOf(stream.proposeFor(actorId(draws.pick([1, 1, 1, 2])), packBody(draws.batch(stream.state.nextCounter))));
+    trackPromise(stream.proposeFor(actorId(draws.pick([1, 1, 1, 2])), packBody(draws.batch(stream.state.nextCounter))));
   await cluster.commitIsKnown();
 }
 
 async function leaderAmong(cluster: TestCluster, actors: number[]) {
-  const find = () => actors.filter((actor) => cluster.stream(actor).group.leadsWithCertainty);
+  const find = () => actors.filter((actor) => cluster.stream(actor).group.isEstablishedLeader);
   await cluster.advanceUntil('one node leads', 20_000, () => find().length === 1);
   return find()[0] ?? assert.fail();
 }
@@ -33,12 +33,12 @@ function restart(cluster: TestCluster, actor: number, cutsPower: boolean) {
 }
 
 async function retain(cluster: TestCluster, leader: number, maxEvents: number) {
-  fateOf(cluster.stream(leader).changeSettings({ maxEvents }));
+  trackPromise(cluster.stream(leader).changeSettings({ maxEvents }));
   await cluster.advance(2 * LIMITS.retentionCheckMs);
-  fateOf(cluster.stream(leader).changeSettings({ maxEvents: 1_000_000 }));
+  trackPromise(cluster.stream(leader).changeSettings({ maxEvents: 1_000_000 }));
 }
 
-const FAULTS: Record<string, (cluster: TestCluster, leader: number, draws: Draws) => unknown> = {
+const FAULTS: Record<string, (cluster: TestCluster, leader: number, draws: RandomInputs) => unknown> = {
   retention: (cluster, leader, draws) => retain(cluster, leader, 50 + draws.below(1500)),
   async truncation(cluster, leader, draws) {
     cluster.cut(leader);
@@ -99,7 +99,7 @@ const FAULTS: Record<string, (cluster: TestCluster, leader: number, draws: Draws
 
 for (let seed = 1; seed <= scaled(3, 150); seed++) {
   test(`indexed queries equal a full scan across faults, with seed ${seed}`, async () => {
-    const draws = new Draws(seededRandom(seed));
+    const draws = new RandomInputs(seededRandom(seed));
     const cluster = new TestCluster({ cacheBytes: 20_000, segmentBytes: [2048, 16_384, 131_072][seed % 3] });
     const faults = Object.values(FAULTS);
     for (const fault of [...faults.map(() => draws.pick(faults)), ...faults]) {
@@ -118,7 +118,7 @@ test('a crash at any step of a flush or merge loses no durable run and changes n
     const cluster = new TestCluster({ founders: [1], cacheBytes: 1, segmentBytes: 512 });
     await cluster.elect(1);
     filesOf(cluster, 1).changesMax = changesMax;
-    const draws = new Draws(seededRandom(7));
+    const draws = new RandomInputs(seededRandom(7));
     for (let record = 0; record < 6; record++) {
       const events = Array.from({ length: 12 }, () => ({
         namespace: draws.namespace().slice(0, 20),
@@ -138,7 +138,7 @@ test('a crash at any step of a flush or merge loses no durable run and changes n
       const files = filesOf(cluster, 1);
       restart(cluster, 1, cutsPower);
       await cluster.elect(1);
-      await compareWithScan(cluster, 1, new Draws(seededRandom(step)));
+      await compareWithScan(cluster, 1, new RandomInputs(seededRandom(step)));
       await cluster.settle();
       assert.ok(!files.changes.includes('remove 0-0.events'), `the index was rebuilt after ${changes[step - 1]}`);
       assert.ok(![...files.files.keys()].some((name) => name.endsWith('.tmp')));

@@ -5,10 +5,10 @@ import { actorId, counter, LIMITS } from '../../../src/base/index.js';
 import { compileConditions, compileGlob, type NewEvent } from '../../../src/event/index.js';
 import { StoredIndexFolder } from '../../../src/storage/index-files/index.js';
 import { IndexFault } from '../../../src/stream/event-index/index.js';
-import { type Stream, UNDIVIDED } from '../../../src/stream/index.js';
+import { type Stream, UNSLICED } from '../../../src/stream/index.js';
 import { packBody } from '../../../src/wire/index.js';
 import { readWith } from '../../service/read-fixture.js';
-import { fateOf } from '../../support/fakes/group-parts.js';
+import { trackPromise } from '../../support/fakes/group-parts.js';
 import { batch, GROUP, TestCluster } from '../../support/fakes/test-cluster.js';
 
 const data = Buffer.alloc(20);
@@ -23,7 +23,7 @@ async function filled(eventAt = deposit, segmentBytes = 64 * 1024) {
   await cluster.elect(1);
   const stream = cluster.stream(1);
   for (let first = 0; first < 10_000; first += 100) {
-    fateOf(stream.submit(packBody(Array.from({ length: 100 }, (_, at) => eventAt(first + at)))));
+    trackPromise(stream.submit(packBody(Array.from({ length: 100 }, (_, at) => eventAt(first + at)))));
     await cluster.commitIsKnown();
   }
   await cluster.advance(LIMITS.indexTickMs);
@@ -40,7 +40,7 @@ test('reads, gets, conditions and listings of one aggregate read a few index blo
     [() => counters({ filter: aggregate(1), last: 2 }), [6002, 8002]],
     [() => counters({ filter: aggregate(1), latest: true }), [8002]],
     [() => counters({ filter: aggregate(ACCOUNTS) }), []],
-    [async () => (await stream.events.get(counter(778), UNDIVIDED))?.namespace, '/accounts/777/deposited'],
+    [async () => (await stream.events.get(counter(778), UNSLICED))?.namespace, '/accounts/777/deposited'],
     [async () => (await stream['conditions'].look(compileConditions([aggregate(1)]))).brokenBy?.counter, 8002],
     [
       async () => (await stream.namespaces({ namespaces: compileGlob('/accounts/1/*'), after: '' }).next()).value.count,
@@ -77,7 +77,7 @@ test('retention shrinks the index files', async () => {
   const { cluster, stream, files } = await filled();
   const size = () => [...files.files.values()].reduce((sum, { content }) => sum + content.length, 0);
   const before = size();
-  fateOf(stream.changeSettings({ maxEvents: 1000 }));
+  trackPromise(stream.changeSettings({ maxEvents: 1000 }));
   await cluster.advanceUntil('the index has shrunk', 20_000, () => size() < before / 4);
   assert.deepEqual((await readWith(stream, { filter: aggregate(1999) })).counters, [10_000]);
 });
@@ -103,7 +103,7 @@ test('the leader delays writes while the index is behind, but not forever', asyn
   files.changesMax = files.changes.length;
   for (let count = 0; count < 40 && !stream.index.isOverloaded; count++)
     await Promise.all([stream.submit(batch(1, 1024 * 1024)), cluster.commitIsKnown()]);
-  const delayed = fateOf(stream.submit(packBody([deposit(1)])));
+  const delayed = trackPromise(stream.submit(packBody([deposit(1)])));
   await cluster.advance(LIMITS.indexThrottleMs / 2);
   assert.deepEqual([delayed.value, delayed.code], [undefined, undefined]);
   await cluster.advance(LIMITS.indexThrottleMs);
@@ -147,7 +147,7 @@ test('the memory tables of many streams share one budget', async (t) => {
   await cluster.advanceUntil('all streams are led', 5000, () => cluster.allLed);
   for (let round = 0; round < 8; round++) {
     for (const stream of cluster.node(1).streams.all) {
-      fateOf(stream.submit(packBody(Array.from({ length: 100 }, (_, at) => deposit(100 * round + at)))));
+      trackPromise(stream.submit(packBody(Array.from({ length: 100 }, (_, at) => deposit(100 * round + at)))));
       await cluster.commitIsKnown();
       assert.deepEqual((await readWith(stream, { filter: aggregate(1) })).counters, [2]);
       assert.ok(stream['options'].budget.index['tableBytes'] <= 400_000);
@@ -202,7 +202,7 @@ test('a latest read that retention overtakes reports the gap', async () => {
   const { cluster, stream } = await filled((at) => ({ namespace: `/a/${at}`, data }));
   let parts = 0;
   const retain = async () => {
-    fateOf(stream.changeSettings({ maxEvents: 1000 }));
+    trackPromise(stream.changeSettings({ maxEvents: 1000 }));
     await cluster.advanceUntil('events are removed', 20_000, () => stream.first.firstCounter > 9000);
   };
   const reading = readWith(stream, { latest: true }, [], () => (++parts === 2 ? retain() : undefined));
@@ -213,7 +213,7 @@ test('does not merge batches of empty events into a record that exceeds the batc
   const cluster = new TestCluster({ founders: [1] });
   await cluster.elect(1);
   const body = batch(40_000, 0);
-  const fates = [body, body].map((each) => fateOf(cluster.stream(1).submit(each)));
+  const fates = [body, body].map((each) => trackPromise(cluster.stream(1).submit(each)));
   await cluster.commitIsKnown();
   assert.equal(new Set(fates.map(({ value }) => value?.index)).size, 2);
 });

@@ -8,7 +8,7 @@ import {
   formatEventId,
   type NewEvent,
 } from '../../../src/event/index.js';
-import { type Stream, UNDIVIDED } from '../../../src/stream/index.js';
+import { type Stream, UNSLICED } from '../../../src/stream/index.js';
 import { batchesOf, eventsOf, eventToJson } from '../../../src/wire/index.js';
 import { readWith } from '../../service/read-fixture.js';
 import type { TestCluster } from '../../support/fakes/test-cluster.js';
@@ -16,7 +16,7 @@ import type { TestCluster } from '../../support/fakes/test-cluster.js';
 /** Includes names that are prefixes of each other, and names whose UTF-8 and UTF-16 orders differ. */
 const PARTS = ['1', '10', '1-', '2', 'é', '\uffee', '😀', '.x', 'X', 'long'.repeat(60)];
 
-export class Draws {
+export class RandomInputs {
   readonly random: Random;
 
   constructor(random: Random) {
@@ -76,7 +76,7 @@ export async function scanAll(cluster: TestCluster, actor: number): Promise<Even
 }
 
 /** Runs each kind of query on a node and compares the results with a full scan. */
-export async function compareWithScan(cluster: TestCluster, actor: number, draws: Draws): Promise<void> {
+export async function compareWithScan(cluster: TestCluster, actor: number, draws: RandomInputs): Promise<void> {
   const stream = cluster.stream(actor);
   const all = await scanAll(cluster, actor);
   assert.deepEqual(cluster.node(actor).fatal, []);
@@ -85,7 +85,7 @@ export async function compareWithScan(cluster: TestCluster, actor: number, draws
   await Promise.all(queries.map((compare) => compare(stream, all, draws)));
 }
 
-async function compareRead(stream: Stream, all: Event[], draws: Draws) {
+async function compareRead(stream: Stream, all: Event[], draws: RandomInputs) {
   const filter = {
     globs: draws.globs(),
     exclude: draws.maybe(draws.globs(), 0.1),
@@ -125,7 +125,7 @@ async function compareRead(stream: Stream, all: Event[], draws: Draws) {
   );
 }
 
-async function compareListing(stream: Stream, all: Event[], draws: Draws) {
+async function compareListing(stream: Stream, all: Event[], draws: RandomInputs) {
   const namespaces = compileNamespaces({ globs: draws.globs() });
   const after = draws.maybe(draws.namespace()) ?? '';
   const rows = new Map();
@@ -142,18 +142,18 @@ async function compareListing(stream: Stream, all: Event[], draws: Draws) {
   );
 }
 
-async function compareGet(stream: Stream, all: Event[], draws: Draws) {
+async function compareGet(stream: Stream, all: Event[], draws: RandomInputs) {
   for (let round = 0; round < 8; round++) {
     const event = draws.pick(all);
-    const found = await stream.events.get(event.id.counter, UNDIVIDED);
+    const found = await stream.events.get(event.id.counter, UNSLICED);
     assert.deepEqual(found && eventToJson(found), eventToJson(event));
     assert.deepEqual((await stream.events.locate(event.id.counter))?.id, event.id);
   }
   for (const absent of [stream.first.firstCounter - 1, stream.first.firstCounter + all.length])
-    assert.equal(await stream.events.get(counter(absent), UNDIVIDED), undefined);
+    assert.equal(await stream.events.get(counter(absent), UNSLICED), undefined);
 }
 
-async function compareTrace(stream: Stream, all: Event[], draws: Draws) {
+async function compareTrace(stream: Stream, all: Event[], draws: RandomInputs) {
   const root = (await stream.events.locate(draws.pick(all).id.counter)) ?? assert.fail('the event exists');
   const maxDepth = draws.pick([1, 3, Number.POSITIVE_INFINITY]);
   const depths = new Map([[formatEventId(root.id), 0]]);
@@ -167,7 +167,7 @@ async function compareTrace(stream: Stream, all: Event[], draws: Draws) {
   assert.deepEqual(found, [...depths].slice(1));
 }
 
-async function compareCondition(stream: Stream, all: Event[], draws: Draws) {
+async function compareCondition(stream: Stream, all: Event[], draws: RandomInputs) {
   if (stream.group.role !== 'leader') return;
   for (let round = 0; round < 4; round++) {
     const terms = { globs: draws.globs(), types: draws.maybe(['paid']), after: draws.maybe(draws.pick(all).id, 0.6) };

@@ -6,12 +6,12 @@ import { until } from '../until.js';
 
 const READ_PERIOD_MS = 50;
 /** Limits the reads that can pile up on an unresponsive node. */
-const READS_UNDER_WAY_MAX = 200;
+const MAX_READS_IN_FLIGHT = 200;
 /** The start position advances after this many reads. */
-const READS_PER_BEGINNING = 20;
+const READS_PER_START_POSITION = 20;
 
 /** Tracks the newest event acknowledged to any producer. */
-export class Newest {
+export class NewestAcknowledged {
   id = '';
 
   get counter(): number {
@@ -33,7 +33,7 @@ export class ConsistentReader {
   readonly stale: string[] = [];
   answered = 0;
   private refused = 0;
-  private readonly newest: Newest;
+  private readonly newest: NewestAcknowledged;
   /** The start position of reads. It was acknowledged earlier, so a node that lacks it is stale. */
   private beginning: string;
   private nextBeginning: string;
@@ -42,7 +42,7 @@ export class ConsistentReader {
   private readonly reading: Promise<void>;
   private stopping = false;
 
-  constructor(node: ClusterNode, newest: Newest) {
+  constructor(node: ClusterNode, newest: NewestAcknowledged) {
     this.node = node;
     this.newest = newest;
     this.beginning = newest.id;
@@ -74,11 +74,11 @@ export class ConsistentReader {
   private async readOn(): Promise<void> {
     const reads = new Set<Promise<void>>();
     for (let number = 1; !this.stopping; number++) {
-      if (reads.size < READS_UNDER_WAY_MAX) {
+      if (reads.size < MAX_READS_IN_FLIGHT) {
         const read = this.readOnce().finally(() => reads.delete(read));
         reads.add(read);
       }
-      if (number % READS_PER_BEGINNING === 0) {
+      if (number % READS_PER_START_POSITION === 0) {
         this.beginning = this.nextBeginning;
         this.nextBeginning = this.newest.id;
       }

@@ -1,7 +1,7 @@
 import { type Caller, type ErrorCode, unrestricted } from '../../../src/base/index.js';
 import { type Api, HttpServer } from '../../../src/http/index.js';
 import type { Service } from '../../../src/service/index.js';
-import { serviceOfNobody } from '../fakes/untouchable.js';
+import { stubService } from '../fakes/untouchable.js';
 
 const quiet = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined };
 
@@ -21,7 +21,7 @@ export class HttpApis {
       readiness: () => ({ ready: true, reasons: [] }),
       exposition: async () => ({ contentType: 'text/plain', body: '' }),
       api: {
-        service: { ...serviceOfNobody(), ...useCases } as Service,
+        service: { ...stubService(), ...useCases } as Service,
         authenticate,
         onAnswered: (call, _, code) => this.answered.push([call, code]),
         onDefect: (error) => this.defects.push(error),

@@ -1,7 +1,7 @@
 import type { Schema } from '../../../src/http/openapi/schema.js';
 import { apiRoutes } from '../../../src/http/routes/api-routes.js';
 import type { Operation, Route } from '../../../src/http/routes/route.js';
-import { serviceOfNobody } from '../fakes/untouchable.js';
+import { stubService } from '../fakes/untouchable.js';
 
 /** An HTTP API operation, with a sample path and a minimal valid body. */
 export interface HttpOperation {
@@ -14,35 +14,35 @@ export interface HttpOperation {
 }
 
 /** Returns the routes listed in the OpenAPI document, except WebSocket routes. */
-export function routesOfNobody(): (Route & { readonly operation: Operation })[] {
-  return apiRoutes(serviceOfNobody()).flatMap((route) => {
+export function documentedRoutes(): (Route & { readonly operation: Operation })[] {
+  return apiRoutes(stubService()).flatMap((route) => {
     const { operation } = route;
     return operation === undefined || operation.isSocket === true ? [] : { ...route, operation };
   });
 }
 
 export function httpOperations(): HttpOperation[] {
-  return routesOfNobody().map(({ method, path, operation }) => {
+  return documentedRoutes().map(({ method, path, operation }) => {
     const [type, schema] = Object.entries(operation.body ?? {})[0] ?? [];
     return {
       call: operation.call,
       method,
-      path: pathLike(path),
+      path: samplePath(path),
       headers: type === undefined ? {} : { 'content-type': type },
-      body: schema && JSON.stringify(leastOf(schema)),
+      body: schema && JSON.stringify(minimalBody(schema)),
     };
   });
 }
 
 /** Replaces each `{parameter}` in the path with a sample value. */
-export function pathLike(path: string): string {
+export function samplePath(path: string): string {
   return path.replace(/\{\w+\}/g, '1.1');
 }
 
-export function leastOf({ required = [], properties = {}, anyOf: [first] = [] }: Schema): Record<string, unknown> {
-  if (first !== undefined) return leastOf(first);
+export function minimalBody({ required = [], properties = {}, anyOf: [first] = [] }: Schema): Record<string, unknown> {
+  if (first !== undefined) return minimalBody(first);
   const least = (schema: Schema = {}): unknown => {
-    if (schema.type === 'object') return leastOf(schema);
+    if (schema.type === 'object') return minimalBody(schema);
     return schema.type === 'array' ? [] : '/a/b';
   };
   return Object.fromEntries(required.map((key) => [key, least(properties[key])]));

@@ -3,6 +3,6 @@ import type { Streams } from '../../../src/service/index.js';
 import { type Calls, callsOver } from '../../../src/service/routing/calls.js';
 
 /** Returns `Calls` for a single node. Relaying a call fails the test. */
-export function callsAlone(streams: Streams): Calls {
+export function singleNodeCalls(streams: Streams): Calls {
   return callsOver({ addressOf: () => undefined, open: () => assert.fail('nothing is passed on') }, streams);
 }

@@ -2,7 +2,7 @@ import { type ActorId, FlotillaError, type Member } from '../../../src/base/inde
 import type { GroupObserver } from '../../../src/raft-group/index.js';
 
 /** Records observer notifications for assertions. */
-export class Observed implements GroupObserver {
+export class RecordingObserver implements GroupObserver {
   readonly roles: string[] = [];
   campaigns = 0;
   writes = 0;
@@ -26,15 +26,15 @@ export class Observed implements GroupObserver {
 }
 
 /** The current state of a promise, readable synchronously. */
-export interface Fate<Result> {
+export interface PromiseState<Result> {
   state: 'pending' | 'resolved' | 'rejected';
   value?: Result;
   /** The code of the FlotillaError that it was rejected with, or another error's message. */
   code?: string;
 }
 
-export function fateOf<Result>(promise: Promise<Result>): Fate<Result> {
-  const fate: Fate<Result> = { state: 'pending' };
+export function trackPromise<Result>(promise: Promise<Result>): PromiseState<Result> {
+  const fate: PromiseState<Result> = { state: 'pending' };
   promise.then(
     (value) => Object.assign(fate, { state: 'resolved', value }),
     (error: unknown) =>

@@ -11,7 +11,7 @@ import {
 import type { MachineKind, StateMachine } from '../../../src/machine/index.js';
 import { type HardState, isBehind, type LastEntry } from '../../../src/raft/index.js';
 import type {
-  GroupFolder,
+  GroupDirectory,
   GroupLog,
   MachineKinds,
   NewGroup,
@@ -58,7 +58,7 @@ interface Call {
  * An in-memory `Storage`. A write is durable only once its `persist` call has resolved. A test can hold calls, complete
  * them one at a time, or fail them.
  */
-export class MemoryStorage implements Storage, GroupFolder {
+export class MemoryStorage implements Storage, GroupDirectory {
   readonly disks: Map<GroupId, GroupDisk>;
   /** Pending `persist` calls, oldest first. */
   readonly waiting: Call[] = [];

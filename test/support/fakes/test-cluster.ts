@@ -10,13 +10,13 @@ import {
   present,
   type Random,
 } from '../../../src/base/index.js';
-import { CLUSTER_GROUP, type Cluster, MACHINES, type Speaker } from '../../../src/cluster/index.js';
+import { CLUSTER_GROUP, type Cluster, MACHINES, type MemberReport } from '../../../src/cluster/index.js';
 import { CLUSTER_KIND } from '../../../src/machine/cluster/index.js';
 import { STREAM_KIND } from '../../../src/machine/stream/index.js';
 import type { Settings } from '../../../src/raft/index.js';
 import { CLOCK_CHECKS, type GroupHost } from '../../../src/raft-group/index.js';
 import { Links } from '../../../src/sim/runtime/links.js';
-import { Host, type Letter, Process, Turns } from '../../../src/sim/runtime/process.js';
+import { Host, type NodeMessage, Process, ProcessScheduler } from '../../../src/sim/runtime/process.js';
 import { EventQueue } from '../../../src/sim/runtime/time.js';
 import type { Stream, StreamHost, WebhookTransport } from '../../../src/stream/index.js';
 import {
@@ -25,9 +25,9 @@ import {
   type Membership,
   type PackedBody,
   packBody,
-  SPOKEN_VERSIONS,
+  SUPPORTED_VERSIONS,
 } from '../../../src/wire/index.js';
-import { memberOf, Observed } from './group-parts.js';
+import { memberOf, RecordingObserver } from './group-parts.js';
 import { MemoryStreamStorage } from './memory-index-files.js';
 import { emptyGroupDisk, type GroupDisk } from './memory-storage.js';
 import { TestClock } from './test-clock.js';
@@ -39,7 +39,7 @@ export const SETTINGS: Settings = {
   heartbeatIntervalMs: 100,
   replicationWindow: { bytes: 1024 * 1024, messages: 16 },
 };
-const NOBODY: Membership = { voters: [], outgoing: [], learners: [], members: [] };
+const EMPTY_MEMBERSHIP: Membership = { voters: [], outgoing: [], learners: [], members: [] };
 
 export interface TestClusterOptions {
   /** The actor ids of the founding members. Default: 1, 2 and 3. */
@@ -72,18 +72,18 @@ export class TestCluster {
   readonly nodes = new Map<ActorId, TestNode>();
   readonly streams: readonly GroupId[];
   /** The messages that nodes have sent to each other. Tests may clear this list. */
-  said: Letter[] = [];
+  said: NodeMessage[] = [];
   /** Selects messages to drop silently. */
-  loses: (letter: Letter) => boolean = () => false;
+  loses: (letter: NodeMessage) => boolean = () => false;
   /** Selects messages to hold until {@link deliver} is called. */
-  holds: (letter: Letter) => boolean = () => false;
+  holds: (letter: NodeMessage) => boolean = () => false;
   /** Whether clock check messages can reach a node. */
   telling: (actor: ActorId) => boolean = () => true;
   private readonly options: TestClusterOptions;
   private readonly founders: Membership;
   private readonly disks = new Map<ActorId, Map<GroupId, GroupDisk>>();
   private readonly queue = new EventQueue();
-  private readonly turns = new Turns(this.queue);
+  private readonly turns = new ProcessScheduler(this.queue);
   private readonly links: Links;
   private held: (() => void)[] = [];
 
@@ -120,14 +120,14 @@ export class TestCluster {
   }
 
   /** Starts a node from its disk. Pass `speaker` to start a different instance under the same actor id. */
-  start(actor: number, speaker: Partial<Speaker> = {}): TestNode {
+  start(actor: number, speaker: Partial<MemberReport> = {}): TestNode {
     const { random, quiescence = false, reconciles, cacheBytes = 1024 * 1024 } = this.options;
     const storage = new MemoryStreamStorage(
       present(this.disks.get(actorId(actor)), `there is no node ${actor}`),
       MACHINES,
     );
     storage.segmentBytes = this.options.segmentBytes ?? storage.segmentBytes;
-    const node = new TestNode({ ...memberOf(actorId(actor)), versions: SPOKEN_VERSIONS, ...speaker }, storage);
+    const node = new TestNode({ ...memberOf(actorId(actor)), versions: SUPPORTED_VERSIONS, ...speaker }, storage);
     let drawn = 0;
     const process: Process = new Process({
       host: node,
@@ -144,7 +144,7 @@ export class TestCluster {
       replaceAfterMs: this.options.replaceAfterMs,
       hosted: (group) => ({
         group,
-        observer: group === GROUP ? node.observed : new Observed(),
+        observer: group === GROUP ? node.observed : new RecordingObserver(),
         ...(this.options.webhooks && { webhooks: this.options.webhooks }),
       }),
       links: {
@@ -178,7 +178,7 @@ export class TestCluster {
 
   /** Gives a node an empty disk. It should then be started as a new instance. */
   emptyDisk(actor: number): void {
-    this.disks.set(actorId(actor), this.newDisks(NOBODY));
+    this.disks.set(actorId(actor), this.newDisks(EMPTY_MEMBERSHIP));
   }
 
   // Links
@@ -301,7 +301,7 @@ export class TestCluster {
     return records;
   }
 
-  private carry(letter: Letter, deliver: () => void): boolean {
+  private carry(letter: NodeMessage, deliver: () => void): boolean {
     // A real link would soon detect that the peer is down.
     if (!this.nodes.has(letter.to)) return false;
     this.said.push(letter);
@@ -322,12 +322,12 @@ export class TestCluster {
 export class TestNode extends Host {
   readonly storage: MemoryStreamStorage;
   /** Records the notifications of the first stream's Raft group. */
-  readonly observed = new Observed();
+  readonly observed = new RecordingObserver();
   readonly unknownGroups: GroupId[] = [];
   /** The fatal errors that the node reported. */
   readonly fatal: unknown[] = [];
 
-  constructor(speaker: Speaker, storage: MemoryStreamStorage) {
+  constructor(speaker: MemberReport, storage: MemoryStreamStorage) {
     super(speaker);
     this.storage = storage;
   }

@@ -1,5 +1,5 @@
 import { LIMITS } from '../../../src/base/index.js';
-import { Reading, Service, type ServiceOptions } from '../../../src/service/index.js';
+import { ReadResources, Service, type ServiceOptions } from '../../../src/service/index.js';
 
 /** Returns a stub that throws on any use, to prove that nothing is accessed before authorization. */
 function untouchable<Type extends object>(name: string): Type {
@@ -22,7 +22,7 @@ export function isUntouchable(value: unknown): boolean {
 }
 
 /** Returns a service whose dependencies all throw, so it can only reject calls. */
-export function serviceOfNobody(): Service {
+export function stubService(): Service {
   const options: Omit<ServiceOptions, 'reading'> = {
     streams: untouchable('streams'),
     limits: { eventDataBytes: LIMITS.eventDataBytes },
@@ -35,5 +35,5 @@ export function serviceOfNobody(): Service {
     relay: untouchable('relay'),
     tokens: untouchable('tokens'),
   };
-  return new Service({ ...options, reading: new Reading(() => untouchable('allowance')) });
+  return new Service({ ...options, reading: new ReadResources(() => untouchable('allowance')) });
 }

@@ -1,14 +1,14 @@
 import type { Socket } from 'node:net';
 
 /** The network condition that a lane simulates. */
-export type Weather =
+export type LinkCondition =
   | { readonly name: 'clear' }
   | { readonly name: 'cut' }
   | { readonly name: 'delayed'; readonly delayMs: number }
   | { readonly name: 'dripping'; readonly bytesPerSecond: number };
 
 /** An item in transit: data, a graceful close or a reset. */
-interface Parcel {
+interface QueuedItem {
   readonly what: Buffer | 'end' | 'break';
   readonly sentMs: number;
 }
@@ -23,12 +23,12 @@ const DRIP_MS = 20;
 export class Lane {
   private readonly from: Socket;
   private readonly to: Socket;
-  private readonly waiting: Parcel[] = [];
+  private readonly waiting: QueuedItem[] = [];
   private waitingBytes = 0;
-  private weather: Weather;
+  private weather: LinkCondition;
   private timer: NodeJS.Timeout | undefined;
 
-  constructor(from: Socket, to: Socket, weather: Weather) {
+  constructor(from: Socket, to: Socket, weather: LinkCondition) {
     this.from = from;
     this.to = to;
     this.weather = weather;
@@ -47,13 +47,13 @@ export class Lane {
     to.once('close', () => this.over());
   }
 
-  enter(weather: Weather): void {
+  enter(weather: LinkCondition): void {
     this.weather = weather;
     this.stopTimer();
     this.pass();
   }
 
-  private take(what: Parcel['what']): void {
+  private take(what: QueuedItem['what']): void {
     if (this.to.destroyed) return;
     this.waiting.push({ what, sentMs: performance.now() });
     this.next();
@@ -74,7 +74,7 @@ export class Lane {
       }
       this.waiting.shift();
       if (next.what === 'end') this.to.end();
-      else if (next.what === 'break') breakOff(this.to);
+      else if (next.what === 'break') resetSocket(this.to);
       else if (this.weather.name === 'dripping') {
         this.dripFrom(next.what, next.sentMs, this.weather.bytesPerSecond);
         return;
@@ -120,7 +120,7 @@ export class Lane {
  * Closes a socket with a TCP reset, unless it is already ending. Node 20 never releases a socket that is reset in that
  * state, and spins at process exit.
  */
-export function breakOff(socket: Socket): void {
+export function resetSocket(socket: Socket): void {
   if (socket.writableEnded) socket.destroy();
   else socket.resetAndDestroy();
 }

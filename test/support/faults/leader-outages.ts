@@ -7,7 +7,7 @@ import type { ClusterNode } from '../processes/cluster-node.js';
 import { until } from '../until.js';
 import { LinkProxy } from './link-proxy.js';
 
-interface Place {
+interface OutageTarget {
   readonly cluster: Cluster;
   readonly leader: ClusterNode;
   /** The proxy between this process's clients and the leader. */
@@ -16,8 +16,8 @@ interface Place {
 
 /** A fault that makes the leader unavailable, and the action that ends it. */
 export interface LeaderOutage {
-  readonly begin: (place: Place) => unknown;
-  readonly end: (place: Place) => unknown;
+  readonly begin: (place: OutageTarget) => unknown;
+  readonly end: (place: OutageTarget) => unknown;
   /** Whether the outage cuts links, which requires a cluster with proxies. */
   readonly isCut?: true;
 }
@@ -64,7 +64,7 @@ export const LEADER_OUTAGES: Readonly<Record<string, LeaderOutage>> = {
   },
 };
 
-interface Measuring {
+interface MeasureOptions {
   /** The name of an existing stream. Default: `default`. */
   readonly stream?: string | undefined;
   /** If absent, the outage lasts until every kind of call of every client has succeeded during it. */
@@ -79,7 +79,7 @@ export type Gaps = Readonly<Record<string, Readonly<Record<string, number>>>>;
  * Measures the longest time that clients went without a successful call, during a leader outage of `lastsMs` and for
  * `afterwardsMs` after it. One client follows the leader. The others stay with their first node while it responds.
  */
-export async function gapsDuring(cluster: Cluster, outage: LeaderOutage, measuring: Measuring): Promise<Gaps> {
+export async function gapsDuring(cluster: Cluster, outage: LeaderOutage, measuring: MeasureOptions): Promise<Gaps> {
   const proxies = new Map<ClusterNode, LinkProxy>();
   for (const node of cluster.nodes) proxies.set(node, await LinkProxy.to(node.port));
   const { connect } = Socket.prototype;
@@ -98,7 +98,7 @@ async function measured(
   cluster: Cluster,
   proxies: ReadonlyMap<ClusterNode, LinkProxy>,
   { begin, end }: LeaderOutage,
-  { stream, lastsMs, afterwardsMs = 0 }: Measuring,
+  { stream, lastsMs, afterwardsMs = 0 }: MeasureOptions,
 ): Promise<Gaps> {
   const { leader, holders } = await replicasOf(cluster, stream);
   const others = cluster.nodes.filter((node) => node !== leader);

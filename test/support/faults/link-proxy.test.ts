@@ -8,7 +8,7 @@ import { until } from '../until.js';
 import { LinkProxy } from './link-proxy.js';
 
 /** One end of a connection. Records everything that it receives. */
-class End {
+class Endpoint {
   readonly socket: Socket;
   heard = '';
   ended = false;
@@ -40,23 +40,23 @@ class End {
   }
 }
 
-interface Scene {
+interface Fixture {
   readonly proxy: LinkProxy;
-  dial(): Promise<{ readonly caller: End; readonly target: End }>;
+  dial(): Promise<{ readonly caller: Endpoint; readonly target: Endpoint }>;
 }
 
-async function withProxy(body: (scene: Scene) => Promise<void>): Promise<void> {
+async function withProxy(body: (scene: Fixture) => Promise<void>): Promise<void> {
   const server = createServer({ allowHalfOpen: true });
   server.listen({ port: 0, host: '127.0.0.1' });
   await once(server, 'listening');
   const proxy = await LinkProxy.to((server.address() as AddressInfo).port);
   const sockets: Socket[] = [];
-  const dial: Scene['dial'] = async () => {
+  const dial: Fixture['dial'] = async () => {
     const accepted = once(server, 'connection');
     const caller = connect({ port: proxy.port, host: '127.0.0.1', allowHalfOpen: true });
     const [target] = (await accepted) as [Socket];
     sockets.push(caller, target);
-    return { caller: new End(caller), target: new End(target) };
+    return { caller: new Endpoint(caller), target: new Endpoint(target) };
   };
   try {
     await body({ proxy, dial });
@@ -68,7 +68,7 @@ async function withProxy(body: (scene: Scene) => Promise<void>): Promise<void> {
 }
 
 /** Checks that a new connection carries data in both directions. */
-async function exchange({ dial }: Scene): Promise<void> {
+async function exchange({ dial }: Fixture): Promise<void> {
   const { caller, target } = await dial();
   caller.say('ping');
   await target.hears('ping');
@@ -180,7 +180,7 @@ test('a reset breaks open connections but allows new ones', () =>
 
 test("resets the caller's connection if the target is not listening", async () => {
   const proxy = await LinkProxy.to(await freePort());
-  const caller = new End(connect({ port: proxy.port, host: '127.0.0.1' }));
+  const caller = new Endpoint(connect({ port: proxy.port, host: '127.0.0.1' }));
   await until('the caller is broken off', () => caller.brokenBy === 'ECONNRESET');
   await proxy.close();
 });

@@ -1,18 +1,18 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
-import { breakOff, Lane, type Weather } from './lane.js';
+import { Lane, type LinkCondition, resetSocket } from './lane.js';
 
 /** A direction: 'there' is from the caller to the target, and 'back' is the reverse. */
-export type Way = 'there' | 'back';
+export type Direction = 'there' | 'back';
 
 interface Pair {
   readonly caller: Socket;
   readonly target: Socket;
-  readonly lanes: Readonly<Record<Way, Lane>>;
+  readonly lanes: Readonly<Record<Direction, Lane>>;
 }
 
-const CLEAR: Weather = { name: 'clear' };
-const BOTH: readonly Way[] = ['there', 'back'];
+const CLEAR: LinkCondition = { name: 'clear' };
+const BOTH: readonly Direction[] = ['there', 'back'];
 
 /**
  * A TCP proxy that injects network faults. It never changes or reorders bytes. As with TCP under packet loss, blocked
@@ -22,7 +22,7 @@ export class LinkProxy {
   private readonly server: Server;
   private readonly targetPort: number;
   private readonly pairs = new Set<Pair>();
-  private readonly weather: Record<Way, Weather> = { there: CLEAR, back: CLEAR };
+  private readonly weather: Record<Direction, LinkCondition> = { there: CLEAR, back: CLEAR };
 
   private constructor(server: Server, targetPort: number) {
     this.server = server;
@@ -50,25 +50,25 @@ export class LinkProxy {
   }
 
   /** Silently blocks all traffic, including connection closes. */
-  cut(...ways: readonly Way[]): void {
+  cut(...ways: readonly Direction[]): void {
     this.change({ name: 'cut' }, ways);
   }
 
   /** Adds latency to all traffic. */
-  delay(delayMs: number, ...ways: readonly Way[]): void {
+  delay(delayMs: number, ...ways: readonly Direction[]): void {
     this.change({ name: 'delayed', delayMs }, ways);
   }
 
   /** Throttles the bandwidth and forwards data in small chunks. */
-  drip(bytesPerSecond: number, ...ways: readonly Way[]): void {
+  drip(bytesPerSecond: number, ...ways: readonly Direction[]): void {
     this.change({ name: 'dripping', bytesPerSecond }, ways);
   }
 
   /** Resets all connections, like a restarting firewall. Data in transit is lost. New connections are allowed. */
   reset(): void {
     for (const { caller, target } of this.pairs) {
-      breakOff(caller);
-      breakOff(target);
+      resetSocket(caller);
+      resetSocket(target);
     }
   }
 
@@ -83,7 +83,7 @@ export class LinkProxy {
   }
 
   /** An empty `ways` means both directions. */
-  private change(weather: Weather, ways: readonly Way[]): void {
+  private change(weather: LinkCondition, ways: readonly Direction[]): void {
     for (const way of ways.length === 0 ? BOTH : ways) {
       this.weather[way] = weather;
       for (const { lanes } of this.pairs) lanes[way].enter(weather);

@@ -3,13 +3,13 @@ import { fileURLToPath } from 'node:url';
 import { LinkProxy } from './link-proxy.js';
 
 /** A node's actor id and listening port. */
-interface Place {
+interface NodePort {
   readonly actor: number;
   readonly port: number;
 }
 
 /** The arguments and environment that make a node connect to its peers through the proxies. */
-export interface Dialling {
+export interface ProxyLaunchOptions {
   readonly nodeArguments: readonly string[];
   readonly environment: Readonly<Record<string, string>>;
 }
@@ -22,15 +22,15 @@ const DIAL_THROUGH = fileURLToPath(new URL('dial-through.cjs', import.meta.url))
  * process, so blocking its event loop stalls the network.
  */
 export class Network {
-  private readonly places: readonly Place[];
+  private readonly places: readonly NodePort[];
   private readonly proxies: ReadonlyMap<string, LinkProxy>;
 
-  private constructor(places: readonly Place[], proxies: ReadonlyMap<string, LinkProxy>) {
+  private constructor(places: readonly NodePort[], proxies: ReadonlyMap<string, LinkProxy>) {
     this.places = places;
     this.proxies = proxies;
   }
 
-  static async between(places: readonly Place[]): Promise<Network> {
+  static async between(places: readonly NodePort[]): Promise<Network> {
     const proxies = new Map<string, LinkProxy>();
     for (const from of places)
       for (const to of places) if (from !== to) proxies.set(name(from.actor, to.actor), await LinkProxy.to(to.port));
@@ -67,7 +67,7 @@ export class Network {
     for (const link of this.links) link.heal();
   }
 
-  dialling(actor: number): Dialling {
+  dialling(actor: number): ProxyLaunchOptions {
     const through = this.places
       .filter((place) => place.actor !== actor)
       .map((to) => [to.port, this.link(actor, to.actor).port]);

@@ -5,7 +5,7 @@ import { FlotillaClient } from '../../../src/client/index.js';
 import { collect } from '../collect.js';
 import { FakeLog } from '../fakes/fake-log.js';
 import { FakeNode } from '../fakes/fake-node.js';
-import { held, untilReleased } from '../held.js';
+import { openResources, untilReleased } from '../open-resources.js';
 import { LinkProxy } from './link-proxy.js';
 
 /** The allowed heap growth in the second half: the size of ten connections, or 4 KiB for each of 250 outages. */
@@ -77,7 +77,7 @@ class Host {
 export async function surviveOutages(context: TestContext, count: number): Promise<number> {
   const log = new FakeLog();
   const hosts = [await Host.start(1, log), await Host.start(2, log)];
-  const before = held();
+  const before = openResources();
   const client = new FlotillaClient({ hosts: hosts.map(({ address }) => address) });
   context.after(() => Promise.all([client.close(), ...hosts.map((host) => host.stop())]));
   const tail = client.tail();
@@ -87,7 +87,7 @@ export async function surviveOutages(context: TestContext, count: number): Promi
     assert.equal((await client.get(id)).id, id);
   };
   await useAll();
-  const standing = held();
+  const standing = openResources();
   // The pool may also keep two connections to the second node, for gets and for tails. Counting the proxy and the
   // server, each uses four sockets in this process, of which the proxy's two keep the event loop alive.
   standing['sockets'] = (standing['sockets'] ?? 0) + 2 * 4;

@@ -14,7 +14,7 @@ import {
 } from '../../../src/base/index.js';
 import { CallerHandshake } from '../../../src/peer/handshake.js';
 import { type ChannelSecurity, RpcClient } from '../../../src/rpc/index.js';
-import { encodePlainData, NodeKey, proto, SPOKEN_VERSIONS } from '../../../src/wire/index.js';
+import { encodePlainData, NodeKey, proto, SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
 
 const CALL_MS = 2000;
 const MEET_MS = 10_000;
@@ -79,14 +79,18 @@ function anyMessage(pick: Pick): NonNullable<proto.DeliverRequest['message']> {
 }
 
 /** The information that an outsider can discover or generate. */
-interface Findings {
+interface OutsiderKnowledge {
   readonly pick: Pick;
   readonly clusterId: string;
   readonly members: readonly Member[];
   readonly key: NodeKey;
 }
 
-function forgedHandshake({ pick, clusterId, members, key }: Findings, wanted: Member, method: string): CallerHandshake {
+function forgedHandshake(
+  { pick, clusterId, members, key }: OutsiderKnowledge,
+  wanted: Member,
+  method: string,
+): CallerHandshake {
   const victim = pick(members);
   const self = {
     actor: pick([victim.actor, actorId(4), actorId(65_535)]),
@@ -98,14 +102,14 @@ function forgedHandshake({ pick, clusterId, members, key }: Findings, wanted: Me
     clusterId: pick([clusterId, clusterId, 'f'.repeat(32)]),
     bootCounter: pick([1, 1000, Number.MAX_SAFE_INTEGER]),
     boots: [pick(['0'.repeat(16), 'f'.repeat(16)])],
-    versions: SPOKEN_VERSIONS,
+    versions: SUPPORTED_VERSIONS,
     link: pick(['control', 'bulk'] as const),
     wanted: pick([wanted, wanted, wanted, victim]),
   };
   return new CallerHandshake(hello, key, method);
 }
 
-function forgedProof({ pick, key }: Findings, handshake: CallerHandshake): proto.Proof | undefined {
+function forgedProof({ pick, key }: OutsiderKnowledge, handshake: CallerHandshake): proto.Proof | undefined {
   const voucher = {
     actorId: pick([1, 2, 3, 4]),
     instanceId: key.instance,
@@ -122,7 +126,7 @@ function forgedProof({ pick, key }: Findings, handshake: CallerHandshake): proto
 }
 
 /** Makes one forged call to a random method. Settles when the node ends the call. */
-async function attack(findings: Findings, peer: Peer, wanted: Member): Promise<void> {
+async function attack(findings: OutsiderKnowledge, peer: Peer, wanted: Member): Promise<void> {
   const { pick, key, clusterId } = findings;
   const method = pick([
     'Deliver',
@@ -144,7 +148,7 @@ async function attack(findings: Findings, peer: Peer, wanted: Member): Promise<v
   }
   const handshake = forgedHandshake(findings, wanted, method);
   const options = { metadata: handshake.metadata, timeoutMs: CALL_MS };
-  if (method === 'Relay') return await askToRead(findings, peer, handshake);
+  if (method === 'Relay') return await relayForgedRead(findings, peer, handshake);
   if (method === 'Deliver') {
     const call = peer.duplex('deliver', options);
     call.onHeaders((header) => {
@@ -211,7 +215,7 @@ async function attack(findings: Findings, peer: Peer, wanted: Member): Promise<v
 }
 
 /** Relays a read on behalf of a forged principal with all permissions. */
-async function askToRead(findings: Findings, peer: Peer, handshake: CallerHandshake): Promise<void> {
+async function relayForgedRead(findings: OutsiderKnowledge, peer: Peer, handshake: CallerHandshake): Promise<void> {
   const relay = peer.duplex('relay', { metadata: handshake.metadata, timeoutMs: CALL_MS });
   relay.onHeaders((header) => {
     prove(handshake, header);
@@ -233,9 +237,9 @@ function prove(handshake: CallerHandshake, header: (key: string) => string | und
 
 export class Outsider {
   private readonly peers: readonly Peer[];
-  private readonly known: Omit<Findings, 'pick'>;
+  private readonly known: Omit<OutsiderKnowledge, 'pick'>;
 
-  private constructor(peers: readonly Peer[], known: Omit<Findings, 'pick'>) {
+  private constructor(peers: readonly Peer[], known: Omit<OutsiderKnowledge, 'pick'>) {
     this.peers = peers;
     this.known = known;
   }

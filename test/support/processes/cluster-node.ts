@@ -7,13 +7,13 @@ import { FlotillaError } from '../../../src/base/index.js';
 import { RpcClient } from '../../../src/rpc/index.js';
 import { proto } from '../../../src/wire/index.js';
 import { readRequest } from '../fakes/read-request.js';
-import type { Dialling } from '../faults/network.js';
+import type { ProxyLaunchOptions } from '../faults/network.js';
 import { IS_SOAK } from '../scale.js';
 import { type Exit, NO_EXTRA_CERTIFICATES, plainEnvironment, QUICK_COMMAND } from './command-process.js';
 import { channelWith, getOverTls, type TestKey } from './secure-cluster.js';
 
 const CALL_TIMEOUT_MS = 30_000;
-const ANSWER_TIMEOUT_MS = 5_000;
+const RESPONSE_TIMEOUT_MS = 5_000;
 const SHOWN_LOG_LINES = 25;
 const LOOP_MONITOR = fileURLToPath(new URL('./loop-monitor.cjs', import.meta.url));
 
@@ -42,7 +42,7 @@ export interface ClusterNodeOptions {
   readonly args: readonly string[];
   readonly logPath: string;
   /** Set if the node connects to its peers through proxies. */
-  readonly dialling?: Dialling | undefined;
+  readonly dialling?: ProxyLaunchOptions | undefined;
   /** The cluster keys. Without any, the node runs unsecured. */
   readonly keys?: readonly TestKey[];
 }
@@ -184,7 +184,7 @@ export class ClusterNode {
           this.keys.map(({ ca }) => ca),
         );
       const response = await fetch(`http://${server}${path}`, {
-        signal: AbortSignal.timeout(ANSWER_TIMEOUT_MS),
+        signal: AbortSignal.timeout(RESPONSE_TIMEOUT_MS),
       });
       return { status: response.status, text: await response.text() };
     } catch {
@@ -243,7 +243,7 @@ export class ClusterNode {
   private async getStatus(localOnly: boolean): Promise<proto.GetStatusResponse> {
     const client = new RpcClient(proto.ClusterServiceDefinition, this.address, { security: channelWith(this.keys) });
     try {
-      return await client.unary('getStatus', { localOnly }, { timeoutMs: ANSWER_TIMEOUT_MS });
+      return await client.unary('getStatus', { localOnly }, { timeoutMs: RESPONSE_TIMEOUT_MS });
     } finally {
       client.close();
     }

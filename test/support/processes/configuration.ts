@@ -25,7 +25,7 @@ function attempt({ flags = {}, env = {}, readFile, file }: Given) {
 }
 
 /** Asserts that the configuration has exactly one problem and that its message contains all `words`. */
-export async function refused(given: Given, ...words: string[]): Promise<void> {
+export async function assertRejected(given: Given, ...words: string[]): Promise<void> {
   const found = await problems(given);
   assert.equal(found.length, 1, JSON.stringify(found));
   for (const word of words) assert.ok(found[0]?.includes(word), `${JSON.stringify(word)} is missing in: ${found[0]}`);

@@ -25,7 +25,7 @@ const given = new Set<number>();
  * Returns a free loopback port whose default HTTP port is also free. No other test gets it, even while it is unused.
  */
 export function freePort(): Promise<number> {
-  return freeNeighbours(1);
+  return freePortRange(1);
 }
 
 export async function freePorts(count: number): Promise<number[]> {
@@ -35,7 +35,7 @@ export async function freePorts(count: number): Promise<number[]> {
 }
 
 /** Like {@link freePort}, but reserves `count` consecutive ports and returns the first. */
-export async function freeNeighbours(count: number): Promise<number> {
+export async function freePortRange(count: number): Promise<number> {
   for (let tries = 1; ; tries++) {
     if (tries % TRIES === 0) own = takeSlice();
     const first = (await own) + 1 + Math.floor(Math.random() * (SLICE - count));

@@ -27,7 +27,7 @@ export function channelWith(keys: readonly TestKey[]): ChannelSecurity | undefin
   return first && channelSecurity({ authorities: keys.map(({ ca }) => ca), identity: first.identity });
 }
 
-export interface HttpAnswer {
+export interface HttpResult {
   readonly status: number;
   readonly text: string;
 }
@@ -39,7 +39,7 @@ export function getOverTls(
   headers: Readonly<Record<string, string>> = {},
   servername = NODE_NAME,
   { method, body }: { readonly method?: string; readonly body?: string | undefined } = {},
-): Promise<HttpAnswer> {
+): Promise<HttpResult> {
   return new Promise((resolve, reject) => {
     const options = { method, ca: [...ca], headers, servername, timeout: 5_000, agent: false };
     const sent = request(url, options, (response) => {

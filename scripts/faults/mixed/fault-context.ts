@@ -1,0 +1,18 @@
+import assert from 'node:assert/strict';
+import type { Random } from '../../../src/base/index.js';
+import type { Cluster } from '../../../test/support/processes/cluster.js';
+import type { ClusterNode } from '../../../test/support/processes/cluster-node.js';
+import type { Workload } from './workload.js';
+
+/** The context in which a fault is injected. */
+export interface FaultContext {
+  readonly cluster: Cluster;
+  readonly workload: Workload;
+  readonly victim: ClusterNode;
+  readonly random: Random;
+  readonly streams: number;
+}
+
+export function pick<Item>(random: Random, items: readonly Item[]): Item {
+  return items[Math.floor(random() * items.length)] ?? assert.fail('cannot pick from an empty list');
+}

@@ -1,0 +1,45 @@
+import { LIMITS } from '../../base/index.js';
+import type { FirstContact } from './first-contact.js';
+import type { Hosts } from './hosts.js';
+
+/**
+ * How long to wait for a node's response before trying another node. Triples temporarily after as many consecutive
+ * timeouts as there are hosts, because then the network or the whole cluster is slow.
+ */
+export class AdaptiveTimeout {
+  private readonly hosts: Pick<Hosts, 'all'>;
+  private readonly firstContact: Pick<FirstContact, 'minTimeoutMs'> | undefined;
+  private tooSlow = 0;
+  private lengthenedMs: number = LIMITS.clientOverdueMs;
+  private lengthenedUntilMs = 0;
+
+  constructor(hosts: Pick<Hosts, 'all'>, firstContact?: Pick<FirstContact, 'minTimeoutMs'>) {
+    this.hosts = hosts;
+    this.firstContact = firstContact;
+  }
+
+  get ms(): number {
+    const usualMs = performance.now() < this.lengthenedUntilMs ? this.lengthenedMs : LIMITS.clientOverdueMs;
+    return Math.max(usualMs, this.firstContact?.minTimeoutMs ?? 0);
+  }
+
+  /** The timeout for responses that need a leader. It is long enough for a failed leader to be replaced. */
+  get leaderMs(): number {
+    return this.ms * 1.5;
+  }
+
+  /** Records a timely response, which shows that the network is not slow. */
+  answered(): void {
+    if (performance.now() >= this.lengthenedUntilMs) this.tooSlow = 0;
+  }
+
+  /** Records that an attempt failed after `waitedMs` without a response. */
+  gaveUpAfter(waitedMs: number): void {
+    if (waitedMs < this.ms) return;
+    this.tooSlow++;
+    if (this.tooSlow < this.hosts.all.length) return;
+    this.tooSlow = 0;
+    this.lengthenedMs = Math.min(this.ms * 3, LIMITS.clientOverdueMsMax);
+    this.lengthenedUntilMs = performance.now() + LIMITS.clientOverdueMsMax;
+  }
+}

@@ -1,0 +1,231 @@
+import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
+import type { ClusterPin } from '../../rpc/index.js';
+import type { DeprecatedClientOptions } from '../compat/deprecated-options.js';
+import { AdaptiveTimeout } from './adaptive-timeout.js';
+import type { ConnectionPool } from './connection-pool.js';
+import type { Hosts } from './hosts.js';
+import type { IncarnationPin } from './incarnation-pin.js';
+import { pause, throwIfAborted } from './signals.js';
+
+/** The state shared by all calls of a client. */
+export interface ClientContext {
+  readonly hosts: Hosts;
+  /** Pins the first cluster that the client contacted. Nodes of any other cluster are rejected. */
+  readonly cluster: ClusterPin;
+  /** @internal Its type would pull grpc-js into the published declarations. */
+  readonly pool: ConnectionPool;
+  readonly stream: string;
+  readonly incarnation: IncarnationPin;
+  readonly followLeader: boolean;
+  readonly compression?: boolean;
+  readonly deprecated?: DeprecatedClientOptions;
+  /** A call fails after this long without progress. */
+  readonly timeoutMs: number;
+  /** Applies instead of `timeoutMs` if no node has responded yet. */
+  readonly connectTimeoutMs: number;
+  /** Aborted when the client is closed. */
+  readonly closing: AbortSignal;
+  /** @internal Running workers, which `close()` waits for. */
+  readonly workers?: Set<Promise<void>>;
+  readonly onConnected: (address: string) => void;
+}
+
+export interface AttemptOptions {
+  /** The call has no side effects, so it is retried even after an unknown outcome. */
+  readonly isRead?: boolean;
+  /** Cancels the call, as does closing the client. */
+  readonly signal?: AbortSignal | undefined;
+  /** Also cancels the call. Aborted when the application exits an iteration early. */
+  readonly stop?: AbortSignal | undefined;
+}
+
+/** Overrides the default retry policy for one failure. */
+export interface RetryOverride {
+  /** Retry even though the error is not normally retryable. */
+  readonly goesOn?: boolean;
+  /** Keep retrying past the call's timeout. */
+  readonly isEndless?: boolean;
+  /** The call may legitimately be idle for a long time, so its timeout starts at the first failure. */
+  readonly mayIdle?: boolean;
+}
+
+/** Exponential backoff. Jitter keeps the clients of a failed node from all reconnecting at the same time. */
+export class BackOff {
+  failuresInRow = 0;
+
+  /** Records a failure and returns the delay before the next attempt, in milliseconds. */
+  nextMs(): number {
+    const full = Math.min(LIMITS.clientBackoffMaxMs, LIMITS.clientBackoffMinMs * 2 ** Math.min(this.failuresInRow, 10));
+    this.failuresInRow++;
+    return full * (0.5 + Math.random() / 2);
+  }
+
+  succeeded(): void {
+    this.failuresInRow = 0;
+  }
+}
+
+/**
+ * The retry state of one call. Decides from the error code whether to retry, on which node, after what delay and for
+ * how long. All calls share this policy.
+ */
+export class RetryState {
+  /** The node for the current attempt. */
+  address: string;
+  private readonly context: ClientContext;
+  private readonly options: AttemptOptions;
+  private readonly backOff = new BackOff();
+  private readonly answerTimeout: AdaptiveTimeout;
+  private lastProgressMs = performance.now();
+  /** When the timeout started to run for the failures since the last progress. */
+  private runsOutSinceMs: number | undefined;
+  /** Whether the last failure is retried without a time limit. */
+  private isEndless = false;
+  /** When the current attempt started. Undefined once the node has responded. */
+  private askedMs: number | undefined = performance.now();
+  private answered = false;
+  /** The most informative error so far, which is reported if the call times out. */
+  private reason: FlotillaError | undefined;
+  /** The error of a write attempt that may have taken effect. Later rejections do not rule that out. */
+  private doubt: FlotillaError | undefined;
+  /** The addresses at which another cluster has responded since this client's cluster last did. */
+  private foreign: Set<string> | undefined;
+
+  constructor(context: ClientContext, options: AttemptOptions) {
+    this.context = context;
+    this.options = options;
+    this.answerTimeout = new AdaptiveTimeout(context.hosts, context.pool.firstContact);
+    this.address = context.hosts.preferred;
+    this.throwIfStopped();
+  }
+
+  /**
+   * How long to wait for the current node before trying another: `times` the response timeout, capped at the call's
+   * remaining time.
+   */
+  overdueMs(times = 1): number {
+    return Math.ceil(Math.min(this.leftMs, times * this.answerTimeout.ms));
+  }
+
+  /**
+   * The timeout for a write attempt: the call's remaining time, capped at `times` the response timeout. Even the last
+   * attempt gets a full response timeout, because cutting it short would turn a rejection into an unknown outcome.
+   */
+  changeMs(times = Number.POSITIVE_INFINITY): number {
+    const usualMs = this.answerTimeout.ms;
+    return Math.ceil(Math.max(Math.min(this.leftMs, times * usualMs), Math.min(usualMs, this.patienceMs)));
+  }
+
+  /** The time remaining until the call times out. */
+  private get leftMs(): number {
+    if (this.isEndless) return Number.POSITIVE_INFINITY;
+    return Math.max(1, (this.runsOutSinceMs ?? this.lastProgressMs) + this.patienceMs - performance.now());
+  }
+
+  /** Records that the current node has responded. */
+  contact(): void {
+    this.answered = true;
+    this.answerTimeout.answered();
+    this.askedMs = undefined;
+    this.context.onConnected(this.address);
+  }
+
+  /** Records progress, which restarts the call's timeout. Merely reconnecting does not count as progress. */
+  progress(): void {
+    this.backOff.succeeded();
+    this.reason = undefined;
+    this.doubt = undefined;
+    this.foreign = undefined;
+    this.runsOutSinceMs = undefined;
+    this.isEndless = false;
+    this.lastProgressMs = performance.now();
+  }
+
+  throwIfStopped(): void {
+    if (this.context.closing.aborted) throw clientClosed();
+    throwIfAborted(this.options.signal);
+    throwIfAborted(this.options.stop);
+  }
+
+  /** Handles a failed attempt: picks the next node and backs off. Throws if the call must not be retried. */
+  async failed(
+    failure: FlotillaError,
+    { goesOn = false, isEndless: outlastsOutages = false, mayIdle = false }: RetryOverride = {},
+  ): Promise<void> {
+    const { hosts, closing, pool, connectTimeoutMs } = this.context;
+    const { isRead = false, signal, stop } = this.options;
+    this.throwIfStopped();
+    // Another host may belong to the right cluster, or run a version that supports the call.
+    const isForeign = failure.code === 'FOREIGN_NODE' && hosts.all.length > 1;
+    if (!goesOn && !isForeign && !failure.retryable && !(isRead && failure.uncertain)) throw this.final(failure);
+    if (!isRead && failure.uncertain) this.doubt = failure;
+    if (this.askedMs !== undefined) {
+      const waitedMs = performance.now() - this.askedMs;
+      this.answerTimeout.gaveUpAfter(waitedMs);
+      pool.firstContact.failedAfter(waitedMs, Math.min(this.leftMs, connectTimeoutMs));
+    }
+    if (!isForeign && !isNoResponse(failure)) this.answered = true;
+    if (this.reason === undefined || !isNoResponse(failure)) this.reason = failure;
+    // Make later calls start with another host.
+    if (isNoResponse(failure)) hosts.failed(this.address);
+    const isEndless = outlastsOutages && !this.isClusterReplaced(failure);
+    // A preceding outage does not count against the timeout, because a restarted node may still be catching up.
+    if (!isEndless) this.runsOutSinceMs ??= this.isEndless || mayIdle ? performance.now() : this.lastProgressMs;
+    this.isEndless = isEndless;
+    const { retryAfterMs = 0 } = failure;
+    if (!isEndless && this.leftMs <= Math.max(1, retryAfterMs))
+      throw this.final(isNoResponse(this.reason) ? unreachableError(hosts, this.reason, this.patienceMs) : this.reason);
+    // Rate limits are per node. Stay on this node instead of evading its limit by switching to the next.
+    if (retryAfterMs === 0) this.address = (isRead ? undefined : failure.leader) ?? hosts.after(this.address);
+    await pause(Math.max(retryAfterMs, this.backOff.nextMs()), [closing, signal, stop]);
+    this.throwIfStopped();
+    this.askedMs = performance.now();
+  }
+
+  /** Records a failure. If most addresses now belong to another cluster, as after a restore, waiting is pointless. */
+  private isClusterReplaced(failure: FlotillaError): boolean {
+    if (failure.code === 'FOREIGN_NODE') this.foreign = new Set(this.foreign).add(this.address);
+    else if (this.foreign !== undefined && !isNoResponse(failure)) {
+      this.foreign = undefined;
+      this.runsOutSinceMs = undefined;
+    }
+    return (this.foreign?.size ?? 0) > this.context.hosts.all.length / 2;
+  }
+
+  private final(failure: FlotillaError): FlotillaError {
+    if (this.doubt === undefined || failure.uncertain) return failure;
+    const message = `an earlier attempt may have taken effect (${this.doubt.message}); last error: ${failure.message}`;
+    return new FlotillaError('OUTCOME_UNKNOWN', message, { cause: failure });
+  }
+
+  /**
+   * The call's time limit. The shorter connect timeout applies if the addresses may be wrong: no node of this cluster
+   * has ever responded, or a node of another cluster has.
+   */
+  private get patienceMs(): number {
+    const { cluster, pool, timeoutMs, connectTimeoutMs } = this.context;
+    const isFound =
+      (this.answered || cluster.isMet || pool.firstContact.hasResponded) && this.reason?.code !== 'FOREIGN_NODE';
+    return isFound ? timeoutMs : connectTimeoutMs;
+  }
+}
+
+export function clientClosed(): FlotillaError {
+  return new FlotillaError('CANCELLED', 'the client is closed');
+}
+
+/** Whether the error means that no response arrived. Any error that a node returned earlier is more informative. */
+function isNoResponse({ code }: FlotillaError): boolean {
+  return code === 'UNREACHABLE' || code === 'DEADLINE_EXCEEDED';
+}
+
+/** Builds the error for a call that reached no node. It reports the time limit of the call, not of one attempt. */
+export function unreachableError(hosts: Hosts, cause: unknown, limitMs: number): FlotillaError {
+  const reason = messageOf(cause)
+    .replace(/^.*can't be reached: /s, '')
+    .replace(/ within [\d.]+ m?s\b/, ` within ${limitMs} ms`);
+  const hint = reason.startsWith('the server') ? '' : 'is one running there? ';
+  return new FlotillaError('UNREACHABLE', `no node can be reached at ${hosts.all.join(', ')}; ${hint}${reason}`, {
+    cause,
+  });
+}

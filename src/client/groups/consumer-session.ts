@@ -1,0 +1,337 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
+import { type NewEvent, parseEventId } from '../../event/index.js';
+import { type ClientDuplex, RpcClient } from '../../rpc/index.js';
+import { conditionsToProto, eventFromProto, failureFromProto, packBody, proto } from '../../wire/index.js';
+import { connected } from '../connection/connected.js';
+import { refreshMembersDuring } from '../connection/member-discovery.js';
+import type { ClientContext } from '../connection/retry-state.js';
+import { type AppendOptions, conditionsOf } from '../produce/append-options.js';
+import { checkCallSize, type EventInput, toNewEvents } from '../produce/event-input.js';
+import { Receipt } from '../produce/receipt.js';
+import { eventsOfPacks, plainEvent } from '../read/event.js';
+import { traceSend } from '../tracing/send-span.js';
+import type { Delivered, Nack } from './delivery.js';
+import { FailureDetector } from './failure-detector.js';
+import { type GroupInfo, infoOf } from './group-info.js';
+
+export interface ConsumerSessionEvents {
+  joined(incarnation: string, order: GroupInfo['order']): void;
+  delivered(deliveries: readonly Delivered[]): void;
+  expired(ids: readonly number[]): void;
+  /** Called when the session ends, which ends all its leases. */
+  closed(reason: FlotillaError): void;
+}
+
+/** The errors of a settlement request, by delivery id. */
+export type Failures = ReadonlyMap<number, FlotillaError>;
+
+/** The settlement types that are batched per event loop turn, in the order in which they are sent. */
+const VERBS = ['hold', 'extend', 'done', 'release'] as const;
+type Verb = (typeof VERBS)[number];
+
+interface Batch {
+  readonly ids: number[];
+  readonly result: Promise<Failures>;
+  readonly resolve: (failures: Promise<Failures>) => void;
+}
+
+interface Outcome {
+  readonly receipt?: proto.Receipt | undefined;
+  readonly failure?: FlotillaError;
+  /** If not empty, the failure applies only to these deliveries. */
+  readonly expiredIds?: readonly number[];
+}
+
+const NO_FAILURES: Failures = new Map();
+
+/** One session of a consumer with the leader of its stream. */
+export class ConsumerSession {
+  /** False if the session involves a node of release ad8c9e0, which has no `hold`, `release` or `cancelCredit`. */
+  tracksLeases = false;
+  ackTimeoutMs = 0;
+  private readonly context: ClientContext;
+  private readonly client: RpcClient<typeof proto.GroupServiceDefinition>;
+  private readonly call: ClientDuplex<proto.ConsumeRequest, proto.ConsumeResponse>;
+  private readonly requests = new Map<string, (outcome: Outcome) => void>();
+  private readonly batches = new Map<Verb, Batch>();
+  private state: 'joining' | 'joined' | 'stopping' | 'leaving' | 'closed' = 'joining';
+  private watch: FailureDetector | undefined;
+  /** The credit that the leader has not used yet, and the credit that the worker wants it to have. */
+  private credit = 0;
+  private wanted = 0;
+  private creditCancelled: Promise<unknown> | undefined;
+  private isFlushPlanned = false;
+  private lastRequest = 0;
+
+  constructor(context: ClientContext, address: string) {
+    this.context = context;
+    // FailureDetector replaces the pings of grpc-js, which would time out while a handler blocks the process.
+    this.client = new RpcClient(proto.GroupServiceDefinition, address, {
+      keepaliveTimeMs: -1,
+      cluster: context.cluster,
+    });
+    this.call = this.client.duplex('consume');
+  }
+
+  get wasBlocked(): boolean {
+    return this.watch?.wasBlocked ?? false;
+  }
+
+  /** Joins the consumer group and reports to `events` until the session ends. Resolves with the reason it ended. */
+  async follow(
+    join: Pick<proto.JoinGroup, 'group' | 'leaderOnly' | 'incarnation'>,
+    timeoutMs: number,
+    events: ConsumerSessionEvents,
+  ): Promise<FlotillaError> {
+    const { context, client: connection, call } = this;
+    refreshMembersDuring(context, connection, call);
+    let reason = new FlotillaError('UNREACHABLE', `${connection.address} ended the consumer session`);
+    try {
+      await connected(connection, call, timeoutMs);
+      this.watch = new FailureDetector({
+        context,
+        connection,
+        probe: () => this.probe(),
+        onLost: (why) => call.cancel(why),
+      });
+      const value = { stream: context.stream, packed: true, tracksLeases: true, ...join };
+      void call.send({ request: { $case: 'join', value }, credit: 0 });
+      await call.receive((message) => void this.receive(message, events));
+    } catch (error) {
+      reason = toFlotillaError(error);
+    }
+    this.close(reason);
+    events.closed(reason);
+    return reason;
+  }
+
+  /** Sets the number of additional events that the worker can accept. */
+  want(count: number): void {
+    this.wanted = count;
+    if (count > this.credit) this.planFlush();
+  }
+
+  /** Stops requesting events. */
+  cancelCredit(): void {
+    if (this.state !== 'joined') return;
+    this.state = 'stopping';
+    if (this.tracksLeases) this.creditCancelled = this.request({ answers: [], cancelCredit: true });
+  }
+
+  /** Ends the session after its last settlements are confirmed, or after a timeout. */
+  async leave(): Promise<void> {
+    const cancel = (): void => this.call.cancel(new FlotillaError('CANCELLED', 'the consumer was stopped'));
+    if (this.state !== 'stopping') return cancel();
+    const timer = setTimeout(cancel, LIMITS.workerLeaveMs);
+    // Once the cancellation is confirmed, all deliveries that were in flight have arrived and been released.
+    await this.creditCancelled;
+    this.flush();
+    if (this.state === 'stopping') {
+      this.state = 'leaving';
+      this.call.end();
+    }
+    await this.call.ended;
+    clearTimeout(timer);
+  }
+
+  /**
+   * Queues a settlement. Those of the same type in one event loop turn share a request and a promise. Never rejects.
+   */
+  answer(verb: Verb, id: number): Promise<Failures> {
+    let batch = this.batches.get(verb);
+    if (batch === undefined) {
+      let resolve: Batch['resolve'] = () => undefined;
+      const result = new Promise<Failures>((settle) => {
+        resolve = settle;
+      });
+      batch = { ids: [], result, resolve };
+      this.batches.set(verb, batch);
+      this.planFlush();
+    }
+    batch.ids.push(id);
+    return batch.result;
+  }
+
+  async refuse(id: number, refusal: Nack): Promise<void> {
+    if ('parkedFor' in refusal) await this.ask(answersFor([id], { $case: 'park', value: refusal.parkedFor }));
+    else {
+      // In the protocol, 0 selects the group's backoff.
+      const { afterMs = 0, error = '' } = refusal;
+      await this.ask(answersFor([id], { $case: 'retry', value: { afterMs, error: this.tracksLeases ? error : '' } }));
+    }
+  }
+
+  async extend(id: number): Promise<void> {
+    await this.ask(answersFor([id], { $case: 'extend', value: true }));
+  }
+
+  async respond({ id, event }: Delivered, inputs: readonly EventInput[], options?: AppendOptions): Promise<Receipt> {
+    const events = toNewEvents(inputs, parseEventId(event.id, 'event.id'));
+    const sending = { stream: this.context.stream, cause: event };
+    return await traceSend(sending, events, (traced) => this.sendResponse(id, traced, options));
+  }
+
+  private async sendResponse(id: number, events: readonly NewEvent[], options?: AppendOptions): Promise<Receipt> {
+    checkCallSize(events);
+    const { body, count, checksum } = packBody(events);
+    const receipt = await this.askInTime(answersFor([id], { $case: 'done', value: true }), {
+      stream: this.context.stream,
+      events: [],
+      packed: { body, count, checksum },
+      producer: undefined,
+      conditions: conditionsToProto(options === undefined ? [] : conditionsOf(options)),
+    });
+    if (receipt === undefined) throw new FlotillaError('INTERNAL', 'the node responded without a receipt');
+    this.context.incarnation.acknowledged(receipt);
+    return new Receipt(parseEventId(receipt.firstId, 'receipt.first_id'), receipt.count, receipt);
+  }
+
+  /** Sends the request, and retries after a rate limit as long as the client's timeout allows. */
+  private async askInTime(answers: proto.Answer[], append: proto.AppendRequest): Promise<proto.Receipt | undefined> {
+    const untilMs = performance.now() + this.context.timeoutMs;
+    for (;;) {
+      try {
+        return await this.ask(answers, append);
+      } catch (error) {
+        const { retryAfterMs = Number.POSITIVE_INFINITY } = toFlotillaError(error);
+        if (performance.now() + retryAfterMs > untilMs) throw error;
+        await sleep(retryAfterMs);
+      }
+    }
+  }
+
+  private async ask(answers: proto.Answer[], append?: proto.AppendRequest): Promise<proto.Receipt | undefined> {
+    const { receipt, failure } = await this.request({ answers, append });
+    if (failure !== undefined) throw failure;
+    return receipt;
+  }
+
+  private receive({ response, incarnation, tracksLeases }: proto.ConsumeResponse, events: ConsumerSessionEvents): void {
+    this.watch?.heard();
+    if (response?.$case === 'joined') {
+      const { order, ackTimeoutMs } = infoOf({ group: response.value });
+      this.context.incarnation.meet(incarnation);
+      this.state = 'joined';
+      this.tracksLeases = tracksLeases;
+      this.ackTimeoutMs = ackTimeoutMs;
+      events.joined(incarnation, order);
+    } else if (response?.$case === 'settled') this.settled(response.value);
+    else if (response?.$case === 'ackTimeoutMs') this.ackTimeoutMs = response.value;
+    else if (response?.$case === 'expired') {
+      events.expired(response.value.deliveryIds);
+      // The leader sends nothing more until it receives a message from this consumer.
+      this.probe();
+    } else {
+      const deliveries = deliveredBy(response);
+      this.credit -= deliveries.length;
+      this.wanted -= deliveries.length;
+      events.delivered(deliveries);
+    }
+  }
+
+  private settled({ requestId, outcome, expiredIds }: proto.Settled): void {
+    const resolve = this.requests.get(requestId);
+    this.requests.delete(requestId);
+    if (outcome?.$case === 'failure') resolve?.({ failure: failureFromProto(outcome.value), expiredIds });
+    else resolve?.({ receipt: outcome?.value });
+  }
+
+  private probe(): void {
+    void this.request({ answers: [] });
+  }
+
+  private planFlush(): void {
+    if (this.isFlushPlanned) return;
+    this.isFlushPlanned = true;
+    setImmediate(() => this.flush());
+  }
+
+  private flush(): void {
+    this.isFlushPlanned = false;
+    for (const verb of VERBS) {
+      const batch = this.batches.get(verb);
+      batch?.resolve(this.sendBatch(verb, batch.ids));
+    }
+    this.batches.clear();
+    const credit = this.takeCredit();
+    if (credit > 0) void this.call.send({ request: undefined, credit });
+  }
+
+  private async sendBatch(verb: Verb, ids: readonly number[]): Promise<Failures> {
+    // An old node would redeliver a released event to this consumer, and count another attempt when the session ends.
+    if (verb === 'release' && !this.tracksLeases && this.state !== 'joined') return NO_FAILURES;
+    const { failure, expiredIds = [] } = await this.request({ answers: answersFor(ids, this.outcomeOf(verb)) });
+    if (failure === undefined) return NO_FAILURES;
+    if (this.tracksLeases || ids.length === 1 || failure.code !== 'DELIVERY_EXPIRED')
+      return new Map(
+        expiredIds.length > 0 ? expiredIds.map((id) => [id, leaseExpired()]) : ids.map((id) => [id, failure]),
+      );
+    // An old node rejects the whole request if one lease has expired.
+    const each = await Promise.all(ids.map((id) => this.sendBatch(verb, [id])));
+    return new Map(each.flatMap((failures) => [...failures]));
+  }
+
+  private outcomeOf(verb: Verb): proto.Answer['outcome'] {
+    if (this.tracksLeases || verb === 'done') return { $case: verb, value: true };
+    return verb === 'release' ? { $case: 'retry', value: { afterMs: 1, error: '' } } : { $case: 'extend', value: true };
+  }
+
+  private takeCredit(): number {
+    const credit = this.state === 'joined' ? Math.max(0, this.wanted - this.credit) : 0;
+    this.credit += credit;
+    return credit;
+  }
+
+  /** Never rejects. */
+  private request({ answers = [], append, cancelCredit = false }: Partial<proto.Settlement>): Promise<Outcome> {
+    if (this.state !== 'joined' && this.state !== 'stopping') return Promise.resolve({ failure: connectionLost() });
+    const value = { requestId: String(++this.lastRequest), answers, append, cancelCredit };
+    return new Promise((resolve) => {
+      this.requests.set(value.requestId, resolve);
+      void this.call.send({ request: { $case: 'settlement', value }, credit: this.takeCredit() });
+    });
+  }
+
+  private close(cause: FlotillaError): void {
+    this.state = 'closed';
+    this.watch?.stop();
+    const message = 'the acknowledgement may not have been recorded, so the event may be redelivered';
+    for (const resolve of this.requests.values())
+      resolve({ failure: new FlotillaError('OUTCOME_UNKNOWN', message, { cause }) });
+    this.requests.clear();
+    this.call.cancel();
+    this.client.close();
+  }
+}
+
+export function leaseExpired(): FlotillaError {
+  return new FlotillaError('DELIVERY_EXPIRED', 'this consumer no longer holds the event, which will be redelivered');
+}
+
+export function connectionLost(cause?: FlotillaError): FlotillaError {
+  const message = 'the connection to the consumer group was lost; the event will be redelivered';
+  return new FlotillaError('DELIVERY_EXPIRED', message, { cause });
+}
+
+function deliveredBy(response: proto.ConsumeResponse['response']): Delivered[] {
+  if (response?.$case === 'packed') {
+    const { firstDeliveryId, gathered } = response.value;
+    return eventsOfPacks([gathered]).map((event, at) => ({ id: firstDeliveryId + at, attempt: 1, event }));
+  }
+  if (response?.$case !== 'deliveries') return [];
+  return response.value.deliveries.flatMap(({ deliveryId: id, attempt, event }) =>
+    event === undefined ? [] : [{ id, attempt, event: plainEvent(eventFromProto(event)) }],
+  );
+}
+
+/** Encodes consecutive delivery ids as one range, and drops duplicates. */
+function answersFor(ids: readonly number[], outcome: proto.Answer['outcome']): proto.Answer[] {
+  const answers: proto.Answer[] = [];
+  for (const deliveryId of ids.toSorted((left, right) => left - right)) {
+    const last = answers.at(-1);
+    if (last !== undefined && deliveryId <= last.deliveryId + last.more + 1) last.more = deliveryId - last.deliveryId;
+    else answers.push({ deliveryId, more: 0, outcome });
+  }
+  return answers;
+}

@@ -1,0 +1,35 @@
+import { type NodeInstance, sameInstance } from '../base/index.js';
+import { isJoint } from '../raft/index.js';
+import type { Clock } from '../raft-group/index.js';
+import type { StreamGroup } from '../stream/index.js';
+import type { Membership } from '../wire/index.js';
+import { isTrueInTime } from './reconciling-loop.js';
+
+type Replica = Pick<StreamGroup, 'self' | 'membership' | 'members' | 'confirmReadIndex'>;
+
+/** Whether any of these Raft groups may still need a node for its quorum, according to the local replicas. */
+export function isListedIn(groups: readonly Replica[], seat: NodeInstance): boolean {
+  const names = (membership: Membership): boolean =>
+    isJoint(membership) || membership.members.some((member) => sameInstance(member, seat));
+  // Also check the committed configuration, because the removal may not be committed yet.
+  return groups.some(({ membership, members }) => names(membership) || names(members.committed));
+}
+
+/**
+ * Whether all of these Raft groups have removed a node, as confirmed by a majority of each. A lagging local replica
+ * could miss that the node was just added. This node must be a member of all of them, or it would get no updates.
+ */
+export async function isRemovalCommitted(
+  groups: readonly Replica[],
+  seat: NodeInstance,
+  clock: Clock,
+): Promise<boolean> {
+  const isIn = ({ self, membership }: Replica): boolean => membership.members.some(({ actor }) => actor === self);
+  const seemsSo = (): boolean => groups.every(isIn) && !isListedIn(groups, seat);
+  // Check locally first, because the confirmation wakes every group and a move may take hours.
+  if (!seemsSo()) return false;
+  return await isTrueInTime(clock, async () => {
+    await Promise.all(groups.map((group) => group.confirmReadIndex()));
+    return seemsSo();
+  });
+}

@@ -1,0 +1,79 @@
+import { consecutive, FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
+import type { MemberAnswer, NewBatch, NumberedSettlement, Receipt } from '../service/index.js';
+import { type Delivery, ExpiredDeliveries, type Nack } from '../stream/index.js';
+import { eventToProto, failureToProto, packGathered, type proto, receiptToProto } from '../wire/index.js';
+
+export function settlementFromProto(
+  { requestId, answers, append, cancelCredit }: proto.Settlement,
+  batchOf: (append: proto.AppendRequest) => NewBatch,
+): NumberedSettlement {
+  return { requestId, cancelsCredit: cancelCredit, batch: append && batchOf(append), ...answersFromProto(answers) };
+}
+
+function answersFromProto(answers: readonly proto.Answer[]): Omit<NumberedSettlement, 'requestId' | 'batch'> {
+  const acknowledged: number[] = [];
+  const extended: number[] = [];
+  const held: number[] = [];
+  const refused: Nack[] = [];
+  let left = LIMITS.groupMemberEvents;
+  for (const { deliveryId, more, outcome } of answers) {
+    if (outcome === undefined)
+      throw invalidArgument(`settlement.answers: an outcome is required for delivery ${deliveryId}`);
+    left -= 1 + more;
+    if (left < 0)
+      throw invalidArgument(
+        `settlement.answers: exceeds the limit of ${LIMITS.groupMemberEvents} deliveries per consumer`,
+      );
+    const ids = consecutive(deliveryId, 1 + more);
+    if (outcome.$case === 'done') acknowledged.push(...ids);
+    else if (outcome.$case === 'extend') extended.push(...ids);
+    else if (outcome.$case === 'hold') held.push(...ids);
+    else refused.push(...ids.map((id) => nackFromProto(id, outcome)));
+  }
+  return { acknowledged, extended: extended.concat(held), held, refused };
+}
+
+function nackFromProto(
+  id: number,
+  outcome: Extract<proto.Answer['outcome'], { $case: 'park' | 'release' | 'retry' }>,
+): Nack {
+  if (outcome.$case === 'park') return { id, parkedFor: outcome.value };
+  if (outcome.$case === 'release') return { id, retryMs: 0, isReleased: true };
+  return { id, retryMs: outcome.value.afterMs || undefined, error: outcome.value.error || undefined };
+}
+
+/** `isPacked`: the consumer accepts first deliveries in the packed encoding. */
+export function deliveriesToProto(deliveries: readonly Delivery[], isPacked: boolean): proto.ConsumeResponse {
+  const [first] = deliveries;
+  if (isPacked && first !== undefined && deliveries.every(isPackable)) {
+    const gathered = packGathered(deliveries.map(({ event }) => event));
+    return responseOf({ $case: 'packed', value: { firstDeliveryId: first.id, gathered } });
+  }
+  const value = deliveries.map(({ id, attempt, event }) => ({ deliveryId: id, attempt, event: eventToProto(event) }));
+  return responseOf({ $case: 'deliveries', value: { deliveries: value } });
+}
+
+/** Packed events need ascending ids, which scheduled events do not have. */
+function isPackable({ attempt, event }: Delivery): boolean {
+  return attempt === 1 && event.deliverAt === undefined;
+}
+
+export function settledToProto({
+  requestId,
+  outcome,
+}: Extract<MemberAnswer, { kind: 'settled' }>): proto.ConsumeResponse {
+  const expiredIds = outcome instanceof ExpiredDeliveries ? [...outcome.ids] : [];
+  const value = { requestId, outcome: outcomeToProto(outcome), expiredIds };
+  return responseOf({ $case: 'settled', value });
+}
+
+function outcomeToProto(outcome: Receipt | FlotillaError | undefined): proto.Settled['outcome'] {
+  if (outcome === undefined) return undefined;
+  if (!(outcome instanceof FlotillaError)) return { $case: 'receipt', value: receiptToProto(outcome) };
+  return { $case: 'failure', value: failureToProto(outcome) };
+}
+
+/** Builds any response except `joined`. */
+export function responseOf(response: proto.ConsumeResponse['response']): proto.ConsumeResponse {
+  return { response, incarnation: '', tracksLeases: false };
+}

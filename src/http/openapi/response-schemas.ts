@@ -1,0 +1,230 @@
+/** Response schemas for the OpenAPI document. test/cluster/api/http-properties.test.ts checks a node against them. */
+import { ACTIONS } from '../../base/index.js';
+import { GROUP_ORDERS, UNDELIVERABLE, WEBHOOK_FORMATS } from '../../machine/stream/index.js';
+import { EVENT } from './event-json-schema.js';
+import type { Schema } from './schema.js';
+
+type Keys = Readonly<Record<string, Schema>>;
+
+export function object(always: Keys, sometimes: Keys = {}): Schema {
+  return { type: 'object', properties: { ...always, ...sometimes }, required: Object.keys(always) };
+}
+
+export const listOf = (items: Schema): Schema => ({ type: 'array', items });
+const text = (description: string): Schema => ({ type: 'string', description });
+const count = (description: string): Schema => ({ type: 'integer', description });
+
+const TEXT: Schema = { type: 'string' };
+const TEXTS = listOf(TEXT);
+const COUNT: Schema = { type: 'integer' };
+const FLAG: Schema = { type: 'boolean' };
+const ID = text('25-digit event id');
+const TIME = text('ISO 8601, UTC');
+const INCARNATION = text('changes when the stream is recreated, restored or recovered');
+const SECRET = text('returned only once');
+const NEXT = text('path of the next page; absent on the last page');
+const ORDER: Schema = { type: 'string', enum: GROUP_ORDERS };
+const FILTER = object({ globs: TEXTS, exclude: TEXTS, types: TEXTS, where: TEXTS, ignoreCase: FLAG });
+
+export const page = (name: string, item: Schema): Schema => object({ [name]: listOf(item) }, { next: NEXT });
+
+export const NOTHING = object({});
+
+// Failures
+
+const FAILURE = { status: COUNT, code: text('see docs/reference/errors.md'), detail: TEXT };
+const HINTS = {
+  expired: listOf(count('delivery id that expired; the other answers were applied')),
+  leader: text('gRPC address of the leader (HOST:PORT)'),
+  retryAfterMs: count('time to wait before the rate limit allows a retry'),
+};
+
+export const PROBLEM: Schema = { ...object({ type: TEXT, title: TEXT, ...FAILURE }, HINTS), description: 'RFC 9457' };
+
+// Events
+
+export const APPENDED: Schema = {
+  anyOf: [
+    object(
+      { firstId: ID, lastId: ID, count: COUNT, term: COUNT, logIndex: COUNT, incarnation: INCARNATION },
+      {
+        deadLetters: listOf(count('zero-based position in the batch')),
+        replicas: count('number of replicas that had fsynced the batch when it was committed'),
+      },
+    ),
+    object({ nodes: count('number of nodes with a subscriber for the non-durable events') }),
+  ],
+};
+
+export const APPENDED_LINE: Schema = {
+  anyOf: [object({ line: COUNT, id: ID }, { isDeadLetter: FLAG }), object(FAILURE, { line: COUNT, ...HINTS })],
+};
+
+export const EVENTS = object({ events: listOf(EVENT), incarnation: INCARNATION }, { next: NEXT, total: COUNT });
+
+export const SCHEDULED = object(
+  { events: listOf(EVENT) },
+  { next: NEXT, total: count('number of pending events; absent if globs or permissions restrict the listing') },
+);
+
+export const TRACE = object({
+  events: listOf(object({ id: ID, timestamp: TIME, namespace: TEXT, depth: COUNT }, { parentId: ID, type: TEXT })),
+  truncated: FLAG,
+});
+
+// Streams
+
+const LIMIT: Schema = { type: ['integer', 'null'] };
+const TEXT_OR_NONE: Schema = { type: ['string', 'null'] };
+const LAG: Schema = { type: ['integer', 'null'], description: 'lag in log entries; null if no leader is reachable' };
+
+export const STREAM_SUMMARY = object({ name: TEXT, incarnation: INCARNATION, actorIds: listOf(COUNT) });
+export const STREAMS = page('streams', STREAM_SUMMARY);
+
+export const STREAM = object({
+  name: TEXT,
+  incarnation: INCARNATION,
+  settings: object({
+    maxEvents: LIMIT,
+    maxBytes: LIMIT,
+    maxAgeMs: LIMIT,
+    schemas: { type: 'object', description: 'JSON Schemas by glob', additionalProperties: {} },
+    deadLetters: FLAG,
+    writer: TEXT_OR_NONE,
+  }),
+  firstId: TEXT_OR_NONE,
+  lastId: TEXT_OR_NONE,
+  nextCounter: COUNT,
+  events: COUNT,
+  storedBytes: count('size on the responding node'),
+  beginIndex: count("the responding node's log starts after this index"),
+  replicas: listOf(object({ actorId: COUNT, leader: FLAG, voter: FLAG, lag: LAG })),
+});
+
+export const NAMESPACES = page('namespaces', object({ namespace: TEXT, count: COUNT, firstId: ID, lastId: ID }));
+
+export const CHANNEL = object({ name: TEXT, filter: FILTER, madeAt: count('log index at creation') });
+export const CHANNELS = page('channels', CHANNEL);
+
+// Consumer groups and webhooks
+
+const DELIVERING = { filter: FILTER, order: ORDER, maxDeliveries: COUNT, backoffMs: COUNT, backoffMaxMs: COUNT };
+const PROGRESS = {
+  lag: count('events after the position, matching or not'),
+  backlog: count('matching events that are not yet settled'),
+  backlogAgeMs: count('age of the oldest event in the backlog'),
+  backlogComplete: { ...FLAG, description: 'false while the backlog is still being counted' },
+  backlogCountedThrough: count('counter of the last event that the backlog covers'),
+  acknowledged: COUNT,
+  redelivered: COUNT,
+  parked: count('number of parked events'),
+  skipped: count('events deleted by retention before processing'),
+};
+
+export const GROUP = object({
+  name: TEXT,
+  settings: object({ ...DELIVERING, ackTimeoutMs: COUNT, maxInFlight: COUNT, maxInFlightPerMember: COUNT }),
+  generation: count('incremented by each reset'),
+  paused: FLAG,
+  ...PROGRESS,
+  inFlight: COUNT,
+  members: listOf(object({ address: TEXT, inFlight: COUNT })),
+});
+export const GROUPS = page('groups', GROUP);
+export const DELIVERIES = object({ deliveries: listOf(object({ deliveryId: COUNT, attempt: COUNT, event: EVENT })) });
+export const PARKED = page('parked', object({ event: EVENT, attempts: COUNT, reason: TEXT, copyId: ID, parked: TIME }));
+export const UNPARKED = object({ count: COUNT });
+
+const WEBHOOK_KEYS: Keys = {
+  name: TEXT,
+  url: TEXT,
+  pausedFor: text('reason for the pause; empty if running'),
+  format: { type: 'string', enum: WEBHOOK_FORMATS },
+  timeoutMs: COUNT,
+  onUndeliverable: { type: 'string', enum: UNDELIVERABLE },
+  maxRedirects: COUNT,
+  maxPerMinute: count('request rate limit; 0 for no limit'),
+  headerNames: listOf(text('name of a custom request header; values are never returned')),
+  uniqueIds: FLAG,
+  ...DELIVERING,
+  ...PROGRESS,
+};
+
+const CREATOR: Keys = { createdBy: text('such as "API key shop"; shown only to that account and to administrators') };
+
+export const WEBHOOK = object(WEBHOOK_KEYS, CREATOR);
+export const WEBHOOK_WITH_SECRET = object({ ...WEBHOOK_KEYS, secret: SECRET }, CREATOR);
+export const WEBHOOKS = page('webhooks', WEBHOOK);
+
+export const REVOCATION = object(
+  {},
+  {
+    webhooks: listOf(object({ stream: TEXT, name: TEXT, url: TEXT, paused: FLAG })),
+    uncheckedStreams: listOf(text('a stream that did not answer in time, and may have further webhooks')),
+  },
+);
+
+export const ATTEMPT = object({
+  id: text('event id'),
+  at: TIME,
+  attempt: COUNT,
+  tookMs: COUNT,
+  status: count('HTTP status; 0 if there was no response'),
+  error: TEXT,
+  answer: text('first KiB of the response body'),
+});
+export const ATTEMPTS = object({ deliveries: listOf(ATTEMPT) });
+
+// Access and the cluster
+
+export const PERMISSION = object(
+  {
+    actions: listOf({ type: 'string', enum: ACTIONS }),
+    streams: TEXTS,
+    namespaces: TEXTS,
+  },
+  { groups: TEXTS },
+);
+const ACCOUNT_KEYS = { name: TEXT, permissions: listOf(PERMISSION), rateLimits: TEXTS, created: TIME };
+
+export const ACCOUNT = object(ACCOUNT_KEYS);
+export const KEY_WITH_SECRET = object({ ...ACCOUNT_KEYS, secret: SECRET });
+export const NEW_SECRET = object({ secret: SECRET });
+export const KEYS = page('keys', ACCOUNT);
+export const USERS = page('users', ACCOUNT);
+export const TOKEN = object({ token: TEXT, expires: TIME });
+
+const QUARANTINED_REPLICA = object({
+  stream: text('empty for the cluster metadata, or if the node does not know the name yet'),
+  group: count('the Raft group; 0 holds the cluster metadata'),
+  state: { ...text('whether a majority has admitted the replacement'), enum: ['waiting', 'catching-up'] },
+  reason: text('the corruption that was found'),
+  path: text('the directory on the node that holds the quarantined files'),
+  sinceMs: count('Unix time in milliseconds'),
+});
+
+const NODE = object({
+  actorId: COUNT,
+  address: TEXT,
+  reachable: FLAG,
+  version: TEXT,
+  role: { ...text('in the stream "default"'), enum: ['leader', 'follower', 'candidate', 'learner', 'unknown'] },
+  term: COUNT,
+  commitIndex: COUNT,
+  lastIndex: COUNT,
+  lag: COUNT,
+  streams: COUNT,
+  ledStreams: COUNT,
+  leaderlessStreams: COUNT,
+  storedBytes: COUNT,
+  drained: FLAG,
+  away: FLAG,
+  quarantinedReplicas: listOf(QUARANTINED_REPLICA),
+});
+
+export const CLUSTER = object({
+  clusterId: TEXT,
+  actorId: count('actor id of the responding node'),
+  activeVersion: COUNT,
+  nodes: listOf(NODE),
+});

@@ -1,0 +1,418 @@
+import {
+  type ActorId,
+  type Counter,
+  type GroupId,
+  type LogIndex,
+  logIndex,
+  type Term,
+  type TimeBound,
+} from '../base/index.js';
+import type { Command, Proposed, StateMachine } from '../machine/index.js';
+import type { DiskPressure, Message, RaftCore, Role } from '../raft/index.js';
+import type { Checkpoint, LogRecord, LogTail, Membership } from '../wire/index.js';
+import { type GroupOptions, type GroupParts, partsOf } from './group-parts.js';
+import type { AppliedState } from './log/applied-state.js';
+import { LogCompactor } from './log/log-compactor.js';
+import { Replicator } from './log/replicator.js';
+import { Snapshots } from './log/snapshots.js';
+import { Members } from './members.js';
+import type { Divergence, LinkState } from './ports.js';
+import { AdmissionQueue } from './requests/admission-queue.js';
+import { noLeader, nothingProposed, notLeader } from './requests/proposals.js';
+import { Proposer } from './requests/proposer.js';
+import type { Deadline } from './time/deadlines.js';
+import type { GroupTime } from './time/group-time.js';
+
+/** Hooks for code that runs on top of a Raft group. They are called often and within turns, so they must be fast. */
+export interface GroupListener {
+  /** Called at the end of each turn, when any state may have changed. */
+  turned?(): void;
+  /** Called on the leader after the nodes' clocks were compared. */
+  clocksCompared?(): void;
+  /** Called when this replica stops. */
+  stopped?(): void;
+}
+
+/**
+ * This node's replica of one Raft group. It feeds events to the consensus core and executes its output: it writes,
+ * sends, commits and applies to the state machine. All work runs in the turns of one inbox, so decisions never
+ * interleave. Only disk I/O is asynchronous.
+ */
+export class RaftGroup<C extends Command, M extends StateMachine> {
+  readonly id: GroupId;
+  readonly self: ActorId;
+  /** The membership, and operations to change it. */
+  readonly members: Members;
+  /** The current time according to a majority of the voters' clocks. */
+  readonly time: GroupTime;
+  /** The state after applying the records that are committed and locally durable. */
+  readonly state: AppliedState<M>;
+  private readonly parts: GroupParts<C, M>;
+  private readonly proposer: Proposer<C, M>;
+  private readonly snapshots: Snapshots;
+  private readonly cutter: LogCompactor;
+  private readonly replicator: Replicator;
+  private readonly deadline: Deadline;
+  private readonly listeners: GroupListener[] = [];
+  private readonly unreachable = new Set<ActorId>();
+  /** The records of the append message being processed. */
+  private received: readonly LogRecord[] = [];
+  private seenRole: { readonly role: Role['name']; readonly term: Term; readonly leader: ActorId | undefined };
+  private stopped = false;
+  private diverged: Divergence | undefined;
+
+  constructor(options: GroupOptions<C, M>) {
+    const parts = partsOf(options);
+    const { self, group, time, state, core, inbox, clock, campaigns } = parts;
+    this.id = group;
+    this.self = self;
+    this.parts = parts;
+    this.time = time;
+    this.state = state;
+    this.members = new Members(parts);
+    this.proposer = new Proposer(parts, new AdmissionQueue(parts));
+    this.snapshots = new Snapshots(parts);
+    this.cutter = new LogCompactor(parts);
+    this.replicator = new Replicator(parts, this.snapshots);
+    const tick = (): boolean => inbox.post(() => core.tick(clock.nowMs(), parts.deadlines.awakeGroups));
+    const onDue = (): void => campaigns.tick(group, core.isCampaignDue(clock.nowMs()), tick);
+    this.deadline = parts.deadlines.add(onDue, { isOfGroup: true });
+    this.seenRole = { role: core.role, term: core.term, leader: core.leader };
+    inbox.open({
+      turn: () => this.turn(),
+      failed: (error) => {
+        this.stop();
+        parts.onFatal(error);
+      },
+    });
+  }
+
+  start(): void {
+    this.parts.inbox.post();
+  }
+
+  /** Must be called before {@link start}. */
+  listen(listener: GroupListener): void {
+    this.listeners.push(listener);
+  }
+
+  get incarnation(): string {
+    return this.parts.stored.recovered.incarnation;
+  }
+
+  /** Set if the replica has stopped to protect committed records that its leader lacks. */
+  get divergence(): Divergence | undefined {
+    return this.diverged;
+  }
+
+  get role(): Role['name'] {
+    return this.core.role;
+  }
+
+  get term(): Term {
+    return this.core.term;
+  }
+
+  get leader(): ActorId | undefined {
+    return this.core.leader;
+  }
+
+  /**
+   * Whether this node is the leader or can reach it, and has seen a commit in the current term. The second check
+   * catches one-way links: a leader reports commits only to followers that it hears from.
+   */
+  get hasLeaderContact(): boolean {
+    const { leader, core } = this;
+    if (leader === undefined || this.unreachable.has(leader)) return false;
+    return core.termAt(core.commitIndex) === core.term;
+  }
+
+  /** Whether this node is the leader and has committed its no-op, so that it knows all earlier commits. */
+  get isEstablishedLeader(): boolean {
+    const { role, commitIndex, noopIndex } = this.core;
+    return role === 'leader' && commitIndex >= (noopIndex ?? Number.POSITIVE_INFINITY);
+  }
+
+  /** The position just before the first retained record. */
+  get begin(): LogTail {
+    return this.parts.log.begin;
+  }
+
+  get commitIndex(): LogIndex {
+    return this.core.commitIndex;
+  }
+
+  get tail(): LogTail {
+    return this.parts.log.tail;
+  }
+
+  get storedBytes(): number {
+    return this.parts.stored.storedBytes;
+  }
+
+  get isQuiesced(): boolean {
+    return this.core.isQuiesced;
+  }
+
+  /** The nodes that this one must exchange node heartbeats with while Raft heartbeats are sparse or stopped. */
+  get watchedPeers(): ActorId[] {
+    return this.core.watchedPeers;
+  }
+
+  /** The latest membership in this node's log, committed or not. */
+  get membership(): Membership {
+    return this.members.latest;
+  }
+
+  /** Returns the match index of each other member, or undefined if this node is not the leader. */
+  matchIndexes(): Map<ActorId, LogIndex> | undefined {
+    return this.core.matchIndexes();
+  }
+
+  // Proposing
+
+  /**
+   * Proposes a command from any node, forwarding it to the leader at most once. Resolves when this node knows that it
+   * is committed. Rejects with NO_LEADER, NOT_LEADER, SHUTTING_DOWN or TOO_MANY_REQUESTS if it was definitely not
+   * proposed, with OUTCOME_UNKNOWN if that is uncertain, or with the state machine's error.
+   */
+  submit(command: C): Promise<Proposed> {
+    if (this.stopped) return Promise.reject(nothingProposed());
+    return this.proposer.takesOwn ? this.proposer.propose(command) : this.forward(command);
+  }
+
+  /** Waits until a commit that another node reported is also known locally. Rejects with OUTCOME_UNKNOWN. */
+  async observeCommit({ index, term }: Pick<Proposed, 'index' | 'term'>): Promise<void> {
+    const { core, inbox, committed } = this.parts;
+    // The leader's response is the earliest evidence of the commit.
+    inbox.post(() => core.learnCommitted(index, term));
+    await committed.reachedByProposal(index);
+  }
+
+  private async forward(command: C): Promise<Proposed> {
+    const { core, clock, inbox, toLeader } = this.parts;
+    const { leader } = core;
+    if (toLeader === undefined) throw notLeader();
+    if (leader === undefined) throw noLeader();
+    if (core.isLeaderOverdue(clock.nowMs())) return await this.proposer.awaitLeader(command);
+    if (core.isQuiesced) inbox.post(() => core.expectLeader(clock.nowMs()));
+    const proposed = await toLeader.forward(leader, this.id, command);
+    await this.observeCommit(proposed);
+    return proposed;
+  }
+
+  /** Like {@link submit}, but only on the leader. The command is not forwarded. */
+  propose(command: C): Promise<Proposed> {
+    return this.proposer.propose(command);
+  }
+
+  /** Like {@link propose}, but resolves when the command has been applied locally. */
+  async execute(command: C): Promise<Proposed> {
+    const proposed = await this.propose(command);
+    await this.state.reachedByProposal(proposed.index);
+    return proposed;
+  }
+
+  // Reading
+
+  /** Returns a read index that covers every write acknowledged before this call, once it is applied locally. */
+  async confirmReadIndex(): Promise<LogIndex> {
+    const index = await this.parts.readIndexes.confirm();
+    await this.parts.committed.reached(index);
+    await this.state.reached(index);
+    if (!this.members.isAdmitted) throw noLeader();
+    return index;
+  }
+
+  /** Reads committed records up to `maxBytes`, at least one. Throws POSITION_REMOVED if `from` was deleted. */
+  read(from: LogIndex, to: LogIndex, maxBytes: number): LogRecord[] | Promise<LogRecord[]> {
+    return this.parts.log.read(from, logIndex(Math.min(to, this.core.commitIndex)), maxBytes);
+  }
+
+  /** Resolves when `index` is known to be committed. Rejects with CANCELLED on `signal`, or with SHUTTING_DOWN. */
+  waitCommitted(index: LogIndex, signal?: AbortSignal): Promise<void> {
+    return this.parts.committed.reached(index, signal);
+  }
+
+  /** Returns the index of the record that contains this event counter, committed or not, or undefined if none does. */
+  indexOfCounter(counter: Counter): Promise<LogIndex | undefined> {
+    return this.parts.log.indexOfCounter(counter);
+  }
+
+  /** Returns the record that contains this event counter, if it is cached. */
+  cachedRecordOf(counter: Counter): LogRecord | undefined {
+    return this.parts.log.cachedRecordOf(counter);
+  }
+
+  /** Returns the index of the first record at or after a time, committed or not, or undefined if there is none. */
+  indexOfTime(isLate: TimeBound): Promise<LogIndex | undefined> {
+    return this.parts.log.indexOfTime(isLate);
+  }
+
+  /** Resolves at the next change of role, term, leader or members, on a stop, and when `signal` is aborted. */
+  roleChanged(signal?: AbortSignal): Promise<void> {
+    return this.parts.roles.changed(signal);
+  }
+
+  // Inputs
+
+  /** Throws INVALID_ARGUMENT, without changing any state, if no correct member could have sent the message. */
+  onMessage(from: ActorId, message: Message, records: readonly LogRecord[]): void {
+    const { core, clock, inbox, ids } = this.parts;
+    if (!ids.accepts(from, message)) return;
+    core.requirePlausible(from, message);
+    inbox.post(() => {
+      if (this.stopsIfDiverged(from, message)) return;
+      this.received = records;
+      if (message.type === 'append') this.members.heardOfCommit(message.commitIndex);
+      core.step(from, message, clock.nowMs());
+    });
+  }
+
+  /** Following such a leader would overwrite committed records, and acknowledging would vouch for its history. */
+  private stopsIfDiverged(leader: ActorId, message: Message): boolean {
+    const { core, observer } = this.parts;
+    const index = core.contradictedIndex(message);
+    if (index === undefined || observer.diverged === undefined) return false;
+    this.diverged = { leader, index, commitIndex: core.commitIndex };
+    this.stop();
+    observer.diverged(this.diverged);
+    return true;
+  }
+
+  /** Starts the log at a checkpoint, if the log is still empty. All members must use the same checkpoint. */
+  seed(checkpoint: Checkpoint): void {
+    this.parts.inbox.post(() => this.snapshots.seed(checkpoint));
+  }
+
+  onLink(peer: ActorId, state: LinkState): void {
+    const { core, clock, inbox } = this.parts;
+    if (state === 'open') this.unreachable.delete(peer);
+    else this.unreachable.add(peer);
+    inbox.post(() => core.linkChanged(peer, state, clock.nowMs()));
+  }
+
+  /** Called when a node has been silent for an election timeout, or is heard from again. */
+  onPresence(peer: ActorId, state: 'present' | 'silent'): void {
+    const { core, clock, inbox } = this.parts;
+    inbox.post(() => core.peerPresence(peer, state, clock.nowMs()));
+  }
+
+  /** Called when this node's disk pressure changes. */
+  onDiskPressure(level: DiskPressure): void {
+    const { core, clock, inbox } = this.parts;
+    inbox.post(() => core.diskPressureChanged(level, clock.nowMs()));
+  }
+
+  /** Called after clocks were compared. A leader that was waiting for that can now assign timestamps. */
+  onClocks(): void {
+    if (this.core.role !== 'leader') return;
+    this.parts.inbox.post(() => {
+      for (const listener of this.listeners) listener.clocksCompared?.();
+    });
+  }
+
+  // Stopping
+
+  /** Transfers leadership to `to` or to the best successor. Resolves to whether this node stepped down in time. */
+  async handOver(timeoutMs: number, to?: ActorId): Promise<boolean> {
+    const { core, clock, inbox } = this.parts;
+    if (this.stopped || !core.transferLeadership(to, clock.nowMs())) return false;
+    const over = this.parts.roles.changed();
+    inbox.post();
+    const timer = clock.after(timeoutMs, () => this.parts.roles.wake());
+    await over;
+    timer.cancel();
+    return core.role !== 'leader';
+  }
+
+  /** Call before the final leadership transfer at shutdown. Queued commands are rejected if that transfer fails. */
+  leave(): void {
+    this.proposer.leave();
+  }
+
+  /** Stops this replica and rejects all waiters. Commands that were already proposed fail with OUTCOME_UNKNOWN. */
+  stop(): void {
+    if (this.stopped) return;
+    this.stopped = true;
+    this.parts.inbox.close();
+    this.deadline.cancel();
+    this.parts.campaigns.end(this.id);
+    this.replicator.stop();
+    this.proposer.stop();
+    this.cutter.stop();
+    this.parts.readIndexes.stop();
+    this.parts.committed.stop();
+    this.parts.roles.wake();
+    this.state.stop();
+    for (const listener of this.listeners) listener.stopped?.();
+  }
+
+  /** Stops this replica and frees its cache. Call it before its log is deleted from disk. */
+  close(): void {
+    this.stop();
+    this.parts.log.close();
+  }
+
+  // Turn processing
+
+  private get core(): RaftCore {
+    return this.parts.core;
+  }
+
+  /** Executes all work that results from an input. */
+  private turn(): void {
+    this.carryOut();
+    this.proposer.flush();
+    this.replicator.sendAll();
+    this.carryOut();
+    this.replicator.persist();
+    this.noticeCommit();
+    this.noticeRole();
+    if (!this.core.isCampaigning) this.parts.campaigns.end(this.id);
+    for (const { command, resolve, reject } of this.proposer.passOn()) this.forward(command).then(resolve, reject);
+    this.cutter.cut();
+    this.members.notice();
+    this.replicator.planCommitNotices();
+    for (const listener of this.listeners) listener.turned?.();
+    this.deadline.set(this.core.nextDeadlineMs);
+  }
+
+  private carryOut(): void {
+    const { core, transport, observer } = this.parts;
+    const output = core.takeOutput();
+    this.snapshots.carryOut(output);
+    if (output.acceptedFrom !== undefined) this.replicator.accept(this.received, output.acceptedFrom);
+    this.received = [];
+    for (const entry of output.ownEntries) this.replicator.sealOwn(entry);
+    for (const { to, message } of output.messages) transport.send(to, this.id, message, []);
+    for (let campaign = 0; campaign < output.campaigns; campaign++) observer.campaigned();
+    for (const { requestId, index } of output.reads) this.parts.readIndexes.settled(requestId, index);
+  }
+
+  private noticeCommit(): void {
+    const { core, log, stored } = this.parts;
+    const { commitIndex, durableIndex } = core;
+    // Above the durable index, storage may still hold conflicting entries that it is about to truncate.
+    const settledIndex = logIndex(Math.min(commitIndex, durableIndex));
+    stored.noteCommitted(settledIndex);
+    this.state.advance(settledIndex);
+    this.proposer.applied(this.state.appliedIndex);
+    log.evict(settledIndex);
+    if (commitIndex === this.parts.committed.index) return;
+    this.proposer.committed(commitIndex);
+    this.parts.committed.advance(commitIndex);
+  }
+
+  private noticeRole(): void {
+    const { role, term, leader } = this.core;
+    const seen = this.seenRole;
+    if (role === seen.role && term === seen.term && leader === seen.leader) return;
+    this.seenRole = { role, term, leader };
+    const isOver = seen.role === 'leader' && (role !== 'leader' || term !== seen.term);
+    this.proposer.roleChanged(isOver ? seen.term : undefined);
+    if (leader !== undefined) this.parts.readIndexes.leaderChanged();
+    this.parts.roles.wake();
+    this.parts.observer.roleChanged(role, term, leader);
+  }
+}

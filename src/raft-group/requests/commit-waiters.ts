@@ -1,0 +1,63 @@
+import { FlotillaError, type LogIndex } from '../../base/index.js';
+import type { Command, StateMachine } from '../../machine/index.js';
+import type { Clock } from '../ports.js';
+import type { RaftGroup } from '../raft-group.js';
+import type { Deadline, Deadlines } from '../time/deadlines.js';
+import { IndexWaiters } from './waiters.js';
+
+export interface CommitWaitersOptions {
+  /** Must not be started yet. */
+  readonly group: Pick<RaftGroup<Command, StateMachine>, 'commitIndex' | 'hasLeaderContact' | 'listen'>;
+  readonly clock: Clock;
+  readonly deadlines: Deadlines;
+  readonly electionTimeoutMs: number;
+}
+
+/**
+ * Lets tailing reads wait for the next commit. If this node has no contact with a leader for longer than an election
+ * takes, they fail, because the other nodes may be committing without it and the reader should move to one of them.
+ */
+export class CommitWaiters {
+  private readonly options: CommitWaitersOptions;
+  private readonly waiters: IndexWaiters;
+  private readonly deadline: Deadline;
+  private leadership: 'known' | 'missed' | 'gone' = 'known';
+
+  constructor(options: CommitWaitersOptions) {
+    this.options = options;
+    this.waiters = new IndexWaiters(options.group.commitIndex);
+    this.deadline = options.deadlines.add(() => {
+      this.leadership = 'gone';
+      this.waiters.rejectAll(leaderless());
+    });
+    options.group.listen({ turned: () => this.notice(), stopped: () => this.stop() });
+  }
+
+  /** Rejects with NO_LEADER, with CANCELLED when `signal` is aborted, and with SHUTTING_DOWN. */
+  async reached(index: LogIndex, signal: AbortSignal): Promise<void> {
+    if (this.leadership === 'gone' && index > this.waiters.index) throw leaderless();
+    await this.waiters.reached(index, signal);
+  }
+
+  /** Called after every turn of the Raft group. */
+  private notice(): void {
+    const { group, clock, electionTimeoutMs } = this.options;
+    this.waiters.advance(group.commitIndex);
+    const isKnown = group.hasLeaderContact;
+    if (isKnown === (this.leadership === 'known')) return;
+    this.leadership = isKnown ? 'known' : 'missed';
+    this.deadline.set(isKnown ? Number.POSITIVE_INFINITY : clock.nowMs() + electionTimeoutMs / 4);
+  }
+
+  private stop(): void {
+    this.deadline.cancel();
+    this.waiters.stop();
+  }
+}
+
+function leaderless(): FlotillaError {
+  return new FlotillaError(
+    'NO_LEADER',
+    'this node has no contact with a leader and may miss new events; continue on another node',
+  );
+}

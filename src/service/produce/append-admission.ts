@@ -1,0 +1,286 @@
+import { type Caller, counter, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import {
+  type ConditionTerms,
+  checkNewEvent,
+  compileConditions,
+  type EventId,
+  type EventLimits,
+  hasSchedules,
+  isCompressed,
+  type NewEvent,
+  NO_PRODUCER,
+  type ProducerStamp,
+  plainLengthOf,
+} from '../../event/index.js';
+import type { Proposed } from '../../machine/index.js';
+import { isFirstOfUnnamed } from '../../machine/stream/index.js';
+import type { Stream, SubmittedBatch } from '../../stream/index.js';
+import type { Metrics } from '../../telemetry/index.js';
+import { checkPackedBody, namespacesIn, type PackedBody, packBody } from '../../wire/index.js';
+import { namespacesFor, requireWithin } from '../auth/authorize.js';
+import { requireIncarnation } from '../streams/streams.js';
+import { AppendWindow } from './append-window.js';
+
+/** The events of a batch, in the form in which they came in. */
+export type BatchContent =
+  | { readonly kind: 'events'; readonly events: readonly NewEvent[] }
+  /** Encoded by its producer. */
+  | { readonly kind: 'packed'; readonly packed: PackedBody }
+  /** What {@link checkBatch} made of it, away from the event loop. */
+  | { readonly kind: 'checked'; readonly body: PackedBody };
+
+/** A batch to append. */
+export interface NewBatch {
+  /** Empty for the default stream. */
+  readonly stream: string;
+  readonly content: BatchContent;
+  /** Enables deduplication of retries. */
+  readonly stamp?: ProducerStamp | undefined;
+  /** The incarnation for which the stamp is valid. If empty, any is accepted. */
+  readonly incarnation?: string | undefined;
+  /** A time before the batch's first attempt, on this process's monotonic clock, if known. */
+  readonly firstSentAfterMs?: number | undefined;
+  /** All conditions must be met at the batch's position in the log. */
+  readonly conditions?: readonly ConditionTerms[];
+}
+
+/** Events that are not to be stored. */
+export type NonDurableRequest = Pick<NewBatch, 'stream' | 'content'>;
+
+/** A batch on its way to another node, which has other clocks: it is told how old the batch is. */
+export interface RelayedBatch extends Omit<NewBatch, 'content' | 'firstSentAfterMs'> {
+  readonly content: Extract<BatchContent, { readonly kind: 'packed' }>;
+  readonly firstSentMsAgo: number | undefined;
+}
+
+/** A batch that another node has passed on. */
+export function arrivedBatch({ firstSentMsAgo, ...batch }: RelayedBatch, arrival: Arrival): NewBatch {
+  return { ...batch, firstSentAfterMs: firstSentMsAgo && firstSentAfter(firstSentMsAgo, arrival) };
+}
+
+/** When a call's messages were sent; see `CallContext`. */
+export interface Arrival {
+  readonly sentAfterMs: number;
+}
+
+/** By the age that the sender gives a batch. Its clock may be slower than this node's, but not by that much. */
+export function firstSentAfter(firstSentMsAgo: number, { sentAfterMs }: Arrival): number {
+  return sentAfterMs - firstSentMsAgo * CLOCK_RATES_APART;
+}
+
+const CLOCK_RATES_APART = 1.01;
+
+/** Confirms that a batch is durable. */
+export interface Receipt {
+  readonly firstId: EventId;
+  readonly lastId: EventId;
+  readonly count: number;
+  readonly term: number;
+  readonly logIndex: number;
+  readonly incarnation: string;
+  /** Positions of the events that are kept as dead letters. */
+  readonly deadLetters: readonly number[];
+  /** The number of replicas that had fsynced the batch at its commit. Absent if a 0.1.0 node issued the receipt. */
+  readonly replicas?: number;
+}
+
+/**
+ * The encoded body of a batch, checked in full: past this point no code looks into it again before a consumer. Throws
+ * INVALID_ARGUMENT or MESSAGE_TOO_LARGE.
+ */
+export function checkBatch(content: BatchContent, limits: EventLimits): PackedBody {
+  if (content.kind === 'checked') return content.body;
+  if (content.kind === 'packed') {
+    checkPackedBody(content.packed, limits);
+    return content.packed;
+  }
+  const { events } = content;
+  if (events.length === 0) throw invalidArgument('events: at least one event is required');
+  if (events.length > LIMITS.eventsPerBatch) {
+    throw invalidArgument(`events: ${events.length} events exceed the limit of ${LIMITS.eventsPerBatch} per batch`);
+  }
+  for (const [position, event] of events.entries()) checkNewEvent(event, limits, `events[${position}]`);
+  return packBody(events);
+}
+
+/** Charges a batch's events to the caller's rate limit, once per arrival. Throws TOO_MANY_REQUESTS. */
+export function countEvents({ meter }: Caller, content: BatchContent): void {
+  if (meter !== undefined) meter.events(eventsIn(content));
+}
+
+function eventsIn(content: BatchContent): number {
+  switch (content.kind) {
+    case 'events':
+      return content.events.length;
+    case 'packed':
+      return content.packed.count;
+    case 'checked':
+      return content.body.count;
+  }
+}
+
+/** A batch that has been proposed. */
+export interface PendingAppend {
+  readonly body: PackedBody;
+  readonly receipt: Promise<Receipt>;
+}
+
+interface Stoppable {
+  stop(error: FlotillaError): void;
+}
+
+/** What a node takes in of its producers: nothing new once it stops, and it ends when all that was is answered. */
+export class AppendAdmission {
+  readonly window = new AppendWindow(() => this.metrics.budgetRefusals.inc({ budget: 'append_bytes' }));
+  private readonly limits: EventLimits;
+  private readonly metrics: Metrics;
+  /** Calls that may have something in the log and not yet answered. */
+  private readonly running = new Set<Promise<unknown>>();
+  private readonly sessions = new Set<Stoppable>();
+  private stopping: FlotillaError | undefined;
+
+  constructor({ limits, metrics }: { readonly limits: EventLimits; readonly metrics: Metrics }) {
+    this.limits = limits;
+    this.metrics = metrics;
+  }
+
+  /**
+   * The sequence of every client append: admit, rate limit, validate, propose, receipt. A rejection before the proposal
+   * is thrown synchronously, so that a session can reject the batches behind it. Admission comes first because a batch
+   * that the node has no room for must not use up the caller's rate limit.
+   *
+   * @param propose Replaces the plain proposal, for a batch that commits together with something else.
+   * @internal
+   */
+  append(
+    caller: Caller,
+    batch: NewBatch,
+    stream: Stream,
+    propose?: (batch: SubmittedBatch) => Promise<Proposed>,
+  ): PendingAppend {
+    this.requireRoom(stream, batch);
+    countEvents(caller, batch.content);
+    const valid = this.take(caller, batch, stream);
+    const { body } = valid;
+    const proposal =
+      propose === undefined
+        ? this.propose(caller, stream, valid)
+        : this.window.track(stream, plainLengthOf(body.body), propose(valid));
+    return { body, receipt: this.receiptFor(stream, body, proposal) };
+  }
+
+  /**
+   * Checks a batch as {@link checkBatch} does, and whether the caller may append it. Throws PERMISSION_DENIED, and
+   * POSITION_MISMATCH where its stamp is for another incarnation.
+   */
+  take(caller: Caller, batch: NewBatch, stream: Stream): SubmittedBatch {
+    const scope = namespacesFor(caller, 'append', batch.stream);
+    const { content, stamp = NO_PRODUCER, incarnation = '', firstSentAfterMs = Number.NEGATIVE_INFINITY } = batch;
+    requireIncarnation(stream, incarnation, 'producer.incarnation');
+    const body = checkBatch(content, this.limits);
+    const conditions = compileConditions(batch.conditions ?? []);
+    if (scope !== undefined) requireWithin(scope, namespacesIn(body.body), conditions);
+    // Another node that took the batch in has looked it up there.
+    if (!isFirstOfUnnamed(stamp) || stamp.bornAfter !== undefined) return { stamp, body, conditions };
+    return { stamp: { ...stamp, bornAfter: stream.indexAt(firstSentAfterMs) }, body, conditions };
+  }
+
+  /** Throws TOO_MANY_REQUESTS if the node is overloaded. A retry of a committed batch still gets its receipt. */
+  requireRoom(stream: Stream, { stamp }: NewBatch): void {
+    if (this.window.used < this.window.limit) return;
+    if (stamp === undefined || stream.state.producers.batch(stamp.producer, stamp.sequence) === undefined)
+      this.window.requireRoom(stream);
+  }
+
+  /** Appends a batch here. One that another node has forwarded keeps that node's id, and is not forwarded again. */
+  propose({ via }: Caller, stream: Stream, batch: SubmittedBatch): Promise<Proposed> {
+    const { body } = batch;
+    const proposal = via === undefined ? stream.submit(body, batch) : stream.proposeFor(via, body, batch);
+    return this.window.track(stream, plainLengthOf(body.body), proposal);
+  }
+
+  /** Checks events that are not to be stored, and whether the caller may append them. */
+  takeNonDurable(caller: Caller, { stream, content }: NonDurableRequest): PackedBody {
+    const scope = namespacesFor(caller, 'append', stream);
+    const body = checkBatch(content, this.limits);
+    if (isCompressed(body.body)) throw invalidArgument('packed.body: non-durable events cannot be compressed');
+    if (hasSchedules(body.body)) throw invalidArgument('events: deliverAt and delayMs require durable events');
+    const { byteLength } = body.body;
+    if (body.count > 1 && byteLength > LIMITS.publishedBytes)
+      throw new FlotillaError(
+        'MESSAGE_TOO_LARGE',
+        `events: ${byteLength} bytes exceed the limit of ${LIMITS.publishedBytes} per call; send fewer at once`,
+      );
+    if (scope !== undefined) requireWithin(scope, namespacesIn(body.body), []);
+    return body;
+  }
+
+  /** Checks a batch that another node is to settle. */
+  passOn({ content, firstSentAfterMs, ...batch }: NewBatch): RelayedBatch {
+    const packed = checkBatch(content, this.limits);
+    const firstSentMsAgo = firstSentAfterMs && performance.now() - firstSentAfterMs;
+    return { ...batch, content: { kind: 'packed', packed }, firstSentMsAgo };
+  }
+
+  /** Resolves once the batch is durable. */
+  async receiptFor(
+    stream: Stream,
+    { count, body }: PackedBody,
+    proposal: Proposed | Promise<Proposed>,
+  ): Promise<Receipt> {
+    const place = await proposal;
+    const { actor, firstCounter, term, index } = place;
+    const deadLetters = await stream.deadLettersOf(place);
+    this.metrics.deadLetters.inc(deadLetters.length);
+    this.metrics.eventsIn.inc(count);
+    this.metrics.bytesIn.inc(body.byteLength);
+    this.metrics.batchesIn.inc();
+    return {
+      firstId: { counter: firstCounter, actor },
+      lastId: { counter: counter(firstCounter + count - 1), actor },
+      count,
+      term,
+      logIndex: index,
+      incarnation: stream.group.incarnation,
+      deadLetters,
+      replicas: stream.group.members.replicasAtCommit(index),
+    };
+  }
+
+  /** Throws SHUTTING_DOWN once the node is stopping. */
+  requireOpen(): void {
+    if (this.stopping !== undefined) throw this.stopping;
+  }
+
+  /** The node waits for the call before it ends. */
+  async track<Result>(call: Promise<Result>): Promise<Result> {
+    this.running.add(call);
+    try {
+      return await call;
+    } finally {
+      this.running.delete(call);
+    }
+  }
+
+  /** The same, of a session, which is told when the node is stopping. */
+  async trackSession(session: Stoppable & { run(): Promise<void> }): Promise<void> {
+    this.sessions.add(session);
+    try {
+      await this.track(session.run());
+    } finally {
+      this.sessions.delete(session);
+    }
+  }
+
+  /** Takes nothing in from now on. Resolves when everything that was taken in is answered. */
+  async drain(error: FlotillaError): Promise<void> {
+    this.stopping = error;
+    for (const session of this.sessions) session.stop(error);
+    await this.settled();
+  }
+
+  /** Resolves when every call that is under way now has ended. */
+  async settled(): Promise<void> {
+    await Promise.allSettled([...this.running]);
+  }
+}

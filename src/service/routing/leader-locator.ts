@@ -1,0 +1,119 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Caller } from '../../base/index.js';
+import { type ActorId, FlotillaError, type GroupId, LIMITS } from '../../base/index.js';
+import { findStream, NoLocalReplicaError, type Streams } from '../streams/streams.js';
+import type { RelayedCalls } from './relayed-calls.js';
+
+const LEADER = 'streams.leader';
+
+/** Knows where to pass calls on that are about a stream which only other nodes have: to its leader. */
+export class LeaderLocator {
+  private readonly calls: RelayedCalls;
+  /** Each for a moment only: nobody tells this node when another one leads. */
+  private readonly leaders = new Map<GroupId, Promise<ActorId>>();
+
+  constructor(streams: Streams, calls: RelayedCalls) {
+    this.calls = calls;
+    calls.answerTo(LEADER, async (_, relay) => {
+      const { group } = await findStream(streams, relay.call.request as string);
+      await relay.send(group.leader);
+    });
+  }
+
+  /**
+   * Runs a call here. Where that is refused because only other nodes have the stream, `there` passes it on; a call that
+   * has come from another node goes no further.
+   */
+  async run<Result>(
+    caller: Caller,
+    here: () => Promise<Result>,
+    there: (to: ActorId) => Promise<Result>,
+  ): Promise<Result> {
+    try {
+      return await here();
+    } catch (error) {
+      if (!(error instanceof NoLocalReplicaError) || caller.via !== undefined) throw error;
+      return await this.atLeader(caller, error, there);
+    }
+  }
+
+  /** A node that leads no longer, or hands leadership over, has done nothing: its successor is asked. */
+  private async atLeader<Result>(
+    caller: Caller,
+    stream: NoLocalReplicaError,
+    ask: (leader: ActorId) => Promise<Result>,
+  ): Promise<Result> {
+    for (const endMs = performance.now() + LIMITS.transferMs; ; await sleep(LIMITS.clientBackoffMinMs)) {
+      try {
+        return await ask(await this.leaderOf(caller, stream));
+      } catch (error) {
+        const isOver = performance.now() > endMs;
+        if (isOver || !(error instanceof FlotillaError && error.code === 'NOT_LEADER')) throw error;
+        this.leaders.delete(stream.group);
+      }
+    }
+  }
+
+  /** The leader; where none is known, a node that has the stream and answers: it may read, and refuses the rest. */
+  leaderOf(caller: Caller, stream: NoLocalReplicaError): Promise<ActorId> {
+    const { group } = stream;
+    let leader = this.leaders.get(group);
+    if (leader === undefined) {
+      leader = this.askFor(caller, stream, stream.holders).catch((error: unknown) =>
+        isDataLoss(error) ? Promise.reject(error) : this.askFor(caller, stream, stream.others),
+      );
+      this.leaders.set(group, leader);
+      setTimeout(() => this.leaders.delete(group), LIMITS.leaderKnownMs).unref();
+    }
+    return leader;
+  }
+
+  /**
+   * Only a node that says so itself is taken for the leader at once. The others name a silent leader for a while yet,
+   * and a call that went there would wait in vain. So they are asked again as long as one of them owes its answer, and
+   * are believed when the time for an election has passed: the leader may be silent to this node alone.
+   */
+  private async askFor(
+    caller: Caller,
+    { stream, message }: NoLocalReplicaError,
+    holders: readonly ActorId[],
+  ): Promise<ActorId> {
+    const over = new AbortController();
+    const { signal } = over;
+    const call = { name: LEADER, request: stream };
+    const named = new Map<ActorId, ActorId | undefined>();
+    const unheard = new Set(holders);
+    const ask = async (holder: ActorId): Promise<ActorId | undefined> => {
+      try {
+        const leader = (await this.calls.ask(holder, caller, call, signal)) as ActorId | undefined;
+        named.set(holder, leader);
+        return leader;
+      } finally {
+        unheard.delete(holder);
+        if (unheard.size === 0) over.abort();
+      }
+    };
+    const believedFromMs = performance.now() + LIMITS.leaderDoubtMs;
+    const untilBelieved = async (holder: ActorId): Promise<ActorId> => {
+      for (; ; await sleep(LIMITS.leaderAskMs, undefined, { signal })) {
+        const leader = await ask(holder);
+        if (leader === holder || (leader !== undefined && performance.now() >= believedFromMs)) return leader;
+      }
+    };
+    try {
+      return await Promise.any(holders.map(untilBelieved));
+    } catch (cause) {
+      const [best] = [...named.values(), ...named.keys()].filter((actor) => actor !== undefined);
+      if (best !== undefined) return best;
+      if (cause instanceof AggregateError && isDataLoss(cause.errors[0])) throw cause.errors[0];
+      throw new FlotillaError('NO_LEADER', `${message}; none of them can be reached from here`, { cause });
+    } finally {
+      over.abort();
+    }
+  }
+}
+
+/** The stream's only replica is quarantined. */
+function isDataLoss(error: unknown): boolean {
+  return error instanceof FlotillaError && error.code === 'DATA_LOSS';
+}

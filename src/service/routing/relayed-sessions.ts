@@ -1,0 +1,105 @@
+import { type Caller, type ErrorRecord, errorFromRecord, errorToRecord, FlotillaError } from '../../base/index.js';
+import type { InboundRelay } from '../../peer/index.js';
+import { type AppendAdmission, arrivedBatch, type NewBatch, type RelayedBatch } from '../produce/append-admission.js';
+import type { ProduceAnswer, ProducerStream } from '../produce/produce-messages.js';
+import type { NoLocalReplicaError } from '../streams/streams.js';
+import type { Calls } from './calls.js';
+import { asRetryable, type OutboundCall } from './relayed-calls.js';
+
+/** Between nodes. */
+export const PRODUCE = 'events.produce';
+
+interface Said {
+  readonly requestId: string;
+  readonly batch: RelayedBatch;
+}
+
+type Answered =
+  | Exclude<ProduceAnswer, { kind: 'failure' }>
+  | { readonly kind: 'failure'; readonly requestId: string; readonly failure: ErrorRecord };
+
+/** What a producer sends to one stream that only other nodes have: a session at the leader settles it. */
+export class RelayedProducer {
+  private readonly options: {
+    readonly intake: AppendAdmission;
+    readonly relay: OutboundCall;
+    readonly onAnswer: (answer: ProduceAnswer) => Promise<void>;
+  };
+  /** The requests that are not answered. */
+  private readonly open: string[] = [];
+  private isOver = false;
+
+  constructor(options: RelayedProducer['options']) {
+    this.options = options;
+  }
+
+  static async begin(
+    { relayed, elsewhere }: Pick<Calls, 'relayed' | 'elsewhere'>,
+    {
+      caller,
+      stream,
+      signal,
+    }: { readonly caller: Caller; readonly stream: NoLocalReplicaError; readonly signal: AbortSignal },
+    options: Pick<RelayedProducer['options'], 'intake' | 'onAnswer'>,
+  ): Promise<RelayedProducer> {
+    const leader = await elsewhere.leaderOf(caller, stream);
+    const call = { name: PRODUCE, request: undefined };
+    return new RelayedProducer({
+      ...options,
+      relay: relayed.open(leader, caller, call, { isLasting: true, signal }),
+    });
+  }
+
+  /** Resolves when the next batch may follow. Throws where nothing was sent. */
+  take(requestId: string, batch: NewBatch): Promise<void> | undefined {
+    const { intake, relay } = this.options;
+    if (this.isOver) throw new FlotillaError('NOT_LEADER', 'the leader was lost; nothing was proposed: send it again');
+    const passedOn = intake.passOn(batch);
+    const said: Said = { requestId, batch: passedOn };
+    const sent = relay.send(said, passedOn.content.packed.body.byteLength);
+    this.open.push(requestId);
+    // That the way there is gone shows where answers are awaited.
+    return sent?.catch(() => undefined);
+  }
+
+  /** Hands on what is answered. Resolves with the reason when the session is over, and every batch is answered. */
+  async ended(): Promise<unknown> {
+    const { relay, onAnswer } = this.options;
+    let reason: unknown = new FlotillaError('NOT_LEADER', 'the leader ended the call; retry the request');
+    try {
+      await relay.receive((said) => {
+        const answer = answerFromPlain(said as Answered);
+        if (answer.kind !== 'leader') this.open.splice(this.open.indexOf(answer.requestId), 1);
+        return onAnswer(answer);
+      });
+    } catch (error) {
+      reason = error;
+    }
+    this.isOver = true;
+    const why = 'the leader was lost before it answered: the batch may have been appended, or may still be';
+    const failure = relay.hasGoneOut()
+      ? new FlotillaError('OUTCOME_UNKNOWN', why)
+      : new FlotillaError('NO_LEADER', "the leader can't be reached from this node; nothing was proposed: try again");
+    for (const requestId of this.open.splice(0)) await onAnswer({ kind: 'failure', requestId, failure });
+    return asRetryable(reason);
+  }
+}
+
+function answerFromPlain(answer: Answered): ProduceAnswer {
+  return answer.kind === 'failure' ? { ...answer, failure: errorFromRecord(answer.failure) } : answer;
+}
+
+/** A producer as another node passes it on. */
+export function relayedProducer(relay: InboundRelay): ProducerStream {
+  return {
+    receive: (onBatch) =>
+      relay.receive((said) => {
+        const { requestId, batch } = said as Said;
+        return onBatch({ requestId, batch: arrivedBatch(batch, relay) });
+      }),
+    answer: (answer) => {
+      const said: Answered = answer.kind === 'failure' ? { ...answer, failure: errorToRecord(answer.failure) } : answer;
+      return relay.send(said);
+    },
+  };
+}

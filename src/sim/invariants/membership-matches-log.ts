@@ -1,0 +1,39 @@
+import type { ActorId } from '../../base/index.js';
+import { decodeMembership } from '../../wire/index.js';
+import type { ObservedReplica } from '../checks/observed-replica.js';
+import { Violation } from '../checks/violation.js';
+import type { Invariant } from './invariant.js';
+
+/** A node's membership equals the last configuration in its log, whether it replayed the log or used a snapshot. */
+export function membershipMatchesLog(): Invariant {
+  const property = 'membership matches the log';
+  /** The index of each node's last configuration record, or 0 if it has none. */
+  const lastAt = new Map<ActorId, number>();
+
+  const check = ({ actor, records, changedFrom, group }: ObservedReplica): void => {
+    if (group === undefined || changedFrom === Number.POSITIVE_INFINITY) return;
+    const before = lastAt.get(actor) ?? 0;
+    const from = before >= changedFrom ? 0 : changedFrom - 1;
+    const found = records.findLastIndex((record, position) => position >= from && record.kind === 'configuration') + 1;
+    const last = found > 0 ? found : before >= changedFrom ? 0 : before;
+    lastAt.set(actor, last);
+    const record = records[last - 1];
+    if (record === undefined) return;
+    const { voters, outgoing, learners } = decodeMembership(record.payload);
+    const { membership } = group;
+    if (`${voters}/${outgoing}/${learners}` !== `${membership.voters}/${membership.outgoing}/${membership.learners}`)
+      throw new Violation(
+        property,
+        `node ${actor} has voters ${membership.voters}, but record ${last} of its log lists ${voters}`,
+      );
+  };
+
+  return {
+    property,
+    started(node) {
+      lastAt.delete(node.actor);
+      check(node);
+    },
+    stepped: check,
+  };
+}

@@ -1,0 +1,108 @@
+import { decodeLogBegin, type StreamSettings, settingsAreEqual } from '../../machine/stream/index.js';
+import type { Configuration } from '../../raft/index.js';
+import type { LogRecord } from '../../wire/index.js';
+import type { ObservedReplica } from '../checks/observed-replica.js';
+import { Violation } from '../checks/violation.js';
+import type { Invariant } from './invariant.js';
+
+/** A leader may act on settings that it read this long ago, because evaluating retention needs disk reads. */
+const STALE_SETTINGS_MS = 15_000;
+
+interface AppendTime {
+  readonly atMs: number;
+  /** Whether every majority included a correct clock at the time. */
+  readonly isTrusted: boolean;
+}
+
+/** The true times at which records were appended. */
+export class AppendTimes {
+  private readonly births = new Map<number, AppendTime>();
+  /** The last record appended while a majority had faulty clocks. Records up to it are not checked. */
+  private distrustedIndex = 0;
+
+  add({ checksum, index }: LogRecord, birth: AppendTime): void {
+    this.births.set(checksum, birth);
+    if (!birth.isTrusted) this.distrustedIndex = Math.max(this.distrustedIndex, index);
+  }
+
+  /** Returns undefined if the record is unknown. */
+  ageMs({ checksum }: LogRecord, nowMs: number): number | undefined {
+    const birth = this.births.get(checksum);
+    return birth && nowMs - birth.atMs;
+  }
+
+  /** Returns undefined if the record is unknown or exempt from the check. */
+  appendedMs({ checksum, index }: LogRecord): number | undefined {
+    return index > this.distrustedIndex ? this.births.get(checksum)?.atMs : undefined;
+  }
+}
+
+/** The simulation's true time, and its knowledge of which clocks are correct. */
+export interface TrueTime {
+  readonly births: AppendTimes;
+  /** The tolerated error in an event's age. */
+  readonly errorMs: number;
+  nowMs(): number;
+  /** Whether every majority of a configuration includes a correct clock. */
+  areJudges(configuration: Configuration): boolean;
+  /** Called when events are deleted solely because of their age. */
+  agedOut(): void;
+}
+
+/**
+ * No event expires before its true age reaches the limit, provided that every majority of the voters includes a correct
+ * clock both when it is appended and when it is deleted.
+ */
+export function noEarlyExpiry(time: TrueTime): Invariant {
+  const { births } = time;
+  const property = 'no event expires early';
+  let inForce: { readonly settings: StreamSettings; untilMs: number }[] = [];
+
+  const follow = ({ settings }: { readonly settings: StreamSettings | undefined }): void => {
+    const nowMs = time.nowMs();
+    inForce = inForce.filter(({ untilMs }) => untilMs > nowMs - STALE_SETTINGS_MS);
+    if (settings === undefined) return;
+    const known = inForce.find((each) => settingsAreEqual(each.settings, settings));
+    if (known === undefined) inForce.push({ settings, untilMs: nowMs });
+    else known.untilMs = nowMs;
+  };
+
+  const judge = (node: ObservedReplica, record: LogRecord): void => {
+    const { firstCounter } = decodeLogBegin(record.payload);
+    const youngest = node.records.findLast((each) => each.kind === 'events' && each.firstCounter < firstCounter);
+    const appendedMs = youngest === undefined ? undefined : births.appendedMs(youngest);
+    if (youngest === undefined || appendedMs === undefined) return;
+    const ageMs = time.nowMs() - appendedMs;
+    const isOld = inForce.some(
+      ({ settings: { maxAgeMs = Number.POSITIVE_INFINITY } }) => ageMs >= maxAgeMs - time.errorMs,
+    );
+    // Sizes are not tracked here, so any byte limit counts as a valid reason.
+    const isTooMuch = inForce.some(
+      ({ settings: { maxEvents, maxBytes } }) =>
+        maxBytes !== undefined || (maxEvents !== undefined && firstCounter <= record.firstCounter - maxEvents),
+    );
+    if (!isOld && !isTooMuch)
+      throw new Violation(
+        property,
+        `node ${node.actor} deleted events before ${firstCounter}, but record ${youngest.index} is ${ageMs} ms ` +
+          `old: ${JSON.stringify(inForce)}`,
+      );
+    if (!isTooMuch) time.agedOut();
+  };
+
+  return {
+    property,
+    stepped(node) {
+      const { stream } = node;
+      if (stream === undefined || stream.group.role !== 'leader') return;
+      follow(stream.state);
+      const isTrusted = time.areJudges(stream.group.membership);
+      for (let index = node.changedFrom; index <= node.records.length; index++) {
+        const record = node.records[index - 1];
+        if (record === undefined || record.term !== stream.group.term) continue;
+        births.add(record, { atMs: time.nowMs(), isTrusted });
+        if (record.kind === 'log-begin' && isTrusted) judge(node, record);
+      }
+    },
+  };
+}

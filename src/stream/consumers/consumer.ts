@@ -1,0 +1,125 @@
+import { FlotillaError } from '../../base/index.js';
+import type { Event } from '../../event/index.js';
+import type { Proposed } from '../../machine/index.js';
+import type { AttemptReport } from '../../machine/stream/index.js';
+import type { SubmittedBatch } from '../ports.js';
+
+/** An event as a consumer receives it. */
+export interface Delivery {
+  /** Identifies this lease. Settling an earlier lease of the event has no effect. */
+  readonly id: number;
+  /** The attempt number, starting at 1. */
+  readonly attempt: number;
+  readonly event: Event;
+}
+
+/** The leader's connection to a consumer. */
+export interface ConsumerPort {
+  /** IP:PORT, for display. */
+  readonly address: string;
+  /**
+   * `tracking`: a process that reports when its handlers start and time out. `pool`: independent callers, where only
+   * events of the same batch fail together. Absent: a process whose deliveries count as started when they are sent.
+   */
+  readonly kind?: 'tracking' | 'pool' | undefined;
+  /** Returns a promise for backpressure: the consumer gets nothing more until it resolves. Never rejects. */
+  deliver(deliveries: readonly Delivery[]): Promise<void> | undefined;
+  /** Called when leases have timed out. */
+  expired?(ids: readonly number[]): void;
+  /** Called when the settings change. Leases remain valid. */
+  changed?(ackTimeoutMs: number): void;
+  /** Called when the consumer's session ends. */
+  ended(reason: FlotillaError): void;
+}
+
+/** An event that a consumer returns unprocessed. */
+export interface Nack {
+  readonly id: number;
+  /** The delay before redelivery. Default: the consumer group's backoff. */
+  readonly retryMs?: number | undefined;
+  /** Parks the event with this reason. */
+  readonly parkedFor?: string | undefined;
+  /** Why the attempt failed. */
+  readonly error?: string | undefined;
+  /** The delivery does not count as an attempt. */
+  readonly isReleased?: boolean | undefined;
+}
+
+/** A consumer's acknowledgements, rejections and lease extensions. */
+export interface Settlement {
+  readonly acknowledged: readonly number[];
+  readonly refused: readonly Nack[];
+  /** Deliveries whose acknowledgement timeout restarts. */
+  readonly extended: readonly number[];
+  /** The subset of `extended` that is still waiting for a handler. */
+  readonly held?: readonly number[] | undefined;
+  /** Cancels the consumer's unused credit. */
+  readonly cancelsCredit?: boolean | undefined;
+  /** Appended atomically with the acknowledgements. */
+  readonly batch?: SubmittedBatch | undefined;
+  /** The outcome of a webhook attempt. Webhooks settle one event at a time. */
+  readonly report?: AttemptReport | undefined;
+}
+
+/** Some deliveries were settled after their leases had expired. The rest of the settlement is committed. */
+export class ExpiredDeliveries extends FlotillaError {
+  readonly ids: readonly number[];
+
+  constructor(ids: readonly number[]) {
+    const others = ids.length > 1 ? ` and ${ids.length - 1} more` : '';
+    super(
+      'DELIVERY_EXPIRED',
+      `this consumer no longer holds delivery ${ids[0]}${others}; any other answers were applied`,
+    );
+    this.ids = ids;
+  }
+}
+
+/** A consumer's handle on its consumer group. */
+export interface ConsumerHandle {
+  /** Adds credit, or removes it if negative. */
+  grant(credit: number): void;
+  /**
+   * Resolves when the settlement is committed, with the position of its batch if it has one. Rejects with {@link
+   * ExpiredDeliveries}. A settlement with a batch is atomic and rejects with a plain DELIVERY_EXPIRED.
+   */
+  settle(settlement: Settlement): Promise<Proposed | undefined>;
+  /**
+   * Leaves the consumer group. Held events are redelivered immediately. If the node disconnected the consumer
+   * (`isDismissed`), they are not suspected of causing a crash.
+   */
+  leave(isDismissed?: boolean): void;
+}
+
+/** The leader's record of a consumer. */
+export class ConsumerState {
+  readonly port: ConsumerPort;
+  /** The number of events that the consumer holds. */
+  inFlight = 0;
+  credit = 0;
+  /** The size of the batch that is being sent, and whether the connection has yet to accept it. */
+  unsentBytes = 0;
+  isWaiting = false;
+  /** The number of isolated events that the consumer holds, and the limit that they put on `inFlight`. */
+  isolated = 0;
+  limit = Number.POSITIVE_INFINITY;
+  /**
+   * The number of leases that a tracking consumer has lost since its last message. While nonzero, it gets no events.
+   */
+  lostInSilence = 0;
+  /** The number of the newest delivery that the consumer has settled. */
+  lastAnswered = 0;
+
+  constructor(port: ConsumerPort) {
+    this.port = port;
+  }
+}
+
+/** Shared by the events of one batch until they are extended. */
+export interface Lease {
+  readonly member: ConsumerState;
+  /** The expiry time on the monotonic clock. */
+  readonly untilMs: number;
+  /** Whether the consumer has reported that it is working on the event. */
+  readonly isStarted: boolean;
+}

@@ -1,0 +1,239 @@
+import type { Term } from '../../base/index.js';
+import type { Proposed } from '../../machine/index.js';
+import {
+  type AttemptReport,
+  type ConsumerGroup,
+  type CounterRange,
+  encodeProgress,
+  type FailedEvent,
+  mergeRanges,
+  type NamespaceCursor,
+  type Progress,
+  without,
+} from '../../machine/stream/index.js';
+import type { SubmittedBatch } from '../ports.js';
+import type { OpenEvent } from './open-event.js';
+
+/** Appends a progress entry, optionally together with a batch. */
+export type AppendProgress = (progress: Progress, batch?: SubmittedBatch) => Promise<Proposed>;
+
+/** The outcomes of deliveries. */
+interface Changes {
+  readonly settled: readonly OpenEvent[];
+  readonly failed: readonly FailedEvent[];
+  /** The event that `failed` refers to. */
+  readonly retried?: OpenEvent;
+  readonly acknowledged: number;
+  readonly parked: number;
+  readonly report?: AttemptReport | undefined;
+}
+
+export const NO_CHANGES: Changes = { settled: [], failed: [], acknowledged: 0, parked: 0 };
+
+/** Progress that a consumer group makes without a settlement from a consumer. */
+interface Pass {
+  /** Events that leave memory because they are deferred or skipped. */
+  readonly events?: readonly OpenEvent[];
+  /** Ranges without events for the feed. */
+  readonly gaps?: readonly CounterRange[];
+  readonly cursors?: readonly NamespaceCursor[];
+  readonly skipped?: number;
+}
+
+type Passed = Required<Omit<Pass, 'events'>>;
+
+const NOTHING_PASSED: Passed = { gaps: [], cursors: [], skipped: 0 };
+const PASSES_MAX = 256;
+
+/** Changes that are waiting to be appended to the log. */
+interface Waiting extends Changes {
+  resolve(): void;
+  reject(error: unknown): void;
+}
+
+/**
+ * Commits a consumer group's progress. All changes that arrive while one entry is in flight are merged into the next,
+ * so a busy consumer group writes only a few entries per second.
+ */
+export class ProgressCommitter {
+  private readonly group: Pick<ConsumerGroup, 'name' | 'generation'>;
+  private readonly term: Term;
+  private readonly append: AppendProgress;
+  /** Ranges that have been read but are neither settled nor being settled. Ascending and disjoint. */
+  private open: CounterRange[] = [];
+  /** The number of unsettled events, including replays. */
+  openCount = 0;
+  /** All matching events up to this counter have been read. */
+  private known: number;
+  /** The last position that this instance committed. */
+  private committed: number;
+  /** Includes skips that are not yet committed. */
+  totalSkipped: number;
+  /** Not yet committed. Every entry with a position includes all of them. */
+  private readonly passes: Passed[] = [];
+  private waiting: Waiting[] = [];
+  private isWriting = false;
+  /** The number of in-flight entries that carry a batch. */
+  private batches = 0;
+
+  constructor(group: ConsumerGroup, term: Term, append: AppendProgress) {
+    this.group = group;
+    this.term = term;
+    this.append = append;
+    this.known = group.position;
+    this.committed = group.position;
+    this.totalSkipped = group.skipped;
+  }
+
+  /** Whether an entry is in flight. */
+  get isBusy(): boolean {
+    return this.isWriting || this.batches > 0;
+  }
+
+  /** Whether the position has advanced over non-matching events, with no pending settlement that would commit it. */
+  get isAheadOfLog(): boolean {
+    return this.openCount === 0 && this.known > this.committed;
+  }
+
+  /** Records the events that the feed has read. */
+  read(events: readonly OpenEvent[], through: number, skipped: number): void {
+    // The new events follow all existing ranges, of which there may be thousands, so merge only with the last.
+    this.open.push(...mergeRanges([...this.open.splice(-1), ...rangesOf(events)]));
+    this.openCount += events.length;
+    this.known = through;
+    if (skipped > 0) this.pass({ skipped });
+  }
+
+  /** Adds progress to the next entry. */
+  pass({ events = [], gaps = [], cursors = [], skipped = 0 }: Pass): void {
+    const ranges = rangesOf(events);
+    this.closed(ranges, events.length);
+    if (ranges.length + gaps.length + cursors.length + skipped === 0) return;
+    this.totalSkipped += skipped;
+    this.passes.push({ gaps: [...gaps, ...ranges], cursors, skipped });
+    if (this.passes.length >= PASSES_MAX && !this.isWriting) this.flush().catch(() => undefined);
+  }
+
+  get hasUncommittedPasses(): boolean {
+    return this.passes.length > 0;
+  }
+
+  /** Commits the position and all passes. */
+  flush(): Promise<void> {
+    return this.note(NO_CHANGES);
+  }
+
+  /** Resolves when the changes are committed. Rejects if leadership was lost or the consumer group was reset. */
+  note(changes: Changes): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.waiting.push({ resolve, reject, ...changes });
+      void this.write();
+    });
+  }
+
+  /** Like {@link note}, but commits the changes atomically with a batch. */
+  async noteWith(changes: Changes, batch: SubmittedBatch): Promise<Proposed> {
+    // The events stay open until the commit, so that concurrent entries cannot advance the position past them.
+    this.batches++;
+    try {
+      const settled = rangesOf(changes.settled);
+      const place = await this.append(this.encoded([changes], settled, 0, NOTHING_PASSED), batch);
+      this.closed(settled, changes.settled.length);
+      return place;
+    } finally {
+      this.batches--;
+    }
+  }
+
+  /** Never rejects. */
+  private async write(): Promise<void> {
+    if (this.isWriting) return;
+    this.isWriting = true;
+    while (this.waiting.length > 0) {
+      const written = this.waiting.splice(0);
+      const passed = merged(this.passes);
+      const passes = this.passes.length;
+      const settled = mergeRanges(written.flatMap((each) => rangesOf(each.settled)));
+      const count = written.reduce((sum, each) => sum + each.settled.length, 0);
+      this.closed(settled, count);
+      const { position } = this;
+      try {
+        await this.append(this.encoded(written, settled, position, passed));
+        this.passes.splice(0, passes);
+        this.committed = position;
+        for (const { resolve } of written) resolve();
+      } catch (error) {
+        // The append failed. Reopen the events so that the next entry does not advance the position past them.
+        this.open = mergeRanges([...this.open, ...settled]);
+        this.openCount += count;
+        if (passes > 1) this.passes.splice(0, passes, passed);
+        for (const { reject } of written) reject(error);
+      }
+    }
+    this.isWriting = false;
+  }
+
+  /** Everything up to this counter is settled. */
+  private get position(): number {
+    return (this.open[0]?.[0] ?? this.known + 1) - 1;
+  }
+
+  private closed(ranges: readonly CounterRange[], count: number): void {
+    this.open = [...without(this.open, ranges)];
+    this.openCount -= count;
+  }
+
+  private encoded(changes: readonly Changes[], settled: CounterRange[], position: number, passed: Passed): Progress {
+    const { name, generation } = this.group;
+    const replayed: CounterRange[] = [];
+    const deferred: NamespaceCursor[] = [];
+    for (const { settled: events, retried } of changes) {
+      for (const { copies, isReloaded, namespace, counter } of events) {
+        if (copies !== undefined) replayed.push(copies);
+        else if (isReloaded) deferred.push([namespace, counter + 1]);
+      }
+      // The state keeps the failures of a deferred event only while the cursor points at it.
+      if (retried?.isReloaded === true) deferred.push([retried.namespace, retried.counter]);
+    }
+    deferred.push(...passed.cursors);
+    const reports = changes.flatMap(({ report }) => report ?? []);
+    const payload = encodeProgress({
+      group: name,
+      generation,
+      position,
+      // Ranges up to the position are implicitly settled.
+      settled: (passed.gaps.length === 0 ? settled : mergeRanges([...settled, ...passed.gaps])).filter(
+        ([, last]) => last > position,
+      ),
+      ...(replayed.length === 0 ? {} : { replayed }),
+      failed: changes.flatMap(({ failed }) => failed),
+      acknowledged: changes.reduce((sum, { acknowledged }) => sum + acknowledged, 0),
+      parked: changes.reduce((sum, { parked }) => sum + parked, 0),
+      skipped: passed.skipped,
+      ...(deferred.length === 0 ? {} : { deferred }),
+      ...(reports.length === 0 ? {} : { reports }),
+    });
+    return { term: this.term, group: name, generation, payload };
+  }
+}
+
+function merged(passes: readonly Passed[]): Passed {
+  if (passes.length === 0) return NOTHING_PASSED;
+  return {
+    gaps: mergeRanges(passes.flatMap(({ gaps }) => gaps)),
+    cursors: passes.flatMap(({ cursors }) => cursors),
+    skipped: passes.reduce((sum, { skipped }) => sum + skipped, 0),
+  };
+}
+
+/** The ranges that these events settle, ascending and disjoint. Replayed and reloaded events settle none. */
+function rangesOf(events: readonly OpenEvent[]): CounterRange[] {
+  const ranges: [number, number][] = [];
+  for (const { first, counter, copies, isReloaded } of events) {
+    if (copies !== undefined || isReloaded) continue;
+    const before = ranges.at(-1);
+    if (before?.[1] === first - 1) before[1] = counter;
+    else ranges.push([first, counter]);
+  }
+  return mergeRanges(ranges);
+}

@@ -1,0 +1,177 @@
+import { type ErrorCode, FlotillaError, LIMITS, type Random } from '../../base/index.js';
+import type { AttemptReport, WebhookAttempt, WebhookGroup } from '../../machine/stream/index.js';
+import type { Clock } from '../../raft-group/index.js';
+import { eventToJson } from '../../wire/index.js';
+import type { WebhookRequest, WebhookTransport } from '../ports.js';
+import type { ConsumerHandle, Delivery, Nack, Settlement } from './consumer.js';
+import type { Consumers } from './consumers.js';
+
+export interface WebhookConsumerOptions {
+  /** Constant for the lifetime of this consumer. A change to the consumer group starts a new one. */
+  readonly group: WebhookGroup;
+  /** Identifies the stream to webhook targets. */
+  readonly source: string;
+  readonly transport: WebhookTransport;
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+/** A target that returns this status wants no further deliveries. */
+const GONE = 410;
+
+const MINUTE_MS = 60_000;
+
+/** Caps the retry delay, because Retry-After can be arbitrarily long. */
+const PAUSE_MS_MAX = 24 * 60 * 60 * 1000;
+
+/**
+ * Errors that mean another node takes over. In-flight requests are aborted so that they do not overlap with its own.
+ */
+const LOST: ReadonlySet<ErrorCode> = new Set(['NOT_LEADER', 'SHUTTING_DOWN']);
+
+/** Sends the events of a webhook's consumer group and settles them according to the target's responses. */
+export class WebhookConsumer {
+  private readonly options: WebhookConsumerOptions;
+  private readonly lost = new AbortController();
+  private readonly underWay = new Set<Promise<void>>();
+  /**
+   * Set when a pause is requested. Resolves to whether it was committed. Deliveries wait for it, and stop if it was.
+   */
+  private pausing: Promise<boolean> | undefined;
+  /** The earliest time at which the rate limit allows the next request. */
+  private nextMs = Number.NEGATIVE_INFINITY;
+  /** Callbacks that cancel the requests waiting for the rate limit. */
+  private readonly waiting = new Set<() => void>();
+
+  constructor(options: WebhookConsumerOptions) {
+    this.options = options;
+  }
+
+  /**
+   * Resolves when the consumer group has stopped on this node and all in-flight deliveries are settled, so that a
+   * successor sends no duplicates. Rejects like `Consumers.join`. `isCurrent` reports whether the consumer group was
+   * still unchanged when it was joined.
+   */
+  async run(consumers: Pick<Consumers, 'join'>, isCurrent: () => boolean): Promise<void> {
+    let end: () => void = () => undefined;
+    const ended = new Promise<void>((resolve) => {
+      end = resolve;
+    });
+    const seat = await consumers.join(this.options.group.name, {
+      address: 'webhook',
+      deliver: (deliveries) => {
+        for (const delivery of deliveries) this.begin(seat, delivery);
+        return undefined;
+      },
+      ended: ({ code }) => {
+        if (LOST.has(code)) this.lost.abort();
+        for (const giveUp of this.waiting) giveUp();
+        end();
+      },
+    });
+    if (!isCurrent()) {
+      seat.leave();
+      return;
+    }
+    seat.grant(LIMITS.webhookEvents);
+    await ended;
+    await Promise.all(this.underWay);
+  }
+
+  private begin(seat: ConsumerHandle, delivery: Delivery): void {
+    const delivering = this.deliver(seat, delivery);
+    this.underWay.add(delivering);
+    void delivering.then(() => this.underWay.delete(delivering));
+  }
+
+  /** Never rejects. */
+  private async deliver(seat: ConsumerHandle, { id, attempt: number, event }: Delivery): Promise<void> {
+    if (!(await this.isAllowed()) || (await this.pausing) === true) return;
+    const { webhook } = this.options.group;
+    const request = { webhook, event: eventToJson(event), source: this.options.source };
+    const { attempt, retryAfterMs = 0 } = await attemptDelivery(this.options, request, number, this.lost.signal);
+    const isTaken = attempt.status >= 200 && attempt.status < 300;
+    const report: AttemptReport = { attempt, pausedFor: isTaken ? undefined : this.pauseReason(attempt) };
+    const settled = this.settle(seat, {
+      acknowledged: isTaken ? [id] : [],
+      refused: isTaken ? [] : [{ id, ...this.refusalOf(attempt, retryAfterMs, report) }],
+      extended: [],
+      report,
+    });
+    if (report.pausedFor !== undefined) this.pausing = settled;
+    await settled;
+    seat.grant(1);
+  }
+
+  /** Resolves to true when the rate limit allows another request, or to false if the consumer group stops first. */
+  private async isAllowed(): Promise<boolean> {
+    const { group, clock } = this.options;
+    const { maxPerMinute } = group.webhook;
+    if (maxPerMinute === 0) return true;
+    const waitMs = Math.max(0, this.nextMs - clock.nowMs());
+    this.nextMs = clock.nowMs() + waitMs + MINUTE_MS / maxPerMinute;
+    return await new Promise((resolve) => {
+      const end = (isAllowed = false): void => {
+        timer.cancel();
+        this.waiting.delete(end);
+        resolve(isAllowed);
+      };
+      const timer = clock.after(waitMs, () => end(true));
+      this.waiting.add(end);
+    });
+  }
+
+  /**
+   * Resolves to whether the settlement was committed. Acknowledgements are retried, so that a failed log write does not
+   * cause an accepted event to be sent again.
+   */
+  private async settle(seat: ConsumerHandle, settlement: Settlement): Promise<boolean> {
+    while (!this.lost.signal.aborted) {
+      try {
+        await seat.settle(settlement);
+        return true;
+      } catch (error) {
+        if (!(error instanceof FlotillaError)) throw error;
+        if (settlement.refused.length > 0 || error.code === 'DELIVERY_EXPIRED' || LOST.has(error.code)) return false;
+        await new Promise<void>((resolve) => {
+          this.options.clock.after(LIMITS.webhookRetryMs, resolve);
+        });
+      }
+    }
+    return false;
+  }
+
+  private pauseReason(attempt: WebhookAttempt): string | undefined {
+    const { webhook, settings } = this.options.group;
+    if (attempt.status === GONE) return `the target returned ${GONE} Gone for event ${attempt.id}`;
+    if (webhook.onUndeliverable === 'park' || attempt.attempt < settings.maxDeliveries) return undefined;
+    return `event ${attempt.id} was ${reasonFor(attempt)}`;
+  }
+
+  private refusalOf(attempt: WebhookAttempt, retryAfterMs: number, { pausedFor }: AttemptReport): Omit<Nack, 'id'> {
+    const { group, random } = this.options;
+    const { settings } = group;
+    if (pausedFor === undefined && attempt.attempt >= settings.maxDeliveries) return { parkedFor: reasonFor(attempt) };
+    const backoffMs = Math.min(settings.backoffMaxMs, settings.backoffMs * 2 ** (attempt.attempt - 1));
+    // Jitter keeps deliveries that failed together from being retried together.
+    const pauseMs = Math.max(retryAfterMs, backoffMs * (0.75 + random() / 2));
+    return { retryMs: Math.ceil(Math.min(PAUSE_MS_MAX, pauseMs)) };
+  }
+}
+
+/** Sends an event once. Never rejects. */
+export async function attemptDelivery(
+  { transport, clock }: Pick<WebhookConsumerOptions, 'transport' | 'clock'>,
+  request: WebhookRequest,
+  attempt: number,
+  signal: AbortSignal,
+): Promise<{ readonly attempt: WebhookAttempt; readonly retryAfterMs?: number | undefined }> {
+  const [atMs, beganMs] = [clock.utcMs(), clock.nowMs()];
+  const { retryAfterMs, status, error, answer } = await transport.post(request, signal);
+  const tookMs = Math.round(clock.nowMs() - beganMs);
+  return { attempt: { id: request.event.id, attempt, atMs, tookMs, status, error, answer }, retryAfterMs };
+}
+
+function reasonFor({ attempt, status, error }: WebhookAttempt): string {
+  return `not delivered in ${attempt} attempt${attempt === 1 ? '' : 's'}; last error: ${error || `status ${status}`}`;
+}

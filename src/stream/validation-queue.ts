@@ -1,0 +1,31 @@
+import { FlotillaError, LIMITS } from '../base/index.js';
+
+/** Validates batches one at a time, in arrival order, and limits the total size of the queued batches. */
+export class ValidationQueue {
+  private last: Promise<unknown> = Promise.resolve();
+  private waiting = 0;
+  private waitingBytes = 0;
+
+  get isEmpty(): boolean {
+    return this.waiting === 0;
+  }
+
+  /** Rejects with TOO_MANY_REQUESTS if the queue is full. */
+  async run<Result>(bytes: number, look: () => Promise<Result>): Promise<Result> {
+    if (this.waiting > 0 && this.waitingBytes + bytes > LIMITS.uncheckedBytes)
+      throw new FlotillaError(
+        'TOO_MANY_REQUESTS',
+        'too many batches are waiting for validation; nothing was done: try again',
+      );
+    this.waiting++;
+    this.waitingBytes += bytes;
+    const looked = this.last.then(look);
+    this.last = looked.catch(() => undefined);
+    try {
+      return await looked;
+    } finally {
+      this.waiting--;
+      this.waitingBytes -= bytes;
+    }
+  }
+}

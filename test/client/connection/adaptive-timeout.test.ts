@@ -1,0 +1,26 @@
+import assert from 'node:assert/strict';
+import { mock, test } from 'node:test';
+import { LIMITS } from '../../../src/base/index.js';
+import { AdaptiveTimeout } from '../../../src/client/connection/adaptive-timeout.js';
+
+const USUAL_MS = LIMITS.clientOverdueMs;
+
+test('triples the timeout temporarily after as many consecutive timeouts as there are hosts', (context) => {
+  let nowMs = 0;
+  mock.method(performance, 'now', () => nowMs);
+  context.after(() => mock.restoreAll());
+  const timeout = new AdaptiveTimeout({ all: ['a:1', 'b:1'] });
+  for (let outage = 0; outage < 10; outage++) {
+    timeout.gaveUpAfter(USUAL_MS);
+    assert.equal(timeout.ms, USUAL_MS, 'the other node responds in time');
+    timeout.answered();
+  }
+  timeout.gaveUpAfter(USUAL_MS);
+  timeout.gaveUpAfter(USUAL_MS);
+  assert.equal(timeout.ms, 3 * USUAL_MS);
+  // A response within the longer timeout does not prove that the default is sufficient.
+  timeout.answered();
+  assert.equal(timeout.ms, 3 * USUAL_MS);
+  nowMs += LIMITS.clientOverdueMsMax;
+  assert.equal(timeout.ms, USUAL_MS);
+});
