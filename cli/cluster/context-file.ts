@@ -42,14 +42,14 @@ export async function contextOf(name: string | undefined): Promise<Context> {
   if (chosen === undefined) return new Map();
   const context = byName.get(chosen);
   if (context === undefined)
-    throw new Error(`${path} has no context ${JSON.stringify(chosen)}${availableContextsText(byName)}`);
+    throw new Error(`${path} has no context ${JSON.stringify(chosen)}${contextListText(byName)}`);
   const isSecret = context.has('api-key') || context.has('token');
   if (isSecret && (statSync(path).mode & 0o007) !== 0)
     warn(`other users can read the secrets in ${path}; run: chmod 600 ${path}`);
   return new Map([...context].map(([option, value]) => [option, FILES.has(option) ? pathIn(path, value) : value]));
 }
 
-export function availableContextsText(byName: Contexts['byName']): string {
+export function contextListText(byName: Contexts['byName']): string {
   return byName.size === 0 ? '' : `; available contexts: ${[...byName.keys()].join(', ')}`;
 }
 

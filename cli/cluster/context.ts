@@ -4,7 +4,7 @@ import { pageOf } from '../../src/base/index.js';
 import { type Contexts, loadContexts } from '../../src/node/config/index.js';
 import { addPageOptions, Settings } from '../io/options.js';
 import { printResult, tableOf } from '../io/output.js';
-import { availableContextsText, contextFilePath, readContexts } from './context-file.js';
+import { contextListText, contextFilePath, readContexts } from './context-file.js';
 
 const HELP = `
 A context stores a cluster's address and credentials. Define contexts in
@@ -72,7 +72,7 @@ async function find(name: string): Promise<{ summary: Summary; text: string }> {
   const summary = summariesOf(contexts).find((each) => each.name === name);
   if (contexts !== undefined && summary !== undefined) return { summary, text: contexts.text };
   throw new Error(
-    `${contextFilePath()} has no context ${JSON.stringify(name)}${availableContextsText(contexts?.byName ?? new Map())}`,
+    `${contextFilePath()} has no context ${JSON.stringify(name)}${contextListText(contexts?.byName ?? new Map())}`,
   );
 }
 
