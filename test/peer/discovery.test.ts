@@ -36,7 +36,7 @@ interface Searching {
   readonly found: string[];
   missing: readonly Member[];
   readonly search: PeerDiscovery;
-  /** Lets one pause between two rounds pass. */
+  /** Advances the clock by one search interval and lets the round finish. */
   round(): Promise<void>;
 }
 
@@ -87,7 +87,7 @@ function searching(
 const TWO = member(2, 'two:1');
 const THREE = member(3, 'three:1');
 
-test('while a member is missing, the peer addresses are asked, and tell of themselves and of the others', async () => {
+test('queries the peer addresses while a member is unreachable and reports the addresses found', async () => {
   const state = searching({ 'b:1': answer(member(2, 'new-two:1'), [THREE]) }, [TWO, THREE]);
   await state.round();
   assert.deepEqual(state.asked, ['a:1', 'b:1']);
@@ -99,7 +99,7 @@ test('while a member is missing, the peer addresses are asked, and tell of thems
   assert.equal(state.asked.length, 4, 'not for its own sake');
 });
 
-test('another cluster is not listened to, and that is said once', async () => {
+test('ignores a node of another cluster and logs a warning once', async () => {
   const { logger, lines } = recordingLogger('warn');
   const state = searching({ 'a:1': answer(TWO, [THREE], 'f'.repeat(32)) }, [TWO], logger);
   for (let round = 0; round < 2; round++) await state.round();
@@ -107,7 +107,7 @@ test('another cluster is not listened to, and that is said once', async () => {
   assert.deepEqual(lines, ['ignoring a --peer-addr node that belongs to another cluster']);
 });
 
-test('no node is asked any more once it is stopped', async () => {
+test('sends no requests after it is stopped', async () => {
   const state = searching({}, [TWO]);
   state.search.stop();
   await state.round();

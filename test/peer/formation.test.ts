@@ -8,7 +8,7 @@ import { NodeKey, proto, SUPPORTED_VERSIONS } from '../../src/wire/index.js';
 import { freePort, freePorts } from '../support/processes/free-ports.js';
 import { recordingLogger, silentLogger, until } from './peer-fixture.js';
 
-/** What a data directory keeps, and what a restart finds. */
+/** An in-memory stand-in for the identity that a data directory keeps across restarts. */
 class MemoryStore {
   identity: FormationStore['identity'] = { bootCounter: 1, boots: ['0'.repeat(16)], secret: NodeKey.generate().secret };
   promises = 0;
@@ -85,13 +85,13 @@ async function clusterOf(founders: readonly Founder[]): Promise<Founded> {
   return first;
 }
 
-test('a node without peers is a cluster of one at once', async (context) => {
+test('a node without peers immediately forms a single-node cluster', async (context) => {
   const port = await freePort();
   const founded = await clusterOf([await start(context, { actor: 7, port, peers: [] })]);
   assert.deepEqual(founded.membership.voters, [7]);
 });
 
-test('three nodes form one cluster in any order, however their lists spell the addresses', async (context) => {
+test('three nodes form one cluster despite staggered starts and address aliases', async (context) => {
   const [p1 = 0, p2 = 0, p3 = 0] = await freePorts(3);
   const lists = [
     [`localhost:${p2}`, `127.0.0.1:${p3}`],
@@ -113,7 +113,7 @@ test('three nodes form one cluster in any order, however their lists spell the a
   );
 });
 
-test('lists that name the node itself, and one node twice, are fine', async (context) => {
+test('a peer list may contain the node itself and duplicates', async (context) => {
   const [p1 = 0, p2 = 0] = await freePorts(2);
   const all = [`127.0.0.1:${p1}`, `localhost:${p1}`, `127.0.0.1:${p2}`, `localhost:${p2}`];
   const { membership } = await clusterOf([
@@ -123,7 +123,7 @@ test('lists that name the node itself, and one node twice, are fine', async (con
   assert.deepEqual(membership.voters, [1, 2]);
 });
 
-test('partial lists are closed over all of them', async (context) => {
+test('nodes with partial peer lists discover each other transitively', async (context) => {
   const [p1 = 0, p2 = 0, p3 = 0] = await freePorts(3);
   const founders = await Promise.all([
     start(context, { actor: 1, port: p1, peers: [`127.0.0.1:${p2}`] }),
@@ -133,7 +133,7 @@ test('partial lists are closed over all of them', async (context) => {
   assert.deepEqual((await clusterOf(founders)).membership.voters, [1, 2, 3]);
 });
 
-test('nodes that name only one member are taken in while the cluster is forming', async (context) => {
+test('a node that lists only one peer is included if the cluster is still forming', async (context) => {
   const [p1 = 0, p2 = 0, p3 = 0] = await freePorts(3);
   // Node 1 waits for node 2, so node 3 has introduced itself long before any node can promise.
   const one = await start(context, { actor: 1, port: p1, peers: [`127.0.0.1:${p2}`] });
@@ -143,7 +143,7 @@ test('nodes that name only one member are taken in while the cluster is forming'
   assert.deepEqual((await clusterOf([one, two, three])).membership.voters, [1, 2, 3]);
 });
 
-test('with one founder missing no node promises, and each names the missing one', async (context) => {
+test('no node promises while a founder is missing, and each reports its address', async (context) => {
   const [p1 = 0, p2 = 0, p3 = 0] = await freePorts(3);
   const { logger, lines } = recordingLogger('info');
   const one = await start(context, { actor: 1, port: p1, peers: [`127.0.0.1:${p2}`, `127.0.0.1:${p3}`] }, logger);
@@ -162,14 +162,14 @@ test('with one founder missing no node promises, and each names the missing one'
   assert.deepEqual(one.formation.waitingFor, []);
 });
 
-test('a founder that stopped after its promise recognises itself later', async (context) => {
+test('a founder that restarts after its promise rejoins the same cluster', async (context) => {
   const [p1 = 0, p2 = 0] = await freePorts(2);
   const instance = randomBytes(16).toString('hex');
   const store = new MemoryStore();
   const one = await start(context, { actor: 1, port: p1, peers: [`127.0.0.1:${p2}`] });
   const two = await start(context, { actor: 2, port: p2, peers: [`127.0.0.1:${p1}`], instance, store });
   await until(() => store.promises === 1, 'node 2 has promised');
-  // Node 1 may or may not have seen the promise by now; both must end well.
+  // Node 1 may or may not have seen the promise yet. Formation must succeed in both cases.
   await two.stop();
   await pause(300);
   const again = await start(context, { actor: 2, port: p2, peers: [`127.0.0.1:${p1}`], instance, store });
@@ -177,7 +177,7 @@ test('a founder that stopped after its promise recognises itself later', async (
   assert.equal(store.promises, 1);
 });
 
-test('a restart after founding is the same cluster, without asking another node', async (context) => {
+test('a restarted founder recovers its cluster without contacting a peer', async (context) => {
   const [p1 = 0, p2 = 0] = await freePorts(2);
   const instance = randomBytes(16).toString('hex');
   const store = new MemoryStore();
@@ -191,7 +191,7 @@ test('a restart after founding is the same cluster, without asking another node'
   assert.deepEqual(await again.founded, founded);
 });
 
-test('an actor id that is used twice is refused, and both addresses are named', async (context) => {
+test('a duplicate actor id fails with FOREIGN_NODE, naming both addresses', async (context) => {
   const [p1 = 0, p2 = 0] = await freePorts(2);
   const one = await start(context, { actor: 1, port: p1, peers: [`127.0.0.1:${p2}`] });
   const two = await start(context, { actor: 1, port: p2, peers: [`127.0.0.1:${p1}`] });
@@ -204,7 +204,7 @@ test('an actor id that is used twice is refused, and both addresses are named', 
   }
 });
 
-test('a node that asks to join goes on waiting where the answers prove nothing', async (context) => {
+test('a joining node keeps waiting if the responder does not prove its identity', async (context) => {
   const [p1 = 0, p2 = 0] = await freePorts(2);
   await clusterOf([await start(context, { actor: 1, port: p1, peers: [] })]);
   const stranger = await start(context, { actor: 2, port: p2, peers: [`127.0.0.1:${p1}`] });
@@ -217,7 +217,7 @@ test('a node that asks to join goes on waiting where the answers prove nothing',
   );
 });
 
-test('a node whose actor id belongs to another data directory says so while it waits', async (context) => {
+test('a waiting node reports that its actor id belongs to another data directory', async (context) => {
   const [p1 = 0, p2 = 0] = await freePorts(2);
   const one = await start(context, { actor: 1, port: p1, peers: [`127.0.0.1:${p2}`] });
   const two = await start(context, { actor: 2, port: p2, peers: [`127.0.0.1:${p1}`] });
@@ -227,7 +227,7 @@ test('a node whose actor id belongs to another data directory says so while it w
   await until(() => /actor id 2 is taken/.test(wiped.formation.waitingFor.join()), 'it says what is wrong');
 });
 
-test('peers of two clusters are refused', async (context) => {
+test('peers from two different clusters fail formation with FOREIGN_NODE', async (context) => {
   const [p1 = 0, p2 = 0, p3 = 0] = await freePorts(3);
   await clusterOf([await start(context, { actor: 1, port: p1, peers: [] })]);
   await clusterOf([await start(context, { actor: 2, port: p2, peers: [] })]);
@@ -235,7 +235,7 @@ test('peers of two clusters are refused', async (context) => {
   await assert.rejects(third.founded, { code: 'FOREIGN_NODE', message: /different clusters/ });
 });
 
-test('abort ends the forming', async (context) => {
+test('aborting formation rejects with CANCELLED', async (context) => {
   const [p1 = 0, p2 = 0] = await freePorts(2);
   const one = await start(context, { actor: 1, port: p1, peers: [`127.0.0.1:${p2}`] });
   await one.stop();

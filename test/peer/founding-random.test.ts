@@ -8,18 +8,18 @@ import { silentLogger } from './peer-fixture.js';
 
 const ROUND_MS = 4;
 const SCENARIOS = scaled(60, 120);
-/** What a network that falls in two lasts at most. */
+/** The maximum number of steps in a partition scenario. */
 const STEPS = 400;
 
-/** Which node has it does not matter: no proof is asked for here. */
+/** All nodes share one key, because these tests do not verify identities. */
 const KEY = NodeKey.generate();
 
 interface World {
   readonly random: Random;
-  /** The nodes by every spelling of their address; absent while a node is down. */
+  /** The running nodes, under each alias of their address. */
   readonly listening: Map<string, Formation>;
   healed: boolean;
-  /** Whether two nodes can reach each other; absent: all can. */
+  /** Whether one node can reach another. By default, all can. */
   readonly reaches?: (from: number, to: number) => boolean;
 }
 
@@ -110,7 +110,7 @@ interface Result {
   readonly connected: boolean;
 }
 
-/** One random history: partial lists, late starts, losses, crashes that keep the disk; then everything heals. */
+/** Runs a random history with partial peer lists, late starts, message loss and restarts, then heals the network. */
 async function play(seed: number): Promise<Result> {
   const random = seededRandom(seed);
   const world: World = { random, listening: new Map(), healed: false };
@@ -143,7 +143,7 @@ async function play(seed: number): Promise<Result> {
   return { nodes, connected };
 }
 
-/** Whether from each node's list all others can be reached. */
+/** Whether every node can reach all others by following peer lists. */
 function reachesAll(lists: readonly (readonly number[])[]): boolean {
   return lists.every((_, start) => {
     const seen = new Set([start]);
@@ -152,7 +152,7 @@ function reachesAll(lists: readonly (readonly number[])[]): boolean {
   });
 }
 
-test(`random histories (${SCENARIOS}) never lead to two clusters with a common member`, async () => {
+test(`${SCENARIOS} random histories never form two clusters that share a member`, async () => {
   let formed = 0;
   let connectedHistories = 0;
   const seeds = Array.from({ length: SCENARIOS }, (_, index) => index + 1);
@@ -190,14 +190,14 @@ test(`random histories (${SCENARIOS}) never lead to two clusters with a common m
 });
 
 /**
- * All nodes name all others, the network falls in two for a while, and on each side an operator tells the nodes to form
- * without those that don't answer.
+ * Runs a history in which all nodes list each other and the network is temporarily split in two. On each side, an
+ * operator tells the nodes to form a cluster without the other side.
  */
 async function playHalves(seed: number): Promise<readonly Node[]> {
   const random = seededRandom(seed);
   const count = 2 + Math.floor(random() * 4);
   const sides = Array.from({ length: count }, () => random() < 0.5);
-  // Counted in steps: on a machine that is slow all that happens here is slow alike.
+  // Measured in steps rather than time, so that the scenario is the same on a slow machine.
   const healsAfter = random() * STEPS * (2 / 3);
   let steps = 0;
   const world: World = {
@@ -223,14 +223,14 @@ async function playHalves(seed: number): Promise<readonly Node[]> {
     const others = (lists[node.self.actor - 1] ?? []).filter(
       (address) => sides[Number(/\d+/.exec(address)?.[0]) - 1] !== sides[node.self.actor - 1],
     );
-    // Refused more often than not; what matters is what comes of it when it is not.
+    // The call is usually rejected. Only the effects of successful calls matter.
     node.formation?.formWithout(others).catch(() => undefined);
   }
   await Promise.all(nodes.map((node) => node.stop()));
   return nodes;
 }
 
-test(`random halves (${SCENARIOS}) that are told to form without each other never lead to two clusters`, async () => {
+test(`${SCENARIOS} random partitions never form two clusters, even with --without`, async () => {
   let without = 0;
   const seeds = Array.from({ length: SCENARIOS }, (_, index) => index + 1);
   await Promise.all(

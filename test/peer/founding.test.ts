@@ -37,30 +37,30 @@ const round = (changes: Partial<Round>): Round => ({
   ...changes,
 });
 
-test('a node promises when all have met the same nodes, and said so for a round', () => {
+test('a node promises once all nodes have reported the same set for a full round', () => {
   assert.deepEqual(nextStep(round({})), { kind: 'promise', founders: [ONE, TWO] });
 });
 
-test('a node waits while another one has met more', () => {
-  // Node 3 has called node 2 in this moment: a promise of 1 and 2 alone would leave node 2 with another set.
+test('a node waits while another node reports a larger set', () => {
+  // Node 3 has just contacted node 2. A promise of only nodes 1 and 2 would conflict with node 2's set.
   const step = nextStep(round({ nodes: [node(TWO, [ONE, TWO, THREE])] }));
   assert.equal(step.kind, 'wait');
 });
 
-test('a node waits until it has named the set itself for a whole round', () => {
-  // Node 2 may have looked while this node still told a larger set, and be about to promise that one.
+test('a node waits until it has itself reported the set for a full round', () => {
+  // Node 2 may have seen the larger set that this node reported earlier, and may be about to promise it.
   assert.equal(nextStep(round({ told: [ONE, TWO, THREE] })).kind, 'wait');
   assert.equal(nextStep(round({ told: [ONE] })).kind, 'wait');
 });
 
-test('a node waits for a silent address, and names it', () => {
+test('a node waits for a silent address and reports it', () => {
   assert.deepEqual(nextStep(round({ silent: [SILENT_THREE] })), {
     kind: 'wait',
     reasons: ['no answer from node3:1', 'to stop waiting, run: flotilla cluster form --without node3:1'],
   });
 });
 
-test('a node promises without a silent address that is not to be waited for', () => {
+test('a node promises without a silent address that is marked as optional', () => {
   const promise = { kind: 'promise', founders: [ONE, TWO] };
   assert.deepEqual(nextStep(round({ silent: [SILENT_THREE], without: ['node3:1'] })), promise);
   const told = { ...node(TWO, [ONE, TWO]), without: ['node3:1'] };
@@ -71,20 +71,20 @@ test('a node promises without a silent address that is not to be waited for', ()
   );
 });
 
-test('a founder that answers after all is a founder as ever', () => {
+test('an optional address that responds counts as a normal founder', () => {
   const step = nextStep(
     round({ without: ['node3:1'], nodes: [node(TWO, [ONE, TWO]), node(THREE, [ONE, TWO, THREE])] }),
   );
   assert.equal(step.kind, 'wait', 'node 2 has not met it');
 });
 
-test('a set never forms against as many silent nodes, for these might do the same', () => {
+test('a cluster never forms unless the reachable nodes outnumber the silent ones', () => {
   const silent = ['node3:1', 'node4:1'].map((address) => ({ address, reason: `no answer from ${address}` }));
   const step = nextStep(round({ silent, without: ['node3:1', 'node4:1'] }));
   assert.ok(step.kind === 'wait' && /do not outnumber the 2/.test(step.reasons.join()));
 });
 
-test('a node does not give up its own promise for an address that is not waited for', () => {
+test('marking an address as optional does not cancel an existing promise', () => {
   const all = [ONE, TWO, THREE];
   const step = nextStep(
     round({ promised: all, nodes: [node(TWO, all, all)], silent: [SILENT_THREE], without: ['node3:1'] }),
@@ -92,18 +92,18 @@ test('a node does not give up its own promise for an address that is not waited 
   assert.deepEqual(step, { kind: 'wait', reasons: ['node 3 (node3:1) does not answer'] });
 });
 
-test('a node makes the promise of another that includes it, even while an address is silent', () => {
+test("a node adopts another node's promise that includes it, even while an address is silent", () => {
   const all = [ONE, TWO, THREE];
   const step = nextStep(round({ nodes: [node(TWO, all, all)], silent: [SILENT_THREE] }));
   assert.deepEqual(step, { kind: 'promise', founders: all });
 });
 
-test('a node waits where the promise of another does not include it', () => {
+test("a node waits if another node's promise does not include it", () => {
   const step = nextStep(round({ nodes: [node(TWO, [TWO, THREE], [TWO, THREE])] }));
   assert.ok(step.kind === 'wait' && /is forming a cluster without this node/.test(step.reasons.join()));
 });
 
-test('a promise that counts on a lost directory is refused, with what to do', () => {
+test('a promise that names a lost data directory fails with FOREIGN_NODE and instructions', () => {
   const lost = member(1, 'a'.repeat(32));
   assert.throws(() => nextStep(round({ nodes: [node(TWO, [lost, TWO], [lost, TWO])] })), {
     code: 'FOREIGN_NODE',
@@ -111,7 +111,7 @@ test('a promise that counts on a lost directory is refused, with what to do', ()
   });
 });
 
-test("a node that has promised waits for each founder's own promise", () => {
+test('a node that has promised waits until every founder has promised', () => {
   const all = [ONE, TWO, THREE];
   const step = nextStep(round({ promised: all, nodes: [node(TWO, all, all), node(THREE, all)] }));
   assert.deepEqual(step, { kind: 'wait', reasons: ['node 3 (node3:1) has not agreed to the founding members yet'] });
@@ -119,7 +119,7 @@ test("a node that has promised waits for each founder's own promise", () => {
   assert.deepEqual(done, { kind: 'found', founded: foundedBy(all) });
 });
 
-test('promises that differ never found a cluster, and the node says what to do', () => {
+test('conflicting promises never form a cluster, and the node explains how to recover', () => {
   const step = nextStep(
     round({
       promised: [ONE, TWO, THREE],
@@ -129,13 +129,13 @@ test('promises that differ never found a cluster, and the node says what to do',
   assert.ok(step.kind === 'wait' && /remove their data directories/.test(step.reasons.join()));
 });
 
-test('the cluster id depends on actors and instances only', () => {
+test('the cluster id depends only on actor ids and instances', () => {
   const { clusterId } = foundedBy([TWO, ONE]);
   assert.equal(foundedBy([ONE, { ...TWO, address: 'elsewhere:9' }]).clusterId, clusterId);
   assert.notEqual(foundedBy([ONE, member(2, 'b'.repeat(32))]).clusterId, clusterId);
 });
 
-test('nodes that speak no version in common are named, with the one to upgrade', () => {
+test('incompatible protocol versions fail with UPGRADE_NEEDED, naming the node to upgrade', () => {
   const lowest = SUPPORTED_VERSIONS.highest + 1;
   const newer = { ...node(TWO, [ONE, TWO]), versions: { lowest, highest: lowest + 1 } };
   assert.throws(() => nextStep(round({ nodes: [newer] })), {
@@ -152,26 +152,26 @@ const inCluster = (seatOfOne: Member, clusterId = CLUSTER): Introduction => ({
   clusterMembers: [seatOfOne, TWO, THREE],
 });
 
-test('a successor of this node asks for its seat, also once it has it', () => {
+test('a resyncing node requests to join, even if it has already replaced its predecessor', () => {
   for (const seat of [member(1, FORMER.instance), ONE]) {
     assert.equal(nextStep(round({ predecessor: FORMER, nodes: [inCluster(seat)] })).kind, 'join');
   }
 });
 
-test('a successor of this node never founds another cluster', () => {
-  // Node 2 waits for the same: its data was damaged, too.
+test('a resyncing node never founds a new cluster', () => {
+  // Node 2 is also resyncing after corruption, so it has no cluster either.
   const step = nextStep(round({ predecessor: FORMER }));
   assert.deepEqual(step, { kind: 'wait', reasons: [`no member of cluster ${CLUSTER} has answered yet`] });
 });
 
-test('whether another data directory has the seat of this node is for the leader to say', () => {
+test('a node whose actor id appears taken still requests to join and lets the leader decide', () => {
   const taken = nextStep(round({ nodes: [inCluster(member(1, '8'.repeat(32)))] }));
   assert.ok(taken.kind === 'join' && /actor id 1 is taken/.test(taken.doubts.join()));
   const free = nextStep(round({ nodes: [inCluster(THREE)] }));
   assert.ok(free.kind === 'join' && free.doubts.length === 0);
 });
 
-test('a successor in another cluster is refused', () => {
+test('a resyncing node fails with FOREIGN_NODE if its peers belong to another cluster', () => {
   assert.throws(
     () => nextStep(round({ predecessor: FORMER, nodes: [inCluster(member(1, FORMER.instance), 'd'.repeat(32))] })),
     {

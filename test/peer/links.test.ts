@@ -21,10 +21,10 @@ import {
 
 const isOpen = (node: TestNode, peer: Member): boolean => node.links.states().get(peer.actor) === 'open';
 
-test("messages keep their order, and answers travel on the other node's own link", async (context) => {
+test("messages arrive in order, and replies use the peer's own link", async (context) => {
   const { a, b, one, two } = await pair(context);
   for (let round = 1; round <= 500; round++) assert.ok(a.links.send(two.actor, GROUP, heartbeat(round), []));
-  // The append that found the link open travels on the other connection, and may arrive at any time.
+  // Ignore the fixture's probe append, which uses the bulk connection and may arrive at any time.
   const rounds = (): number[] =>
     b.received.flatMap(({ message }) => (message.type === 'heartbeat' ? [message.round] : []));
   await until(() => rounds().length >= 500, 'everything has arrived');
@@ -38,11 +38,11 @@ test("messages keep their order, and answers travel on the other node's own link
   await until(() => a.received.some(({ message }) => message.type === 'heartbeat-result'), 'the answer has arrived');
 });
 
-test('appends arrive with their records verified', async (context) => {
+test('an append arrives with its records intact', async (context) => {
   const { a, b, two } = await pair(context);
   const { message, records } = makeAppend(50, 1000);
   assert.ok(a.links.send(two.actor, GROUP, message, records));
-  // The probes that found the link open were appends too, without records.
+  // Skip the fixture's probe appends, which have no records.
   const find = () => b.received.find(({ records: carried }) => carried.length > 0);
   await until(() => find() !== undefined, 'the append has arrived');
   const arrived = find();
@@ -53,7 +53,7 @@ test('appends arrive with their records verified', async (context) => {
   );
 });
 
-test('a piece of a snapshot travels with the appends, whatever its size', async (context) => {
+test('a snapshot chunk of the maximum size arrives intact', async (context) => {
   const { a, b, two } = await pair(context);
   const data = Buffer.alloc(LIMITS.snapshotChunkBytes, 7);
   const place = {
@@ -70,7 +70,7 @@ test('a piece of a snapshot travels with the appends, whatever its size', async 
   assert.deepEqual(find(), { type: 'snapshot', ...place, data });
 });
 
-test('a damaged record ends the stream and is not handed on, and the link recovers', async (context) => {
+test('a corrupt record closes the stream undelivered, and the link recovers', async (context) => {
   const { a, b, two } = await pair(context);
   const { message, records } = makeAppend(2);
   const [first, second] = records;
@@ -84,7 +84,7 @@ test('a damaged record ends the stream and is not handed on, and the link recove
   assert.deepEqual(b.internalErrors, []);
 });
 
-test('a killed peer is reported as refusing connections, and found again when it is back', async (context) => {
+test('a killed peer is reported as refused, and is reconnected after a restart', async (context) => {
   const { a, b, members, two } = await pair(context);
   const killedAtMs = performance.now();
   await b.kill();
@@ -101,18 +101,18 @@ test('a killed peer is reported as refusing connections, and found again when it
   );
 });
 
-test('states are told once each', async (context) => {
+test('each link state change is reported once', async (context) => {
   const { a, b, two } = await pair(context);
   await b.kill();
   await until(() => a.links.states().get(two.actor) === 'refused', 'the refusal is noticed');
-  // Some more attempts fail meanwhile.
+  // Let a few more connection attempts fail.
   await new Promise((resolve) => setTimeout(resolve, 300));
   const told = a.linkStates.map(({ state }) => state);
   for (let n = 1; n < told.length; n++) assert.notEqual(told[n], told[n - 1], told.join(' '));
   assert.equal(told.at(-1), 'refused');
 });
 
-/** A logger that keeps the errors it is given. */
+/** Returns a logger that collects the FlotillaErrors logged at error level. */
 function errorLogger(): { readonly logger: Logger; readonly errors: FlotillaError[] } {
   const errors: FlotillaError[] = [];
   const logger: Logger = {
@@ -128,9 +128,7 @@ interface Stranger {
   readonly three: Member;
 }
 
-/**
- * What the second node to start believes, of itself and of the cluster; the first is `one`, in a cluster with `two`.
- */
+/** Configurations of a second node that must be rejected. The first node is `one`, in a cluster with `two`. */
 const strangers: readonly [
   name: string,
   options: (members: Stranger) => Omit<TestNodeOptions, 'logger'>,
@@ -167,7 +165,7 @@ const strangers: readonly [
 ];
 
 for (const [name, options, words] of strangers) {
-  test(`${name} is refused, is logged once, and changes nothing`, async (context) => {
+  test(`rejects ${name}, logs it once and changes no state`, async (context) => {
     const [one, two, three] = await makeMembers(3);
     assert.ok(one !== undefined && two !== undefined && three !== undefined);
     const { logger, errors } = errorLogger();
@@ -190,7 +188,7 @@ for (const [name, options, words] of strangers) {
   });
 }
 
-test('a node that may be behind tells no caller that it was removed', async (context) => {
+test('a node without a majority never tells a caller that it was removed', async (context) => {
   const [one, two, three] = await makeMembers(3);
   assert.ok(one !== undefined && two !== undefined && three !== undefined);
   const { logger, errors } = errorLogger();
@@ -206,7 +204,7 @@ test('a node that may be behind tells no caller that it was removed', async (con
   assert.ok(!removed.linkStates.some(({ state }) => state === 'open'));
 });
 
-test('an address that leads back to the caller is refused', async (context) => {
+test('rejects a peer address that points back to the caller', async (context) => {
   const [one, two] = await makeMembers(2);
   assert.ok(one !== undefined && two !== undefined);
   const { logger, errors } = errorLogger();
@@ -218,7 +216,7 @@ test('an address that leads back to the caller is refused', async (context) => {
   assert.ok(!a.linkStates.some(({ state }) => state === 'open'));
 });
 
-test('a broken invariant of a receiver is reported there', async (context) => {
+test('an assertion failure in a message handler is reported on the receiver', async (context) => {
   const { a, b, two } = await pair(context, {
     onMessage: (_from, _group, message) => {
       if (message.type === 'heartbeat') throw new AssertionFailure('an invariant is broken');
@@ -228,11 +226,11 @@ test('a broken invariant of a receiver is reported there', async (context) => {
   await until(() => b.internalErrors.some((error) => error instanceof AssertionFailure), 'the defect is reported');
 });
 
-test('a full queue refuses further appends, and heartbeats go on', async (context) => {
+test('a full bulk queue rejects appends but does not delay heartbeats', async (context) => {
   const { a, b, two } = await pair(context);
   const { message, records } = makeAppend(1, 1024 * 1024);
   let accepted = 0;
-  // Synchronously: the connection takes nothing in the meantime.
+  // Send synchronously, so that the connection cannot drain the queue.
   while (accepted < 1000 && a.links.send(two.actor, GROUP, message, records)) accepted++;
   assert.ok(
     accepted > 0 && accepted <= LIMITS.peerBulkBytes / (1024 * 1024),
@@ -249,7 +247,7 @@ test('a full queue refuses further appends, and heartbeats go on', async (contex
   await until(() => a.links.send(two.actor, GROUP, message, records), 'there is capacity again');
 });
 
-test('a removed member is no longer heard', async (context) => {
+test('removing a member closes its links', async (context) => {
   const { a, b, one, two } = await pair(context);
   b.links.setMembers([two]);
   await until(() => !isOpen(a, two), 'its link was ended');
@@ -257,14 +255,14 @@ test('a removed member is no longer heard', async (context) => {
   assert.equal(b.links.send(one.actor, GROUP, heartbeat(1), []), false);
 });
 
-test('close ends everything', async (context) => {
+test('sending fails after the links are closed', async (context) => {
   const { a, two } = await pair(context);
   await a.links.close();
   assert.equal(a.links.send(two.actor, GROUP, heartbeat(1), []), false);
   assert.equal(CLUSTER.length, 32);
 });
 
-test("a peer of an older version than the cluster's is refused; both name the node to upgrade", async (context) => {
+test('rejects a peer below the active version, and both name the node to upgrade', async (context) => {
   const members = await makeMembers(2);
   const [one, two] = members;
   assert.ok(one !== undefined && two !== undefined);
@@ -286,7 +284,7 @@ test("a peer of an older version than the cluster's is refused; both name the no
   assert.deepEqual(old.received, []);
 });
 
-test('a record of a kind that is not known stops the node', async (context) => {
+test('a record of an unknown kind stops the node with UPGRADE_NEEDED', async (context) => {
   const { a, b, two } = await pair(context);
   const { message, records } = makeAppend(1);
   const [record] = records;

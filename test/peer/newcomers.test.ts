@@ -1,4 +1,4 @@
-/** Members that were taken in while this node was away: it believes those that its own members vouch for. */
+/** A node accepts members that were added while it was offline if a member that it knows vouches for them. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { logIndex, type Member, term, type Voucher } from '../../src/base/index.js';
@@ -19,7 +19,7 @@ import {
   until,
 } from './peer-fixture.js';
 
-/** That is refused which this logger is given as an error. */
+/** Returns a logger that collects rejections, which are logged at error level. */
 function refusalLogger(): { readonly lines: readonly string[]; readonly logger: Logger } {
   const lines: string[] = [];
   return {
@@ -28,7 +28,7 @@ function refusalLogger(): { readonly lines: readonly string[]; readonly logger: 
   };
 }
 
-/** Signed by `by`: it has taken `member` in with the configuration at `index`. */
+/** Returns a voucher, signed by `by`, stating that it added `member` at `index`. */
 const voucherFor = (member: Member, index: number, by: Member): Voucher =>
   vouch(keyOf(by), CLUSTER, { ...member, index });
 
@@ -42,7 +42,7 @@ async function isLetIn(speaker: TestNode, node: TestNode): Promise<void> {
   await until(() => hears(node, speaker.member), `actor ${node.member.actor} listens to ${speaker.member.actor}`);
 }
 
-/** Starts a node that `words` are said of in `lines`, where it is refused, and stops it. */
+/** Starts a node, waits for a rejection in `lines` that matches `words`, and stops the node. */
 async function isRefused(
   context: TestContext,
   speaker: Parameters<typeof startNode>[1],
@@ -54,7 +54,7 @@ async function isRefused(
   await node.kill();
 }
 
-test('a newcomer that a member vouches for is let in, and is a member like any once the log tells', async (context) => {
+test('accepts a newcomer with a voucher and keeps its link when it becomes a member', async (context) => {
   const [one, two, three] = await makeMembers(3);
   assert.ok(one !== undefined && two !== undefined && three !== undefined);
   const a = await startNode(context, { members: [one, two], self: one });
@@ -71,7 +71,7 @@ test('a newcomer that a member vouches for is let in, and is a member like any o
   await until(() => newcomer.links.states().get(one.actor) !== 'open', 'once it was a member and left it is sent away');
 });
 
-test('a newcomer without a voucher is refused', async (context) => {
+test('rejects a newcomer with a missing or forged voucher', async (context) => {
   const [one, two, three, four] = await makeMembers(4);
   assert.ok(one !== undefined && two !== undefined && three !== undefined && four !== undefined);
   const { lines, logger } = refusalLogger();
@@ -106,12 +106,12 @@ test('a newcomer without a voucher is refused', async (context) => {
   }
 });
 
-test('a newcomer in the seat of a member takes its place, and the one before is refused', async (context) => {
+test('a newcomer replaces the member with its actor id, which is then rejected', async (context) => {
   const [one, two, three] = await makeMembers(3);
   assert.ok(one !== undefined && two !== undefined && three !== undefined);
   const replaced: Member = { ...three, instance: newInstance() };
   const { lines, logger } = refusalLogger();
-  // The group's log still names the one before.
+  // The Raft group's log still lists the old instance.
   const seatOf = (): Member => three;
   const a = await startNode(context, { members: [one, two, three], self: one, logger, seatOf });
   const first = await startNode(context, { members: [one, two, three], self: three });
@@ -158,11 +158,11 @@ test('a newcomer in the seat of a member takes its place, and the one before is 
   );
 });
 
-test("a newcomer is refused where this node's log tells of later ones", async (context) => {
+test('rejects a newcomer whose voucher predates the last member added locally', async (context) => {
   const [one, two, three, four] = await makeMembers(4);
   assert.ok(one !== undefined && two !== undefined && three !== undefined && four !== undefined);
   const { lines, logger } = refusalLogger();
-  // Actor 4 was taken in at 9, and the membership as of then has no actor 3: it was removed in between.
+  // Actor 4 was added at index 9, and that membership lacks actor 3, so actor 3 was removed in between.
   await startNode(context, { members: [one, two, four], self: one, logger, vouchers: [voucherFor(four, 9, two)] });
   await isRefused(
     context,
@@ -171,11 +171,11 @@ test("a newcomer is refused where this node's log tells of later ones", async (c
   );
 });
 
-test('a newcomer that another newcomer vouches for is believed by way of that one', async (context) => {
+test('accepts a newcomer through a chain of vouchers', async (context) => {
   const [one, two, three, four] = await makeMembers(4);
   assert.ok(one !== undefined && two !== undefined && three !== undefined && four !== undefined);
   const a = await startNode(context, { members: [one, two], self: one });
-  // Two took three in, and three, which led later, four: no member that node 1 knows is left.
+  // Node 2 added node 3, which later became leader and added node 4. None of node 1's known peers is still a member.
   const vouchers = [voucherFor(three, 7, two), voucherFor(four, 12, three)];
   const newcomer = await startNode(context, { members: [one, three, four], self: four, vouchers });
   await isLetIn(newcomer, a);

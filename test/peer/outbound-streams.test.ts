@@ -17,7 +17,7 @@ import { GROUP, heartbeat, makeMembers, pair, startNode, until } from './peer-fi
 
 const bodyOf = (text: string): PackedBody => ({ body: Buffer.from(text), count: 1, checksum: crc32(text) });
 
-test('a forward carries the batch to the leader and its place back', async (context) => {
+test('forwards a batch to the leader and returns its position', async (context) => {
   const { a, two } = await pair(context, {
     onForward: async (from, _group, { body, stamp: { producer, epoch, sequence } = NO_PRODUCER }) => ({
       firstCounter: counter(body.body.byteLength),
@@ -48,7 +48,7 @@ test('a forward carries the batch to the leader and its place back', async (cont
   );
 });
 
-test("a forward tells the leader all of the producer's stamp", async (context) => {
+test('a forwarded batch carries the complete producer stamp', async (context) => {
   const stamps: ProducerStamp[] = [];
   const { a, two } = await pair(context, {
     onForward: async (_from, _group, { stamp = NO_PRODUCER }) => {
@@ -61,7 +61,7 @@ test("a forward tells the leader all of the producer's stamp", async (context) =
   assert.deepEqual(stamps, [stamp], 'without the place behind which it was born a new producer looks forgotten');
 });
 
-test('the refusal of a forwarded batch comes back with its code and message', async (context) => {
+test('the rejection of a forwarded batch keeps its code and message', async (context) => {
   const { a, two } = await pair(context, {
     onForward: async () => {
       throw new FlotillaError('NOT_LEADER', 'actor 3 leads');
@@ -82,7 +82,7 @@ test('the rejection of a forwarded batch keeps every field of its error', async 
   await assert.rejects(forwarded, { code: 'DATA_LOSS', message: 'quarantined', uncertain: false, ...fields });
 });
 
-test('a forwarded body that a client could not send is refused', async (context) => {
+test('the leader validates a forwarded body like one from a client', async (context) => {
   let forwarded = 0;
   const { a, two } = await pair(context, {
     checkBody: (body) => checkPackedBody(body, { eventDataBytes: 1024 }),
@@ -110,7 +110,7 @@ test('a forwarded body that a client could not send is refused', async (context)
   assert.equal(forwarded, 1);
 });
 
-test('a forwarded batch that takes long to check is not overtaken, and nor is its refusal lost', async (context) => {
+test('slow validation neither reorders forwarded batches nor loses a rejection', async (context) => {
   const proposed: string[] = [];
   const { a, two } = await pair(context, {
     checkBody: ({ body }) => {
@@ -132,7 +132,7 @@ test('a forwarded batch that takes long to check is not overtaken, and nor is it
   assert.deepEqual(proposed, ['slow', 'quick']);
 });
 
-test('without a link a batch is certainly not proposed', async (context) => {
+test('forwarding without a link fails with NO_LEADER', async (context) => {
   const [one, two] = await makeMembers(2);
   assert.ok(one !== undefined && two !== undefined);
   const a = await startNode(context, { members: [one, two], self: one });
@@ -140,7 +140,7 @@ test('without a link a batch is certainly not proposed', async (context) => {
   await assert.rejects(a.links.forward(one.actor, GROUP, { body: bodyOf('x') }), { code: 'NO_LEADER' });
 });
 
-test('a link that is lost before the answer leaves the outcome unknown', async (context) => {
+test('forwarding fails with OUTCOME_UNKNOWN if the link fails before the response', async (context) => {
   let arrived = 0;
   const { a, b, two } = await pair(context, {
     onForward: () => {
@@ -160,7 +160,7 @@ test('a link that is lost before the answer leaves the outcome unknown', async (
   }
 });
 
-test('a defect on the leader is reported there and is an unknown outcome here', async (context) => {
+test('a bug on the leader is reported there, and the caller gets OUTCOME_UNKNOWN', async (context) => {
   const { a, b, two } = await pair(context, {
     onForward: async () => {
       throw new AssertionFailure('an invariant is broken');
@@ -171,7 +171,7 @@ test('a defect on the leader is reported there and is an unknown outcome here', 
   assert.ok(b.internalErrors[0] instanceof AssertionFailure);
 });
 
-test('messages of one turn travel in one frame, in their order, those of the next in another', async (context) => {
+test('messages from one event loop iteration share a frame and keep their order', async (context) => {
   let frames = 0;
   const { a, b, two } = await pair(context, {
     onHeard: () => {
@@ -183,7 +183,7 @@ test('messages of one turn travel in one frame, in their order, those of the nex
     b.received.flatMap(({ message }) => (message.type === 'heartbeat' ? [message.round] : []));
   for (let round = 1; round <= 200; round++) assert.ok(a.links.send(two.actor, GROUP, heartbeat(round), []));
   await until(() => rounds().length >= 200, 'everything has arrived');
-  // The append that found the link open may have come late, in a frame of its own.
+  // The fixture's probe append may arrive late, in a separate frame.
   assert.ok(frames <= 2, `${frames} frames`);
   assert.deepEqual(
     rounds(),
@@ -195,7 +195,7 @@ test('messages of one turn travel in one frame, in their order, those of the nex
   assert.ok(frames > before);
 });
 
-test('messages that come up while a frame is being written share the next one', async (context) => {
+test('messages sent while a frame is being written share the next frame', async (context) => {
   let frames = 0;
   const { a, b, two } = await pair(context, {
     onHeard: () => {
@@ -203,7 +203,7 @@ test('messages that come up while a frame is being written share the next one', 
     },
   });
   frames = 0;
-  // As a busy node does: each message comes of another callback, and no write ends between them.
+  // As on a busy node, each message is sent from a different callback and no write completes in between.
   for (let round = 1; round <= 200; round++) {
     assert.ok(a.links.send(two.actor, GROUP, heartbeat(round), []));
     await new Promise((resolve) => process.nextTick(resolve));
@@ -213,7 +213,7 @@ test('messages that come up while a frame is being written share the next one', 
   assert.ok(frames <= 3, `${frames} frames`);
 });
 
-test('a full queue of heartbeats arrives, though it has more fields than a frame may', async (context) => {
+test("delivers a full queue of heartbeats that exceeds a frame's field limit", async (context) => {
   const { a, b, two } = await pair(context, {});
   let sent = 0;
   while (a.links.send(two.actor, GROUP, heartbeat(sent + 1), [])) sent++;
@@ -222,7 +222,7 @@ test('a full queue of heartbeats arrives, though it has more fields than a frame
   await until(() => arrived() === sent, 'everything has arrived');
 });
 
-test('a node heartbeat says that the node is up, and nothing else', async (context) => {
+test('a node heartbeat counts as a sign of life but delivers no Raft message', async (context) => {
   const heard: number[] = [];
   const { a, b, one, two } = await pair(context, { onHeard: (from) => void heard.push(from) });
   await until(() => heard.length > 0, 'what found the link open has arrived');
@@ -238,7 +238,7 @@ test('a node heartbeat says that the node is up, and nothing else', async (conte
   assert.deepEqual(b.internalErrors, []);
 });
 
-test('clocks are compared beside it, and are no sign of life', async (context) => {
+test('clock checks are delivered but do not count as a sign of life', async (context) => {
   const heard: number[] = [];
   const told: ClockMessage[] = [];
   const { a, b, one, two } = await pair(context, {

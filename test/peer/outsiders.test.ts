@@ -1,4 +1,4 @@
-/** An outsider that reaches the port knows all ids, which are published, and has no member's key. */
+/** An outsider can reach the port and knows all public ids, but has no member's key. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { FlotillaError, LIMITS, type Member } from '../../src/base/index.js';
@@ -25,7 +25,7 @@ import {
 
 type Peer = RpcClient<typeof proto.PeerServiceDefinition>;
 
-/** Node 1 of a cluster of two, in which `two` is down, and an outsider that is connected to it. */
+/** Starts node 1 of a two-node cluster whose other node is down, and connects an outsider to it. */
 async function attacked(context: TestContext, options: Partial<Parameters<typeof startNode>[1]> = {}) {
   const [one, two] = await makeMembers(2);
   assert.ok(one !== undefined && two !== undefined);
@@ -47,7 +47,7 @@ const helloOf = (self: Member, wanted: Member, more: Partial<Hello> = {}): Hello
   ...more,
 });
 
-/** Opens a Deliver stream with this proof and says something at once; resolves with how it ended. */
+/** Opens a Deliver stream, sends the proof and messages immediately, and resolves with the error that ends it. */
 async function intrude(
   outsider: Peer,
   handshake: CallerHandshake,
@@ -70,7 +70,7 @@ const proofBy = (handshake: CallerHandshake, key: NodeKey): (() => proto.Proof) 
   return () => ({ signature: handshake.signature(key), vouchers: [] });
 };
 
-test('the hello of a member without its key changes nothing', async (context) => {
+test("a hello without the member's key is rejected and changes no state", async (context) => {
   const { node, outsider, one, two, memory } = await attacked(context);
   const own = NodeKey.generate();
   const claims: readonly [
@@ -107,7 +107,7 @@ test('the hello of a member without its key changes nothing', async (context) =>
   assert.equal(node.links.located(two).address, two.address, 'no address was taken over');
 });
 
-test('nobody but a member passes a call on', async (context) => {
+test('only members can relay calls', async (context) => {
   let relayed = 0;
   const onRelay = async (): Promise<void> => void relayed++;
   const { outsider, one, two } = await attacked(context, { onRelay });
@@ -133,7 +133,7 @@ test('nobody but a member passes a call on', async (context) => {
   assert.equal(relayed, 0);
 });
 
-test('the proof of one stream holds for no other', async (context) => {
+test('a proof cannot be replayed on another stream', async (context) => {
   const { node, outsider, one, two } = await attacked(context);
   const handshake = new CallerHandshake(helloOf(two, one, { bootCounter: 1 }), keyOf(two), 'Deliver');
   let signature = new Uint8Array(0);
@@ -146,13 +146,13 @@ test('the proof of one stream holds for no other', async (context) => {
     }),
   );
   seen.cancel();
-  // The same words again: the other side's nonce is another one by now.
+  // Replay the hello and the signature. The receiver uses a new nonce this time.
   const again = await intrude(outsider, new ReplayedHandshake(handshake), () => ({ signature, vouchers: [] }));
   assert.equal(again?.code, 'FOREIGN_NODE');
   assert.deepEqual(node.received, []);
 });
 
-/** Says what another handshake has said. */
+/** Replays the metadata of another handshake. */
 class ReplayedHandshake extends CallerHandshake {
   override readonly metadata: CallerHandshake['metadata'];
 
@@ -169,11 +169,11 @@ class ReplayedHandshake extends CallerHandshake {
   }
 
   override takeHeaders(): void {
-    // It does not care which node answers.
+    // Skip verifying the receiver.
   }
 }
 
-test("a stranger at a member's address is never believed", async (context) => {
+test("ignores rejections from an unauthenticated server at a member's address", async (context) => {
   const [one, two] = await makeMembers(2);
   assert.ok(one !== undefined && two !== undefined);
   const own = NodeKey.generate();
@@ -212,7 +212,7 @@ test("a stranger at a member's address is never believed", async (context) => {
 
 const range = (from: number, to: number) => ({ from, to }) as Parameters<TestNode['links']['fetchFrom']>[2];
 
-test("joining in the seat of a member needs that member's key", async (context) => {
+test("joining as a member's successor requires that member's key", async (context) => {
   const asked: (string | undefined)[] = [];
   const { outsider, one, two } = await attacked(context, {
     takeIn: async (_joiner, predecessor) => {
@@ -221,7 +221,7 @@ test("joining in the seat of a member needs that member's key", async (context) 
     },
   });
   const joiner: Member = { ...two, instance: newInstance() };
-  // It can be reached where it says that it is.
+  // Make the joiner reachable at its advertised address.
   await startNode(context, { members: [one, joiner], self: joiner });
   const join = async (predecessor: { instance: string; key: NodeKey } | undefined): Promise<unknown> => {
     const handshake = new CallerHandshake(helloOf(joiner, one), keyOf(joiner), 'Join');
@@ -248,7 +248,7 @@ test("joining in the seat of a member needs that member's key", async (context) 
   assert.deepEqual(asked, [two.instance, undefined]);
 });
 
-test("the join of a node that can't be reached where it says that it is is refused", async (context) => {
+test('rejects a joining node that is unreachable at its advertised address', async (context) => {
   const { outsider, one, two } = await attacked(context);
   const joiner: Member = { ...two, instance: newInstance() };
   const handshake = new CallerHandshake(helloOf(joiner, one), keyOf(joiner), 'Join');
@@ -265,7 +265,7 @@ test("the join of a node that can't be reached where it says that it is is refus
   );
 });
 
-test('a caller that proves nothing is sent away in time', async (context) => {
+test('a caller that sends no proof is disconnected after a timeout', async (context) => {
   const { outsider, one, two } = await attacked(context);
   const handshake = new CallerHandshake(helloOf(two, one), keyOf(two), 'Deliver');
   const call = outsider.duplex('deliver', { metadata: handshake.metadata });
@@ -276,7 +276,7 @@ test('a caller that proves nothing is sent away in time', async (context) => {
   assert.ok(performance.now() - begunAtMs >= LIMITS.peerDialTimeoutMs / 2, 'it had time to');
 });
 
-test('members still talk while an outsider knocks', async (context) => {
+test('members can still communicate after repeated failed handshakes', async (context) => {
   const { node, outsider, one, two } = await attacked(context);
   const other = await startNode(context, { members: [one, two], self: two });
   await linked(other, one);

@@ -38,14 +38,14 @@ export const silentLogger: Logger = {
   error: () => undefined,
 };
 
-/** A logger that remembers its lines of one level. */
+/** Returns a logger that records the messages of one level. */
 export function recordingLogger(level: keyof Logger): { readonly logger: Logger; readonly lines: string[] } {
   const lines: string[] = [];
   const logger = { ...silentLogger, [level]: (_fields: unknown, message: string) => lines.push(message) };
   return { logger, lines };
 }
 
-/** Polls until `condition` holds; fails, saying `what`, after `timeoutMs`. */
+/** Polls until `condition` holds. After `timeoutMs`, fails with a message that includes `what`. */
 export async function until(condition: () => boolean, what: string, timeoutMs = 5000): Promise<void> {
   const deadline = performance.now() + timeoutMs;
   while (!condition()) {
@@ -61,7 +61,7 @@ export interface TestNode {
   readonly linkStates: { readonly peer: number; readonly state: LinkState; readonly atMs: number }[];
   readonly internalErrors: unknown[];
   readonly fatal: FlotillaError[];
-  /** Like a SIGKILL, as far as a process can do that to itself. */
+  /** Closes the links and the server immediately, to simulate SIGKILL in-process. */
   kill(): Promise<void>;
 }
 
@@ -75,10 +75,10 @@ export interface TestNodeOptions {
   readonly bootCounter?: number;
   readonly boots?: readonly string[];
   readonly memory?: BootRegistry;
-  /** Default: that with which its instance was made. */
+  /** Default: the key that its instance was derived from. */
   readonly key?: NodeKey;
   readonly vouchers?: readonly Voucher[];
-  /** Default: a majority confirms what the node knows. */
+  /** Default: resolves, as if a majority had confirmed the node's membership state. */
   readonly confirmed?: () => Promise<unknown>;
   readonly checkBody?: (body: PackedBody) => Promise<void> | void;
   readonly onFetch?: PeerEvents['onFetch'];
@@ -90,7 +90,7 @@ export interface TestNodeOptions {
   readonly seatOf?: PeerEvents['seatOf'];
   readonly onHeard?: PeerEvents['onHeard'];
   readonly onClock?: PeerEvents['onClock'];
-  /** Called when a peer opens a Deliver stream, whether it is let in or not. */
+  /** Called when a peer opens a Deliver stream, before authentication. */
   readonly onCall?: () => void;
   readonly takeIn?: Parameters<PeerLinks['server']['join']>[2];
 }
@@ -109,7 +109,7 @@ const NO_INTRODUCTION = {
 
 const keys = new Map<string, NodeKey>();
 
-/** The instance of a new data directory; its key is found by {@link keyOf}. */
+/** Generates a key and returns its instance id. {@link keyOf} returns the key. */
 export function newInstance(): string {
   const key = NodeKey.generate();
   keys.set(key.instance, key);
@@ -122,7 +122,7 @@ export function keyOf({ instance }: Pick<Member, 'instance'>): NodeKey {
   return key;
 }
 
-/** In memory. */
+/** An in-memory `BootMemory`. */
 export class RememberedBoots implements BootRegistry {
   private readonly boots = new Map<string, ReturnType<BootRegistry['lastBoot']>>();
 
@@ -205,7 +205,7 @@ export async function startNode(context: TestContext, options: TestNodeOptions):
   return { member: options.self, links, received, linkStates, internalErrors, fatal, kill };
 }
 
-/** Both connections of a node to a peer stand: a heartbeat and an empty append get through. */
+/** Waits until both the control and the bulk connection to a peer are open. Sends an empty append as a probe. */
 export async function linked(node: TestNode, peer: Member): Promise<void> {
   const isOpen = (): boolean => node.links.states().get(peer.actor) === 'open';
   await until(
@@ -214,7 +214,7 @@ export async function linked(node: TestNode, peer: Member): Promise<void> {
   );
 }
 
-/** Members on ports that no other test gets. */
+/** Creates members on ports that are reserved for this test. */
 export async function makeMembers(count: number): Promise<Member[]> {
   const ports = await freePorts(count);
   return ports.map((port, index) => ({
@@ -236,7 +236,7 @@ export const heartbeat = (round: number): Message => ({
   quiesce: false,
 });
 
-/** Consecutive no-op and events records from index 1 on, and the append that carries them. */
+/** Builds `count` consecutive event records from index 1, and the append that carries them. */
 export function makeAppend(
   count: number,
   payloadBytes = 100,
@@ -269,7 +269,7 @@ export function makeAppend(
   };
 }
 
-/** Two nodes that have linked to each other; what the second has received so far is forgotten. */
+/** Starts two nodes, waits until they are linked, and clears the second node's received messages. */
 export async function pair(context: TestContext, second: Partial<TestNodeOptions> = {}) {
   const members = await makeMembers(2);
   const [one, two] = members;

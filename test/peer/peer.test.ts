@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PeerAddresses } from '../../src/peer/peer.js';
 
-test("a node's own word comes first, then the membership, then the latest hearsay", () => {
+test("orders a peer's addresses: its own, the membership's, then the latest reported by others", () => {
   const addresses = new PeerAddresses('known:1');
   assert.deepEqual(addresses.all, ['known:1']);
   assert.ok(addresses.hearOf('hearsay:1'));
@@ -11,7 +11,7 @@ test("a node's own word comes first, then the membership, then the latest hearsa
   assert.deepEqual(addresses.all, ['heard:1', 'known:1', 'hearsay:2', 'hearsay:1']);
 });
 
-test('what is known already is no news', () => {
+test('an address that is already known is not reported as new', () => {
   const addresses = new PeerAddresses('known:1');
   assert.equal(addresses.hear('known:1'), false);
   assert.equal(addresses.hearOf('known:1'), false);
@@ -21,20 +21,20 @@ test('what is known already is no news', () => {
   assert.deepEqual(addresses.all, ['known:1']);
 });
 
-test('a membership that is behind does not hide what the node says', () => {
+test('a stale membership does not override the address that a peer advertises', () => {
   const addresses = new PeerAddresses('first:1');
   addresses.hear('third:1');
   addresses.know('second:1');
   assert.deepEqual(addresses.all, ['third:1', 'second:1']);
 });
 
-test('hearsay is bounded', () => {
+test('limits the number of addresses reported by other nodes', () => {
   const addresses = new PeerAddresses('known:1');
   for (let n = 0; n < 100; n++) addresses.hearOf(`hearsay:${n}`);
   assert.equal(addresses.all.length, 5);
 });
 
-test('only so many addresses that others have told of are kept, the latest', () => {
+test('keeps only the latest addresses reported by other nodes', () => {
   const addresses = new PeerAddresses('known:1');
   for (let told = 1; told <= 10; told++) addresses.hearOf(`hearsay:${told}`);
   assert.deepEqual(addresses.all, ['known:1', 'hearsay:10', 'hearsay:9', 'hearsay:8', 'hearsay:7']);

@@ -11,7 +11,7 @@ const CALL: RelayedCall = {
   request: { stream: '', metadata: new Map([['key', 'value']]), data: Buffer.from([1, 2, 3]), none: undefined },
 };
 
-test('a call that is passed on says whose it is, and is answered', async (context) => {
+test('a relayed call carries its principal and permissions and gets a response', async (context) => {
   const heard: unknown[] = [];
   const onRelay = async ({ from, call, send }: InboundRelay): Promise<void> => {
     heard.push({ from, call });
@@ -28,7 +28,7 @@ test('a call that is passed on says whose it is, and is answered', async (contex
   ]);
 });
 
-test('members stand side by side, and the leader hears of each that leaves', async (context) => {
+test('relayed streams are independent, and the leader is notified when one ends', async (context) => {
   const said = new Map<string, number[]>();
   const gone: string[] = [];
   const onRelay = async ({ call, receive, send }: InboundRelay): Promise<void> => {
@@ -44,18 +44,18 @@ test('members stand side by side, and the leader hears of each that leaves', asy
     a.links.relay(two.actor, { ...CALL, principal }, { isLasting: true }),
   );
   const ends = relays.map((relay) => relay.receive(() => undefined).catch((error: unknown) => error));
-  // They do not wait until they are let in.
+  // Send without waiting for the handshake.
   for (const value of [1, 2]) for (const relay of relays) void relay.send(value);
   await until(() => said.get('ann')?.length === 2 && said.get('bob')?.length === 2, 'both are heard');
   relays[0]?.cancel();
   await until(() => gone.length === 1, 'the leader has heard of it');
   assert.deepEqual(gone, ['ann']);
-  // The other one is ended by the leader, which stops.
+  // Stopping the leader ends the other stream.
   await b.kill();
   assert.ok((await ends[1]) instanceof FlotillaError);
 });
 
-test('where there is no way to the leader nothing was done', async (context) => {
+test('relaying fails with NO_LEADER if the link to the leader is down', async (context) => {
   const { a, b, two } = await pair(context);
   await b.kill();
   await until(() => a.links.states().get(two.actor) !== 'open', 'the link is down');

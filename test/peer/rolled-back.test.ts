@@ -1,6 +1,4 @@
-/**
- * Which nodes are let in by what was seen of their earlier starts, and what members give each other of their records.
- */
+/** Rollback detection from a peer's recorded boots, and fetching records from other members. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, LIMITS, logIndex, type Member } from '../../src/base/index.js';
@@ -21,7 +19,7 @@ const isOpen = (node: TestNode, peer: Member): boolean => node.links.states().ge
 
 const BOOTS = ['a', 'b', 'c', 'd'].map((id) => id.repeat(16));
 
-/** Node 2 was seen at its start 5; then it comes back as `second`. */
+/** Lets node 1 record boot 5 of node 2, then restarts node 2 with the options in `second`. */
 async function comesBack(context: Parameters<typeof startNode>[0], second: Partial<Parameters<typeof startNode>[1]>) {
   const [one, two] = await makeMembers(2);
   assert.ok(one !== undefined && two !== undefined);
@@ -42,9 +40,9 @@ for (const [what, second] of Object.entries({
     boots: [BOOTS[0] ?? '', BOOTS[2] ?? '', BOOTS[3] ?? ''],
   },
 })) {
-  test(`a node that comes with ${what} is refused, and takes nothing in until it hears of that`, async (context) => {
+  test(`a node with ${what} gets ROLLED_BACK and processes no messages`, async (context) => {
     const { a, two, b } = await comesBack(context, second);
-    // What node 1 says to it comes to nothing: node 1 does not listen to it.
+    // Node 2 must not process node 1's messages, because node 1 has not accepted its hello.
     const asking = setInterval(() => a.links.send(two.actor, GROUP, heartbeat(1), []), 1);
     await until(() => b.fatal.length > 0, 'it hears that it was rolled back');
     clearInterval(asking);
@@ -54,12 +52,12 @@ for (const [what, second] of Object.entries({
   });
 }
 
-test('a node with a later start is let in', async (context) => {
+test('accepts a node with a later boot', async (context) => {
   const { b, one } = await comesBack(context, { bootCounter: 7, boots: BOOTS });
   await linked(b, one);
 });
 
-test('what a peer says waits until it has let this node in', async (context) => {
+test("holds a peer's messages until that peer has accepted this node's hello", async (context) => {
   const [one, two] = await makeMembers(2);
   assert.ok(one !== undefined && two !== undefined);
   let remember: () => void = () => undefined;
@@ -67,7 +65,7 @@ test('what a peer says waits until it has let this node in', async (context) => 
     remember = resolve;
   });
   const memory = new RememberedBoots();
-  // Node 1 lets node 2 in when it has noted its start, which takes it a while.
+  // Node 1 accepts node 2 only after recording its boot, which the test delays.
   const slow = { lastBoot: (instance: string) => memory.lastBoot(instance), saw: async () => await remembered };
   const a = await startNode(context, { members: [one, two], self: one, memory: slow });
   const b = await startNode(context, { members: [one, two], self: two });
@@ -79,7 +77,7 @@ test('what a peer says waits until it has let this node in', async (context) => 
   await until(() => b.received.length > 0, 'it is taken in');
 });
 
-test('a fetch brings records of another member, and a stranger gets none', async (context) => {
+test('a member can fetch records from a peer, but a non-member cannot', async (context) => {
   const { records } = makeAppend(3);
   const [one, two, three] = await makeMembers(3);
   assert.ok(one !== undefined && two !== undefined && three !== undefined);
@@ -101,7 +99,7 @@ test('a fetch brings records of another member, and a stranger gets none', async
   });
 });
 
-test('a boot counter that has jumped further than any can is refused, and is not called a rollback', () => {
+test('an implausible jump of the boot counter fails with FOREIGN_NODE, not ROLLED_BACK', () => {
   const lastBoot = { bootCounter: 5, bootId: BOOTS[1] ?? '' };
   const after = (starts: number) => ({ actor: actorId(2), bootCounter: 5 + starts, boots: BOOTS });
   requireLaterBoot(after(LIMITS.longestJump), lastBoot);

@@ -12,7 +12,7 @@ test('a link opens when each round trip is within the timeout but the whole hand
   proxy.delay(0.4 * LIMITS.peerDialTimeoutMs, 'back');
   const slow = { ...two, address: `127.0.0.1:${proxy.port}` };
 
-  // The receiver advertises the proxy's address and listens on its own.
+  // The receiver advertises the proxy's address but listens on its own port.
   const receiver = await startNode(context, { members: [one, slow], self: slow, port: portOf(two) });
   const caller = await startNode(context, { members: [one, slow], self: one });
   await until(() => caller.links.send(two.actor, GROUP, heartbeat(7), []), 'the link is open', 20_000);

@@ -4,24 +4,24 @@ import { Cluster, type ClusterOptions, SETTINGS } from './cluster.js';
 import type { CoreNode, Packet } from './core-node.js';
 
 /**
- * Runs a transcript: commands, `----`, and under it what they led to. A line
- * that begins with `#` is a remark. The language:
+ * Runs a transcript. Each section has commands, a `----` line and the expected output. Lines that start with `#` are
+ * comments. The commands are:
  *
  *     cluster VOTER… [outgoing=2,3] [learners=4] [spares=5] [append=1] [quiescence=on]
- *                             first command; spares are no members, and so many entries fit into an append
- *     with N terms=1,1,2 [term=3] [vote=1] [commit=1]   before `cluster`: what is on the disk of N
- *     tick MS [N…]            time passes for all; N (all without) look at the clock
- *     campaign N              goes on to when N's election is due
- *     deliver [FROM TO]       what is on its way now, on that link only
- *     persist N…              the write under way at N ends
- *     settle                  delivers and persists until nothing moves; shows only where it ended
+ *                             start the cluster; spares are non-members, `append` limits the entries per append
+ *     with N terms=1,1,2 [term=3] [vote=1] [commit=1]   before `cluster`: set the initial disk of N
+ *     tick MS [N…]            advance the time and tick N (default: all nodes)
+ *     campaign N              advance to N's election timeout
+ *     deliver [FROM TO]       deliver the messages in flight, optionally on one link only
+ *     persist N…              complete N's in-flight write
+ *     settle                  deliver and persist until idle, and print only the final state
  *     propose N DATA          read N ID          transfer N [TO]
- *     change N +4 ~5 -2       N is to make 4 a voter and 5 a learner, and to remove 2
+ *     change N +4 ~5 -2       have N make 4 a voter and 5 a learner, and remove 2
  *     link N PEER open|closed|refused      presence N PEER present|silent
- *     drop [FROM TO]          loses what is on its way
- *     cut N [TO]   heal       links that carry nothing: all of N, or one direction
- *     crash N [PARTS]   start N   so many parts of its write under way are on disk
- *     state                   every server
+ *     drop [FROM TO]          drop the messages in flight
+ *     cut N [TO]   heal       block all links of N, or one direction; unblock all links
+ *     crash N [PARTS]   start N   PARTS is the number of steps of the in-flight write that reach the disk
+ *     state                   print every server's state
  */
 export class Transcript {
   private readonly disks: NonNullable<ClusterOptions['disks']> = {};
@@ -29,7 +29,7 @@ export class Transcript {
   private lines: string[] = [];
   private quiet = false;
 
-  /** The transcript with the output that the commands have now. */
+  /** Runs the commands and returns the transcript with their actual output. */
   run(text: string): string {
     const sections = text.trimEnd().split(/\n\n+/);
     return `${sections.map((section) => this.runSection(section)).join('\n\n')}\n`;

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { Transcript } from './transcript.js';
 
 const FOLDER = new URL('testdata/', import.meta.url);
-/** `UPDATE_TRANSCRIPTS=1` rewrites what the commands led to; the difference is to be read before it is kept. */
+/** `UPDATE_TRANSCRIPTS=1` rewrites the expected output. Review the diff before committing it. */
 const UPDATE = process.env['UPDATE_TRANSCRIPTS'] === '1';
 
 for (const name of readdirSync(FOLDER).sort()) {

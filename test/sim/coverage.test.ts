@@ -8,11 +8,11 @@ import { scaled } from '../support/scale.js';
 
 const SEEDS = scaled(40, 300);
 const PROCESSES = scaled(1, 2);
-/** A small sample of seeds strays further from the expected shares. */
+/** Scales the required shares down, because a small sample of seeds varies more. */
 const TOLERANCE = scaled(0.25, 1);
 const COMMAND = fileURLToPath(new URL('../../cli/flotilla.cjs', import.meta.url));
 
-/** In at least this share of the seeds something of the kind has to happen, or the run has shown nothing. */
+/** The minimum share of seeds in which each scenario must occur for the run to be meaningful. */
 const SHARES: Partial<Record<keyof Figures, number>> = {
   truncations: 0.3,
   memberChanges: 0.4,
@@ -49,10 +49,10 @@ const SHARES: Partial<Record<keyof Figures, number>> = {
   agedOut: 0.05,
 };
 const ELECTIONS_LEAST = 3;
-/** By chance a history may have fewer. It goes on for as many steps again, and has to have them then. */
+/** The number of seeds that may have too few elections by chance. Each must reach the minimum with twice the steps. */
 const CALM_SEEDS_MAX = 3;
 
-/** Runs the built command, as a user does. Rejects with what a violation printed. */
+/** Runs the seeds through the built CLI. Rejects with the messages of any invariant violations. */
 async function simulate(first: number, last: number, steps = STEPS_DEFAULT): Promise<Outcome[]> {
   const args = [COMMAND, 'sim', '--seeds', `${first}..${last}`, '--steps', String(steps), '--json'];
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'ignore'] });
@@ -70,7 +70,7 @@ async function simulate(first: number, last: number, steps = STEPS_DEFAULT): Pro
   return outcomes;
 }
 
-test(`${SEEDS} seeds of ${STEPS_DEFAULT} steps keep every promise, and meet enough to show it`, async (context) => {
+test(`${SEEDS} seeds of ${STEPS_DEFAULT} steps violate no invariant and cover all scenarios`, async (context) => {
   const beginMs = performance.now();
   const share = SEEDS / PROCESSES;
   const ranges = Array.from({ length: PROCESSES }, (_, process) =>

@@ -5,7 +5,7 @@ import { corrupt } from '../../src/sim/faults/corruption.js';
 import { SimulatedDisk } from '../../src/sim/runtime/disk.js';
 import { EventQueue } from '../../src/sim/runtime/time.js';
 
-/** A disk whose operations end when the test waits for them. */
+/** Returns a simulated disk and a `done` function that runs its queue until an operation completes. */
 function newDisk(seed = 1): { disk: SimulatedDisk; done: <Result>(operation: Promise<Result>) => Promise<Result> } {
   const queue = new EventQueue();
   const disk = new SimulatedDisk(queue, seededRandom(seed));
@@ -32,7 +32,7 @@ function attach(disk: SimulatedDisk): <Result>(operation: () => Promise<Result>)
   };
 }
 
-/** What is found in `outcomes` runs that differ in their seed alone. */
+/** Runs a scenario with 60 seeds and returns the distinct outcomes. */
 async function outcomesOf(run: (seed: number) => Promise<string>): Promise<Set<string>> {
   const outcomes = new Set<string>();
   for (let seed = 1; seed <= 60; seed++) outcomes.add(await run(seed));
@@ -44,7 +44,7 @@ async function textOf(disk: SimulatedDisk, path: string): Promise<string> {
   return content === undefined ? 'missing' : Buffer.from(content).toString();
 }
 
-test('a written file is durable, and its name once the directory is synced', async () => {
+test('a new file is guaranteed to survive a power cut only after its directory is synced', async () => {
   const outcomes = await outcomesOf(async (seed) => {
     const { disk, done } = newDisk(seed);
     await done(disk.writeFile('/a', Buffer.from('one')));
@@ -57,7 +57,7 @@ test('a written file is durable, and its name once the directory is synced', asy
   assert.deepEqual([...outcomes].sort(), ['missing', 'two']);
 });
 
-test('a write survives the end of the process, and a power cut only after its sync', async () => {
+test('a write survives a process crash, but may be lost in a power cut unless it was synced', async () => {
   for (const power of [false, true]) {
     const outcomes = await outcomesOf(async (seed) => {
       const { disk, done } = newDisk(seed);
@@ -75,7 +75,7 @@ test('a write survives the end of the process, and a power cut only after its sy
   }
 });
 
-test('a write is torn at sectors', async () => {
+test('a power cut tears a write at sector boundaries', async () => {
   const outcomes = await outcomesOf(async (seed) => {
     const { disk, done } = newDisk(seed);
     await done(disk.writeFile('/a', Buffer.alloc(1024, 'o')));
@@ -89,7 +89,7 @@ test('a write is torn at sectors', async () => {
   assert.deepEqual([...outcomes].sort(), ['nnnn', 'nnoo', 'oonn', 'oooo']);
 });
 
-test('a sync that failed once never makes its bytes durable', async () => {
+test('data whose fsync failed does not become durable with a later fsync', async () => {
   const { disk, done } = newDisk();
   await done(disk.writeFile('/a', Buffer.from('old')));
   await done(disk.syncDirectory('/'));
@@ -108,7 +108,7 @@ test('a sync that failed once never makes its bytes durable', async () => {
   assert.equal(await textOf(disk, '/a'), 'old');
 });
 
-test('a rename is there or not, and never half', async () => {
+test('a rename is atomic across a power cut', async () => {
   const outcomes = await outcomesOf(async (seed) => {
     const { disk, done } = newDisk(seed);
     await done(disk.writeFile('/a', Buffer.from('old')));
@@ -121,7 +121,7 @@ test('a rename is there or not, and never half', async () => {
   assert.deepEqual([...outcomes].sort(), ['new', 'old']);
 });
 
-test('a batch under way is there whole or not at all', async () => {
+test('an in-flight database batch is atomic across a power cut', async () => {
   const outcomes = await outcomesOf(async (seed) => {
     const { disk, done } = newDisk(seed);
     const database = await done(disk.createDatabase('/db'));
@@ -144,7 +144,7 @@ test('a batch under way is there whole or not at all', async () => {
   assert.deepEqual([...outcomes].sort(), ['a', 'bc']);
 });
 
-test('after a full disk a database acknowledges what is gone on reopening', async () => {
+test('after ENOSPC, a database acknowledges writes that are lost on reopening', async () => {
   const { disk, done } = newDisk();
   const database = await done(disk.createDatabase('/db'));
   await done(disk.syncDirectory('/'));
@@ -156,7 +156,7 @@ test('after a full disk a database acknowledges what is gone on reopening', asyn
   assert.equal(await attach(disk)(() => disk.databaseIsEmpty('/db')), true);
 });
 
-test('after a failed sync a database takes no write until it is reopened, and then has the failed one', async () => {
+test('after a failed sync, a database rejects writes, and has the failed one after reopening', async () => {
   const { disk, done } = newDisk();
   const database = await done(disk.createDatabase('/db'));
   await done(disk.syncDirectory('/'));
@@ -169,7 +169,7 @@ test('after a failed sync a database takes no write until it is reopened, and th
   assert.deepEqual((await run(() => again.read(1, 9, 100))).map(String), [String(Buffer.from('a'))]);
 });
 
-test('a database whose making was interrupted is not opened', async () => {
+test('a database whose creation was interrupted is either complete or fails with DATA_LOSS', async () => {
   const outcomes = await outcomesOf(async (seed) => {
     const { disk } = newDisk(seed);
     disk.createDatabase('/db').catch(() => undefined);
@@ -183,7 +183,7 @@ test('a database whose making was interrupted is not opened', async () => {
   assert.deepEqual([...outcomes].sort(), ['DATA_LOSS', 'whole']);
 });
 
-test('damage changes what is read back', async () => {
+test('every kind of injected corruption changes what is read back', async () => {
   const outcomes = await outcomesOf(async (seed) => {
     const { disk, done } = newDisk(seed);
     await done(disk.writeFile('/a', Buffer.from('some text')));

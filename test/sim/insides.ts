@@ -23,8 +23,8 @@ import type { GroupWrite } from '../../src/storage/log/write-queue.js';
 import type { Stream } from '../../src/stream/index.js';
 
 /*
- * The inside of a node, where a planted bug sits. What stands here knows the names of private fields, and says so where
- * they change.
+ * Access to a node's internals for planting bugs. These helpers depend on private field names and assert if they
+ * change.
  */
 
 export function utcMsOf(stream: Stream): number {
@@ -43,7 +43,7 @@ export function coreOf(stream: Stream): RaftCore {
   return core;
 }
 
-/** A leader has heard a majority lately, by the time of its last input. */
+/** Whether the node is a leader that had recent contact with a majority, as of its last input. */
 export function holdsLease(stream: Stream): boolean {
   const { role, self, nowMs, configuration, commitIndex, settings } = serverOf(stream);
   if (role.name !== 'leader' || role.transfer !== undefined || commitIndex < role.noopIndex) return false;
@@ -59,7 +59,7 @@ export function queueOf(stream: Stream): AdmissionQueue<StreamCommand, StreamMac
   return queue;
 }
 
-/** The admission of all terms of a node: a new term gets the same one, with nothing in it. */
+/** Installs and returns an admission object that can be patched once for all terms. Its state is reset in each term. */
 export function admissionOf(stream: Stream): Admission<StreamCommand, StreamMachine> {
   const queue = queueOf(stream);
   const parts = Reflect.get(queue, 'parts');
@@ -84,7 +84,7 @@ export function serverOf(stream: Stream): ServerState {
   return server;
 }
 
-/** Commits what a leader's followers are known to hold, as this configuration counts them. */
+/** Advances a leader's commit index using the quorum of `configuration`, if `counts` accepts the resulting index. */
 export function commit(
   stream: Stream,
   configuration: Configuration,
@@ -100,7 +100,7 @@ export function commit(
   if (index > core.commitIndex && counts(index)) serverOf(stream).commitIndex = index;
 }
 
-/** Leaves a joint configuration that is not committed, where `hasty` says so. */
+/** Makes a leader leave a joint configuration before it is committed, if `hasty` returns true. */
 export function goOnAsIfCommitted(
   stream: Stream,
   hasty: (latest: IndexedConfiguration, noopIndex: LogIndex) => boolean,
@@ -109,7 +109,7 @@ export function goOnAsIfCommitted(
   const { role, configurations } = server;
   const { latest } = configurations;
   if (role.name !== 'leader' || !isJoint(latest.configuration) || !hasty(latest, role.noopIndex)) return;
-  // In a turn of its own, which makes the record.
+  // Post it to the inbox, because the turn that follows creates the record.
   partsOf(stream).inbox.post(() => appendConfiguration(server, role, leaveJoint(latest.configuration)));
 }
 

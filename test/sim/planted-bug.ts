@@ -6,7 +6,7 @@ import type { PlantedBug } from '../../src/sim/index.js';
  */
 export interface Planted {
   readonly foundWith: number;
-  /** Where it takes more than the usual number of steps to show. */
+  /** Set if the bug needs more than the default number of steps to appear. */
   readonly steps?: number;
   readonly bug: PlantedBug;
 }

@@ -10,7 +10,7 @@ const STEPS = 2000;
 /** Runs known to pass without a bug. Many bugs are found by the same seed. */
 const passed = new Set<string>();
 
-/** The first failure that the bug leads to. */
+/** Searches seeds and returns the first failure that the bug causes. */
 async function firstFailure({ bug, foundWith, steps = STEPS }: Planted): Promise<SimulationFailure | undefined> {
   for (const seed of [foundWith, ...Array.from({ length: SEEDS_MAX }, (_, position) => position + 1)]) {
     try {
@@ -23,7 +23,7 @@ async function firstFailure({ bug, foundWith, steps = STEPS }: Planted): Promise
   return undefined;
 }
 
-// A process that ends while V8 compiles in the background never exits if the compiler needs a collection
+// A process that exits during a background compilation hangs if V8's compiler needs a garbage collection
 // (nodejs/node#54918). Planted code is compiled until the very end, and the heap is full of finished simulations.
 afterEach(() => collect());
 
@@ -37,7 +37,7 @@ for (const [name, planted] of Object.entries(PLANTED_BUGS)) {
       'the plant itself is broken',
     );
     context.diagnostic(`${failure.property}: ${failure.message.split('\n')[0]}`);
-    // The code without it passes where it fails.
+    // The same seed must pass without the bug.
     const options = { seed: failure.seed, steps: planted.steps ?? STEPS };
     const key = JSON.stringify(options);
     if (!passed.has(key)) await runSeed(options);

@@ -26,9 +26,9 @@ function retainByAgeOnly(stream: Stream): void {
   stream.changeSettings = () => change({ maxAgeMs: 3000 });
 }
 
-/** Well-known ways to get Raft and its storage wrong, one switch each. The simulation must find every one of them. */
+/** Well-known Raft and storage bugs, injected one at a time. The simulator must detect every one. */
 export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
-  /** Section 3.6.2, figure 3.7: the rule that a leader counts only entries of its own term is left out. */
+  /** Section 3.6.2, figure 3.7: omits the rule that a leader counts replicas only for entries of its own term. */
   'an old term is committed by counting': {
     foundWith: 2,
     bug: { afterInput: (stream) => commit(stream, coreOf(stream).configuration, () => true) },
@@ -70,7 +70,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
       },
     },
   },
-  /** A late, duplicated append cuts off what came after it. */
+  /** A delayed duplicate append truncates later entries. */
   'every append truncates': {
     foundWith: 1,
     bug: {
@@ -83,7 +83,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
       },
     },
   },
-  /** A follower acknowledges the end of its log, matched or not. */
+  /** A follower acknowledges the end of its log, whether or not it matches the leader's. */
   'matchIndex is taken from the last index': {
     foundWith: 17,
     bug: {
@@ -104,18 +104,18 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
           : packet;
       },
       beforeStep(stream, { message }) {
-        // The receiver trusts it, as far as its log goes.
+        // The receiver accepts the commit index, up to the end of its log.
         if (message.type === 'heartbeat')
           Object.assign(message, { commitIndex: Math.min(message.commitIndex, stream.group.tail.index) });
       },
     },
   },
-  /** Section 4.1: a leader takes the configuration that it has inherited for committed. */
+  /** Section 4.1: a new leader treats the configuration that it inherited as committed. */
   'the members change before an entry of the own term is committed': {
     foundWith: 5,
     bug: { afterInput: (stream) => goOnAsIfCommitted(stream, ({ index }, noopIndex) => index < noopIndex) },
   },
-  /** A joint configuration is left, and the next change begun, before it is committed. */
+  /** The leader leaves a joint configuration before it is committed. */
   'two changes of the members at once': {
     foundWith: 3,
     bug: { afterInput: (stream) => goOnAsIfCommitted(stream, () => true) },
@@ -129,7 +129,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
       },
     },
   },
-  /** Section 4.3: the voters before have no say any more. */
+  /** Section 4.3: commits ignore the outgoing voters. */
   'a joint configuration asks only the new half': {
     foundWith: 10,
     bug: { afterInput: (stream) => commit(stream, { ...stream.group.membership, outgoing: [] }) },
@@ -142,7 +142,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
       },
     },
   },
-  /** Section 9.6: a server that was cut off deposes a leader that the others hear. */
+  /** Section 9.6: a server that was isolated can depose a healthy leader. */
   'a pre-vote is granted while a leader is heard': {
     foundWith: 1,
     bug: {
@@ -151,7 +151,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
       },
     },
   },
-  /** Section 6.4, first step: a new leader does not know yet what is committed. */
+  /** Section 6.4, first step: a new leader does not know the commit index yet. */
   'reads are answered before the no-op is committed': {
     foundWith: 19,
     bug: {
@@ -161,7 +161,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
       },
     },
   },
-  /** Section 6.4, second step: another may have been elected meanwhile. */
+  /** Section 6.4, second step: another leader may have been elected in the meantime. */
   'a leader answers reads without asking a majority': {
     foundWith: 5,
     bug: {
@@ -174,7 +174,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
       },
     },
   },
-  /** Section 6.4.1: the lease is measured by the time of the last input, which a pause has made old. */
+  /** Section 6.4.1: the lease is checked against the time of the last input, which is stale after a pause. */
   'a leader that wakes from a pause trusts its lease': {
     foundWith: 5,
     bug: {
@@ -184,7 +184,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
       },
     },
   },
-  /** A crash in between, and the log looks as if it had lost its end. */
+  /** After a crash between the marker write and the log write, the log appears to have lost its tail. */
   'the marker is ahead of the log': {
     foundWith: 23,
     bug: {
@@ -196,7 +196,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
     },
   },
   ...PLANTED_SNAPSHOT_BUGS,
-  /** The leader gives up events, and with it everybody else whom it may replace. */
+  /** The leader deletes events on the basis of an uncommitted record. */
   'the log begins later before that is committed': {
     foundWith: 4,
     bug: {
@@ -205,7 +205,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
         const appended = admission.appended.bind(admission);
         admission.appended = (command, place) => {
           appended(command, place);
-          // In a turn of its own, when the record stands in the log.
+          // Post it to the inbox, so that it runs once the record is in the log.
           if (command.kind === 'log-begin') partsOf(stream).inbox.post(() => stream.group.state.advance(place.index));
         };
       },
@@ -217,15 +217,15 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   ...PLANTED_READ_BUGS,
   ...PLANTED_QUARANTINE_BUGS,
   ...PLANTED_STALE_FILE_BUGS,
-  /** Ids that everybody may know are taken for a proof. */
+  /** Public ids are accepted as proof of identity. */
   'an outsider passes for a member': { foundWith: 9, bug: { letsOutsidersIn: true } },
-  /** One clock decides what is too old, and nobody asks the others. */
+  /** The leader expires events by its own clock without checking the other voters' clocks. */
   'a leader gives up events by its own clock': {
     foundWith: 4,
     bug: {
       started(stream) {
         retainByAgeOnly(stream);
-        // Few seeds put the clock of a leader ahead at the right moment, so the plant does.
+        // Few seeds put the leader's clock ahead at the right moment, so add an offset here.
         stream.group.time.reachedMs = () => utcMsOf(stream) + 60_000;
       },
     },

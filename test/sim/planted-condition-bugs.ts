@@ -6,9 +6,9 @@ import { batchesOf, eventsOf } from '../../src/wire/index.js';
 import { admissionOf, partsOf } from './insides.js';
 import type { Planted } from './planted-bug.js';
 
-/** Mistakes in how the conditions of appends are held against the log. */
+/** Bugs in checking append conditions against the log. */
 export const PLANTED_CONDITION_BUGS: Readonly<Record<string, Planted>> = {
-  /** The event that breaks the condition is in the leader's log, and may never be committed. */
+  /** The violating event is only in the leader's log and may never be committed. */
   'an append is refused for an event that is not committed': {
     foundWith: 5,
     bug: {
@@ -25,7 +25,7 @@ export const PLANTED_CONDITION_BUGS: Readonly<Record<string, Planted>> = {
       },
     },
   },
-  /** Two that exclude each other arrive together. */
+  /** Two conflicting appends that arrive together both succeed. */
   'conditions are held against what has taken effect only': {
     foundWith: 5,
     bug: {
@@ -67,7 +67,7 @@ export const PLANTED_CONDITION_BUGS: Readonly<Record<string, Planted>> = {
   },
 };
 
-/** What a producer is told of an event in the leader's log. */
+/** Builds the error message that names the violating event in the leader's log. */
 function breakingText(stream: Stream, index: LogIndex, { conditions }: Guard): string {
   const [record] = partsOf(stream).log.hot(index, index, 1) ?? [];
   const events = record === undefined ? [] : batchesOf(record).flatMap((batch) => eventsOf(batch));

@@ -3,7 +3,7 @@ import type { PlantedBug } from '../../src/sim/index.js';
 import type { Runner } from '../../src/stream/consumers/runner.js';
 import type { Planted } from './planted-bug.js';
 
-/** Mistakes in what the members of a consumer group are given. */
+/** Bugs in consumer group delivery. */
 export const PLANTED_GROUP_BUGS: Readonly<Record<string, Planted>> = {
   'a parked copy is written without its acknowledgement': {
     foundWith: 2,
@@ -14,7 +14,7 @@ export const PLANTED_GROUP_BUGS: Readonly<Record<string, Planted>> = {
         const append = consumers['append'];
         Reflect.set(consumers, 'append', async (...[progress, batch]: Parameters<typeof append>) => {
           if (batch === undefined) return await append(progress);
-          // One after the other: the leader may die in between.
+          // Two separate appends, so the leader can crash between them.
           await stream.submit(batch.body);
           return await append(progress);
         });
@@ -30,7 +30,7 @@ export const PLANTED_GROUP_BUGS: Readonly<Record<string, Planted>> = {
         const append = consumers['append'];
         Reflect.set(consumers, 'append', async (...[progress, batch]: Parameters<typeof append>) => {
           const place = await append(progress, batch);
-          // As if its outcome were unknown, and it were sent once more.
+          // Simulates a retry after an unknown outcome.
           if (Buffer.from(progress.payload).includes('unparking')) await append(progress);
           return place;
         });
@@ -106,7 +106,7 @@ export const PLANTED_GROUP_BUGS: Readonly<Record<string, Planted>> = {
       runner['takeBack'] = (nowMs) => takeBack(nowMs + runner['options'].group.settings.ackTimeoutMs - 1);
     }),
   },
-  /** A node that leads again goes on with what its members held before, which others have settled since. */
+  /** A re-elected leader keeps its old leases, although their events have since been settled under another leader. */
   'a lease survives its leader': {
     foundWith: 10,
     bug: {

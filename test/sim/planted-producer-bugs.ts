@@ -4,9 +4,9 @@ import type { Proposed } from '../../src/machine/index.js';
 import { admissionOf, coreOf, queueOf } from './insides.js';
 import type { Planted } from './planted-bug.js';
 
-/** Mistakes in how producers are told what became of their batches. */
+/** Bugs in producer deduplication and in the outcomes reported to producers. */
 export const PLANTED_PRODUCER_BUGS: Readonly<Record<string, Planted>> = {
-  /** The batch in its place is in the leader's log, and may never be committed. */
+  /** The batch that has the same sequence is only in the leader's log and may never be committed. */
   'a refusal rests on an uncommitted event': {
     foundWith: 13,
     bug: {
@@ -31,7 +31,7 @@ export const PLANTED_PRODUCER_BUGS: Readonly<Record<string, Planted>> = {
       },
     },
   },
-  /** The first attempt is in the leader's log, and may never be committed. */
+  /** The first attempt is only in the leader's log and may never be committed. */
   'a duplicate is acknowledged before its first attempt is committed': {
     foundWith: 6,
     bug: {
@@ -53,7 +53,7 @@ export const PLANTED_PRODUCER_BUGS: Readonly<Record<string, Planted>> = {
       },
     },
   },
-  /** A new leader goes by the producers as it knows them, and has not applied all that is in its log. */
+  /** A new leader checks sequences against its producer table before it has applied its whole log. */
   'a new leader decides before its no-op is applied': {
     foundWith: 24,
     bug: {
@@ -74,7 +74,7 @@ export const PLANTED_PRODUCER_BUGS: Readonly<Record<string, Planted>> = {
       },
     },
   },
-  /** What a producer has on its way counts for nothing: a batch that is sent twice at once goes in twice. */
+  /** In-flight batches are ignored, so a batch that is sent twice concurrently is stored twice. */
   'producers are known by committed batches only': {
     foundWith: 10,
     bug: {

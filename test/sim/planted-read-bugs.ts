@@ -1,7 +1,7 @@
 import { logIndex } from '../../src/base/index.js';
 import type { Planted } from './planted-bug.js';
 
-/** Mistakes in how consumers find what a glob matches. */
+/** Bugs in searching the log for events that match a glob. */
 export const PLANTED_READ_BUGS: Readonly<Record<string, Planted>> = {
   'the index answers for records that it does not cover yet': {
     foundWith: 6,
@@ -13,7 +13,7 @@ export const PLANTED_READ_BUGS: Readonly<Record<string, Planted>> = {
       },
     },
   },
-  /** Only the reader itself can notice this one. */
+  /** Only the reader's own progress assertion can detect this bug. */
   'a search goes back': {
     foundWith: 6,
     bug: {

@@ -3,20 +3,18 @@ import { DEFAULT_GROUP } from '../../src/stream/index.js';
 import type { Checkpoint } from '../../src/wire/index.js';
 import type { Planted } from './planted-bug.js';
 
-/** In fewer of them snapshots are rare: whatever changes the simulator's choices would lead to a search of minutes. */
+/** With fewer steps, snapshots are so rare that any change to the simulator would cause a seed search of minutes. */
 const STEPS = 20_000;
 
-/** Mistakes in what a snapshot holds, and in how it is taken. */
+/** Bugs in the content and installation of snapshots. */
 export const PLANTED_SNAPSHOT_BUGS: Readonly<Record<string, Planted>> = {
-  /** The replica goes on from the snapshot, and the log on disk is the one from before. */
+  /** The replica continues from the snapshot in memory, but its disk keeps the old log. */
   'a snapshot is applied half': {
     foundWith: 1,
     steps: STEPS,
     bug: { storing: (requests) => requests.map(({ snapshot: _, ...request }) => request) },
   },
-  /**
-   * What was true where the log begins is not all in it: the receiver's state is not the one that replay would reach.
-   */
+  /** The snapshot omits a voter, so the receiver's state differs from the result of a replay. */
   'a snapshot leaves out a part of the state': {
     foundWith: 4,
     steps: STEPS,
@@ -27,7 +25,7 @@ export const PLANTED_SNAPSHOT_BUGS: Readonly<Record<string, Planted>> = {
       };
     }),
   },
-  /** Settings and the log's begin come with the records that set them, and those are not sent. */
+  /** The snapshot omits the settings and the start of the stream, whose records have been compacted. */
   "a snapshot leaves out the stream's state": {
     foundWith: 4,
     steps: STEPS,
@@ -43,7 +41,7 @@ export const PLANTED_SNAPSHOT_BUGS: Readonly<Record<string, Planted>> = {
     steps: STEPS,
     bug: { concernsClients: true, ...withStates(({ groups: _, ...state }) => state) },
   },
-  /** Whoever got the log as a snapshot knows no producer any more. */
+  /** A replica that installs the snapshot forgets all producers. */
   'a snapshot without the producer table': {
     foundWith: 4,
     steps: STEPS,
@@ -53,7 +51,7 @@ export const PLANTED_SNAPSHOT_BUGS: Readonly<Record<string, Planted>> = {
   },
 };
 
-/** The same of the stream's state, as far as that is JSON. */
+/** Like `withSnapshots`, but modifies the JSON part of the stream's state. */
 function withStates(changed: (state: Readonly<Record<string, unknown>>) => object): PlantedBug {
   return withSnapshots((checkpoint) => {
     const lineEnd = checkpoint.state.indexOf(0x0a);
@@ -62,7 +60,7 @@ function withStates(changed: (state: Readonly<Record<string, unknown>>) => objec
   });
 }
 
-/** What a leader sends, and what a segment begins with, is changed so. */
+/** Applies `changed` to every checkpoint that is sent as a snapshot or stored at the start of a segment. */
 function withSnapshots(changed: (checkpoint: Checkpoint) => Checkpoint): PlantedBug {
   return {
     started(_, storage) {

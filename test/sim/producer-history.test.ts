@@ -5,7 +5,7 @@ import { UNNAMED_EPOCH } from '../../src/machine/stream/index.js';
 import { ProducerHistory } from '../../src/sim/checks/producer-history.js';
 import { Violation } from '../../src/sim/checks/violation.js';
 
-test('a stream may forget a batch only where it is older than those that it has to remember', () => {
+test('the checker allows PRODUCER_EXPIRED only for batches older than the deduplication window', () => {
   const history = new ProducerHistory();
   const stamp = { producer: 7, epoch: UNNAMED_EPOCH };
   const header = { flags: 0, actor: actorId(1), count: 1, timestampMs: 0, bodyLength: 0, bodyChecksum: 0 };

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { runSeed, SimulationFailure } from '../../src/sim/index.js';
 
-test('one seed is one history', async () => {
+test('the same seed always produces the same history', async () => {
   const options = { seed: 4711, steps: 3000 };
   const { traceHash, figures } = await runSeed(options);
   const again = await runSeed(options);
@@ -11,13 +11,13 @@ test('one seed is one history', async () => {
   assert.notEqual((await runSeed({ ...options, seed: 4712 })).traceHash, traceHash);
 });
 
-test('two runs beside each other do not touch each other', async () => {
+test('concurrent simulations do not affect each other', async () => {
   const alone = await runSeed({ seed: 5, steps: 2000 });
   const [beside] = await Promise.all([runSeed({ seed: 5, steps: 2000 }), runSeed({ seed: 6, steps: 2000 })]);
   assert.equal(beside.traceHash, alone.traceHash);
 });
 
-test('a failure names seed, step, property and the command that shows it again', async () => {
+test('a failure reports its seed, its step and a command that reproduces it', async () => {
   const options = { seed: 7, steps: 2000, bug: { storing: () => [] } };
   const failure = await runSeed(options).then(
     () => undefined,
