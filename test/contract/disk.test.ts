@@ -1,6 +1,6 @@
 /**
- * What src/storage/disk/disk.ts promises of `Disk`, of the node's and of the simulated one. What a crash leaves is in
- * test/sim/disk.test.ts.
+ * Checks the real and the simulated disk against the `Disk` contract in src/storage/disk/disk.ts. Crash behavior is
+ * tested in test/sim/disk.test.ts.
  */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
@@ -30,7 +30,7 @@ async function indexesIn(database: DiskDatabase): Promise<number[]> {
 
 for (const implementation of DISKS) {
   describe(implementation.name, () => {
-    test('files are written whole and read, and one that is missing reads as undefined', async (t) => {
+    test('writes and reads whole files, and returns undefined for a missing file', async (t) => {
       const { disk, path } = await implementation.open(t);
       const file = join(path, 'file');
       assert.equal(await disk.readFile(file), undefined);
@@ -42,7 +42,7 @@ for (const implementation of DISKS) {
       await assert.rejects(disk.writeFile(join(path, 'no', 'parent'), bytes('x')), { code: 'ENOENT' });
     });
 
-    test('an open file is written in place, and what was written is seen at once', async (t) => {
+    test('writes to an open file in place, and the change is visible immediately', async (t) => {
       const { disk, path } = await implementation.open(t);
       await disk.writeFile(join(path, 'file'), bytes('0123456789'));
       const file = (await disk.openFile(join(path, 'file'))) ?? assert.fail('it is there');
@@ -54,7 +54,7 @@ for (const implementation of DISKS) {
       assert.equal(text(await disk.readFile(join(path, 'file'))), '0123abc789');
     });
 
-    test('a rename takes the place of what bore the name, and moves directories', async (t) => {
+    test('rename replaces an existing file and moves directories', async (t) => {
       const { disk, path } = await implementation.open(t);
       await disk.writeFile(join(path, 'old'), bytes('old'));
       await disk.writeFile(join(path, 'new'), bytes('new'));
@@ -72,7 +72,7 @@ for (const implementation of DISKS) {
       await assert.rejects(disk.rename(join(path, 'missing'), join(path, 'x')), { code: 'ENOENT' });
     });
 
-    test('directories are made once, listed, and removed with all that is in them', async (t) => {
+    test('creates, lists and recursively removes directories, and fails to create one twice', async (t) => {
       const { disk, path } = await implementation.open(t);
       const folder = join(path, 'folder');
       await disk.makeDirectory(folder);
@@ -88,10 +88,10 @@ for (const implementation of DISKS) {
       await assert.rejects(disk.syncDirectory(folder), { code: 'ENOENT' });
     });
 
-    test('a database is there once it is made, and only then', async (t) => {
+    test('opens a database only if it was created, and reports whether it is empty', async (t) => {
       const { disk, path } = await implementation.open(t);
       const place = join(path, 'db');
-      // The engine leaves an empty directory where it looked.
+      // LevelDB leaves an empty directory at the path that it failed to open.
       await assert.rejects(disk.openDatabase(join(path, 'missing'), OPTIONS), { code: 'DATA_LOSS' });
       assert.equal(await disk.databaseIsEmpty(place), true);
       const database = await disk.createDatabase(place, OPTIONS);
@@ -104,7 +104,7 @@ for (const implementation of DISKS) {
       assert.equal(await disk.databaseIsEmpty(place), false);
     });
 
-    test('a database holds what was written, in the order of the indexes, also when it is opened again', async (t) => {
+    test('a database returns entries in index order, before and after reopening', async (t) => {
       const { disk, path } = await implementation.open(t);
       const database = await disk.createDatabase(join(path, 'db'), OPTIONS);
       await database.write(entriesOf(10, 9, 300, 70_000), 1, 0);
@@ -116,7 +116,7 @@ for (const implementation of DISKS) {
       await again.close();
     });
 
-    test('a write deletes a range first, and may put records into it again', async (t) => {
+    test('a database write deletes its range before inserting entries', async (t) => {
       const { disk, path } = await implementation.open(t);
       const database = await disk.createDatabase(join(path, 'db'), OPTIONS);
       await database.write(entriesOf(1, 2, 3, 4, 5, 6), 1, 0);
@@ -128,7 +128,7 @@ for (const implementation of DISKS) {
       await database.close();
     });
 
-    test('a read gives what stands in a range, until it is enough', async (t) => {
+    test('a database read returns the entries in a range, up to the byte limit', async (t) => {
       const { disk, path } = await implementation.open(t);
       const database = await disk.createDatabase(join(path, 'db'), OPTIONS);
       await database.write(
@@ -142,7 +142,7 @@ for (const implementation of DISKS) {
       assert.deepEqual(await read(7, 7, 1), [7]);
       assert.deepEqual(await read(19, 30, 10_000), [19, 20]);
       assert.deepEqual(await read(21, 30, 10_000), []);
-      // It is enough when so much has come: more may, by one, and fewer never.
+      // The read stops once it reaches the byte limit, which it may exceed by one entry.
       const some = await read(1, 20, 250);
       assert.deepEqual(
         some,

@@ -13,15 +13,15 @@ import { FailingDisk } from '../storage/failing-disk.js';
 import { CLUSTER, INCARNATION, membershipOf, scratchDirectory } from '../storage/fixture.js';
 import { emptyGroupDisk, type GroupDisk, MemoryStorage } from '../support/fakes/memory-storage.js';
 
-/** The groups that a storage under test has: empty, of actor 1 alone. */
+/** The Raft groups in each storage under test. They start empty, with actor 1 as the only member. */
 export const GROUPS: readonly GroupId[] = [groupId(1), groupId(2)];
 
-/** One implementation of the storage port, with what a test does to what is below it. */
+/** An implementation of `Storage`, with hooks to reopen it and inject disk failures. */
 export interface StorageUnderTest {
   readonly storage: Storage;
-  /** Closes it, and opens what it has left. */
+  /** Closes the storage and reopens it from the persisted data. */
   reopen(): Promise<StorageUnderTest>;
-  /** From now on nothing can be written. */
+  /** Makes all later writes fail. */
   breakDisk(): void;
 }
 
@@ -63,7 +63,7 @@ export const STORAGES: readonly StorageImplementation[] = [
   },
 ];
 
-/** A simulated disk whose operations end soon. */
+/** Returns a simulated disk that completes each operation in the next event loop iteration. */
 export function simulatedDisk(): SimulatedDisk {
   const disk = new SimulatedDisk(new EventQueue(), seededRandom(1));
   disk.attach((_, run) => setImmediate(run));
@@ -72,7 +72,7 @@ export function simulatedDisk(): SimulatedDisk {
 
 export interface DiskImplementation {
   readonly name: string;
-  /** An empty directory on it. */
+  /** Returns the disk and the path of an empty directory on it. */
   open(t: TestContext): Promise<{ readonly disk: Disk; readonly path: string }>;
 }
 

@@ -7,7 +7,7 @@ import type { StorageUnderTest } from './implementations.js';
 
 export const END = logIndex(Number.MAX_SAFE_INTEGER);
 
-/** Everything that a group's log holds above its begin. */
+/** Reads all records of a Raft group's log after index `begin`. */
 export async function readAll(storage: Storage, begin = 0, group = GROUP): Promise<LogRecord[]> {
   const records: LogRecord[] = [];
   for (;;) {
@@ -18,7 +18,7 @@ export async function readAll(storage: Storage, begin = 0, group = GROUP): Promi
   }
 }
 
-/** A log of 101 records over several segments, committed up to 90, with a change of members at record 43. */
+/** Writes 101 records across several segments and commits up to index 90. Record 43 is a membership change. */
 export async function fill({ storage }: StorageUnderTest): Promise<RecordChain> {
   const chain = new RecordChain();
   for (let write = 0; write < 50; write++) {
@@ -29,7 +29,7 @@ export async function fill({ storage }: StorageUnderTest): Promise<RecordChain> 
   return chain;
 }
 
-/** As a replica does it: what is committed is applied, and the state is stored wherever a checkpoint is due. */
+/** Commits up to `index` and, like a replica, stores the state at every checkpoint that is due. */
 export async function commit(storage: Storage, chain: RecordChain, index: number): Promise<void> {
   const log = storage.group(GROUP);
   log.noteCommitted(logIndex(index));
@@ -45,7 +45,7 @@ export async function commit(storage: Storage, chain: RecordChain, index: number
 
 export const cutThrough = (index: LogIndex): PersistRequest[] => [{ group: GROUP, records: [], cutThrough: index }];
 
-/** A later history, which begins behind record 200. */
+/** Builds a snapshot at index 200 of a newer log, and the records that follow it. */
 export function laterLog(): { snapshot: Checkpoint; chain: RecordChain; request: PersistRequest } {
   const others = new RecordChain();
   others.addMany(200, { term: 7, events: 3 });

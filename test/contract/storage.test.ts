@@ -1,4 +1,4 @@
-/** What src/raft-group/ports.ts promises of `Storage` and `GroupLog`, of every implementation that there is. */
+/** Checks every implementation against the `Storage` and `GroupLog` contracts in src/raft-group/ports.ts. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { actorId, counter, logIndex, term } from '../../src/base/index.js';
@@ -20,7 +20,7 @@ import {
 
 for (const implementation of STORAGES) {
   describe(implementation.name, () => {
-    test('what persist was asked for is there once it resolves, and after reopening', async (t) => {
+    test('persisted data is readable once persist resolves, and after reopening', async (t) => {
       const opened = await implementation.open(t);
       const chain = new RecordChain();
       chain.add({ kind: 'no-op', term: 3 });
@@ -50,7 +50,7 @@ for (const implementation of STORAGES) {
       assert.deepEqual(Buffer.from(records[4]?.payload ?? []), chain.records[4]?.payload);
     });
 
-    test('persist takes an empty request, and a vote alone', async (t) => {
+    test('persist accepts an empty request, and one with only a vote', async (t) => {
       const opened = await implementation.open(t);
       await opened.storage.persist([]);
       await opened.storage.persist([{ group: GROUP, records: [] }]);
@@ -59,7 +59,7 @@ for (const implementation of STORAGES) {
       assert.deepEqual([recovered.hardState, recovered.tail.index], [{ term: 9, vote: 7 }, 0]);
     });
 
-    test('calls of persist are carried out in order, also where they truncate one another', async (t) => {
+    test("concurrent persist calls run in order, even if they truncate each other's records", async (t) => {
       const { storage } = await implementation.open(t);
       const chain = new RecordChain();
       const ended: number[] = [];
@@ -74,7 +74,7 @@ for (const implementation of STORAGES) {
       assert.deepEqual(checksums(await readAll(storage)), checksums(chain.records));
     });
 
-    test('several groups in one call of persist are kept apart', async (t) => {
+    test('one persist call writes to several Raft groups without mixing their records', async (t) => {
       const opened = await implementation.open(t);
       const chains = GROUPS.map(() => new RecordChain());
       const hardState = { term: term(1), vote: actorId(1) };
@@ -86,7 +86,7 @@ for (const implementation of STORAGES) {
         assert.deepEqual(checksums(await readAll(storage, 0, group)), checksums(chains[position]?.records ?? []));
     });
 
-    test('a truncation may go over many records, to nothing, and without new ones', async (t) => {
+    test('truncation can remove many or all records, with or without appending new ones', async (t) => {
       let opened = await implementation.open(t);
       const chain = new RecordChain();
       for (let write = 0; write < 40; write++)
@@ -110,7 +110,7 @@ for (const implementation of STORAGES) {
       }
     });
 
-    test('a truncation takes back the members that were set in what it removes', async (t) => {
+    test('truncation reverts membership changes in the removed records', async (t) => {
       const opened = await implementation.open(t);
       const chain = new RecordChain();
       chain.addMany(3);
@@ -121,7 +121,7 @@ for (const implementation of STORAGES) {
       assert.deepEqual(memberships, [{ index: 0, membership: membershipOf(1) }]);
     });
 
-    test('a broken invariant fails the call, and every one after it', async (t) => {
+    test('an invariant violation fails the persist call and all later ones', async (t) => {
       const broken: readonly (readonly [string, (chain: RecordChain) => PersistRequest[]])[] = [
         ['a record that does not follow', (chain) => append(chain.addMany(2).slice(1))],
         ['a later term than the hard state', (chain) => [{ group: GROUP, records: [chain.add({ term: 8 })] }]],
@@ -148,7 +148,7 @@ for (const implementation of STORAGES) {
       }
     });
 
-    test('the first failed write is the last, for all calls that wait and all that follow', async (t) => {
+    test('a failed write fails all pending and later persist calls with the same error', async (t) => {
       const { storage, breakDisk } = await implementation.open(t);
       const chain = new RecordChain();
       await storage.persist(append(chain.addMany(3)));
@@ -163,7 +163,7 @@ for (const implementation of STORAGES) {
       assert.equal(later, first);
     });
 
-    test('a read gives the records from one index through another, as many as fit, at least one', async (t) => {
+    test('read returns the records in a range up to the byte limit, and at least one', async (t) => {
       const { storage } = await implementation.open(t);
       const chain = new RecordChain();
       await storage.persist(append(chain.addMany(20, { bytes: 1000 - RECORD_HEADER_BYTES })));
@@ -178,7 +178,7 @@ for (const implementation of STORAGES) {
       assert.deepEqual(await read(21, 30, 100_000), [], 'nothing is there: it may have been truncated meanwhile');
     });
 
-    test('indexOfCounter is the record that holds the counter, and no other', async (t) => {
+    test('indexOfCounter returns the record that contains the counter, or undefined', async (t) => {
       let opened = await implementation.open(t);
       const chain = new RecordChain();
       let persisted = 0;
@@ -202,7 +202,7 @@ for (const implementation of STORAGES) {
       }
     });
 
-    test('indexOfTime is the first record of that log time or later, whatever the clocks did', async (t) => {
+    test('indexOfTime returns the first record at or after a log time, despite clock skew', async (t) => {
       let opened = await implementation.open(t);
       assert.equal(
         await opened.storage.group(GROUP).indexOfTime(timeBound([], 0, logIndex(0))),
@@ -213,7 +213,7 @@ for (const implementation of STORAGES) {
       let persisted = 0;
       for (let write = 0; write < 60; write++) {
         const termNow = 1 + Math.floor(write / 10);
-        // Each leader's clock is behind that of the one before it.
+        // Each leader's clock is behind its predecessor's.
         if (write % 10 === 0) chain.add({ kind: 'no-op', term: termNow });
         chain.add({ term: termNow, timestampMs: 1000 + 10 * write - 35 * termNow, bytes: 40 * (write % 30) });
         await opened.storage.persist(append(chain.records.slice(persisted)));
@@ -241,7 +241,7 @@ for (const implementation of STORAGES) {
       await assertFound(point);
     });
 
-    test('what noteCommitted was told is known after reopening, and never leads the log', async (t) => {
+    test('the index passed to noteCommitted survives reopening and never decreases', async (t) => {
       let opened = await implementation.open(t);
       const chain = new RecordChain();
       await opened.storage.persist(append(chain.addMany(9)));
@@ -254,7 +254,7 @@ for (const implementation of STORAGES) {
       assert.equal((await opened.reopen()).storage.group(GROUP).recovered.commitIndex, 9);
     });
 
-    test('the log can begin at a cut point, and its checkpoint is all that it builds on', async (t) => {
+    test('every cut point has a checkpoint, and none precedes the start of the log', async (t) => {
       const opened = await implementation.open(t);
       const chain = await fill(opened);
       const log = opened.storage.group(GROUP);
@@ -271,7 +271,7 @@ for (const implementation of STORAGES) {
       await assertCheckpoint(log, chain, point);
     });
 
-    test('what is cut is gone, and the log goes on', async (t) => {
+    test('deletes a log prefix and accepts further appends', async (t) => {
       const opened = await implementation.open(t);
       const chain = await fill(opened);
       const log = opened.storage.group(GROUP);
@@ -281,7 +281,7 @@ for (const implementation of STORAGES) {
       await assertRemoved(log, point);
       assert.equal((await log.read(logIndex(point + 1), logIndex(point + 1), 1))[0]?.index, point + 1);
       await opened.storage.persist(append(chain.addMany(2)));
-      // Once more, at the same place and before it: nothing happens.
+      // Deleting the same prefix again has no effect.
       await opened.storage.persist(cutThrough(point));
       const { storage } = await opened.reopen();
       const { recovered } = storage.group(GROUP);
@@ -295,7 +295,7 @@ for (const implementation of STORAGES) {
       await assertCheckpoint(storage.group(GROUP), chain, point);
     });
 
-    test('a snapshot takes the place of the log, and the records of the same request follow it', async (t) => {
+    test('a snapshot replaces the log, and records in the same request follow it', async (t) => {
       const opened = await implementation.open(t);
       await fill(opened);
       const { snapshot, chain, request } = laterLog();
@@ -318,7 +318,7 @@ for (const implementation of STORAGES) {
       assert.deepEqual(await storage.group(GROUP).checkpointAt(logIndex(200)), snapshot);
     });
 
-    test('one request truncates, then appends, then cuts', async (t) => {
+    test('one request truncates the tail, appends records and then deletes a prefix', async (t) => {
       const opened = await implementation.open(t);
       const chain = await fill(opened);
       const point = opened.storage.group(GROUP).cutPoint(logIndex(60));

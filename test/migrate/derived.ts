@@ -86,7 +86,8 @@ async function assertRepeatable(client: FlotillaClient, derived: ExpectedDerived
       scheduled,
     );
   }
-  // A cancelled event stays in the log. That no group gets it follows from `scheduled` and `due`, which are exact.
+  // A cancelled event stays in the log. The exact checks of `scheduled` and `due` prove that no consumer group receives
+  // it.
   for (const id of cancelled) {
     assert.notEqual((await client.get(id)).deliverAt, undefined);
     await assert.rejects(client.cancelScheduled(id), { code: 'NOT_FOUND' });

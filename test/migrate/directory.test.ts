@@ -46,7 +46,7 @@ for (const [name, events] of [
 }
 
 for (const state of ['unmigrated', 'migrated'] as const) {
-  test(`a survivor that is ${state} and never met a majority is recovered and can grow`, async (context) => {
+  test(`a ${state} survivor that never reached a majority can be recovered and joined by a new node`, async (context) => {
     const fixture = new Unpacked(context, 'a8c31cb/cluster');
     const { dataDir } = fixture;
     if (state === 'migrated') await migrateDirectory({ path: join(dataDir, 'node-1'), actor });
@@ -70,7 +70,7 @@ test('a migration that is interrupted before any one of its writes resumes', asy
     await Promise.allSettled([migrateDirectory({ path, actor, disk: new FailingDisk(writes) })]);
     const found = await readIdentity(path);
     interrupted.add(found?.migration);
-    // Either the old release still finds all its files, or the format of the identity stops it.
+    // Either the old release still finds all its files, or the new identity format locks it out.
     if (found?.format === 1) assert.deepEqual({ ...filesIn(path), ...before }, filesIn(path));
 
     await migrateDirectory({ path, actor });

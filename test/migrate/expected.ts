@@ -7,7 +7,7 @@ import { until } from '../support/until.js';
 import type { ExpectedDerived } from './derived.js';
 import { FIXTURES, toArray } from './fixtures.js';
 
-/** The keys that tests act on. All others are compared as they are; see test/fixtures/README.md. */
+/** The keys that need special handling. All others are compared directly; see test/fixtures/README.md. */
 export interface ExpectedStream {
   readonly nextCounter: number;
   readonly lastId: string;
@@ -28,7 +28,7 @@ export interface Expected {
   readonly access?: object;
   /** The only consumer group that the API key `worker` may see, and another one in its stream. */
   readonly worker?: { readonly stream: string; readonly group: string; readonly other: string };
-  /** The directory, if `open()` wrote it. */
+  /** The data directory, if an embedded store (`open()`) wrote the fixture. */
   readonly embedded?: string;
   readonly derived?: Readonly<Record<string, ExpectedDerived>>;
   readonly streams: { readonly default: ExpectedStream } & Readonly<Record<string, ExpectedStream>>;
@@ -54,7 +54,7 @@ export function summaryOf(events: readonly Event[]): { events: number; sha256: s
   return { events: events.length, sha256: digest(lines) };
 }
 
-/** The consumer group delivers these events, in any order, and then has nothing left. */
+/** Asserts that the consumer group delivers these events, in any order, and then has no lag. */
 export async function assertDelivers(client: FlotillaClient, name: string, ids: readonly string[]): Promise<void> {
   const delivered: string[] = [];
   for await (const delivery of client.group(name)) {
@@ -96,7 +96,7 @@ export async function assertStream(client: FlotillaClient, stream: ExpectedStrea
   if (refuses !== undefined) await assert.rejects(client.append([refuses]), /schema/);
 }
 
-/** Deep equality, except that objects may have gained keys. */
+/** Asserts deep equality, but allows extra keys in `actual`. */
 export function assertContains(actual: unknown, expected: unknown): void {
   assert.deepEqual(restricted(actual, expected), expected);
 }

@@ -46,7 +46,7 @@ test('every release has fixtures, and every archive has its expected contents', 
 for (const name of archives) {
   const expected = expectedOf(name);
 
-  test(`the fixture ${name} opens whole, accepts new events and opens again`, async (context) => {
+  test(`the fixture ${name} opens with all its data, accepts new events and reopens`, async (context) => {
     const fixture = new Unpacked(context, name);
     await start(fixture, expected);
     const access = expected.access === undefined ? {} : await assertAccess(fixture, expected);
@@ -62,7 +62,7 @@ for (const name of archives) {
 
   const { embedded } = expected;
   if (embedded === undefined) continue;
-  test(`the fixture ${name} opens whole as an embedded store, and then in a server`, async (context) => {
+  test(`the fixture ${name} opens with all its data as an embedded store, then in a server`, async (context) => {
     const fixture = new Unpacked(context, name);
     await using store = await open({ dataDir: join(fixture.folder, embedded) });
     const written = await assertAndAppend(fixture, (stream) => store.connect({ stream }), expected);
@@ -138,7 +138,7 @@ function secretsOf({ folder }: Unpacked): Secrets {
   return JSON.parse(readFileSync(join(folder, 'test-secrets.json'), 'utf8')) as Secrets;
 }
 
-/** Resolves with the options of an administrator's client. */
+/** Checks the fixture's API keys and users, and returns client options for an administrator. */
 async function assertAccess(fixture: Unpacked, { access: expected, worker }: Expected): Promise<ClientOptions> {
   const { keys, login } = secretsOf(fixture);
   const ca = readFileSync(join(fixture.folder, 'ca.pem'), 'utf8');

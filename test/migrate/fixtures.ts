@@ -12,7 +12,7 @@ import { until } from '../support/until.js';
 
 export const FIXTURES = join(ROOT, 'test', 'fixtures');
 
-/** A temporary folder with an unpacked fixture, and the nodes and clients that use it. */
+/** A temporary directory with an unpacked fixture, and the nodes and clients that use it. */
 export class Unpacked {
   readonly folder = mkdtempSync(join(tmpdir(), 'flotilla-fixture-'));
   readonly dataDir = join(this.folder, 'data');
@@ -60,7 +60,7 @@ export class Unpacked {
   }
 }
 
-/** The SHA-256 of every file in a folder. The lock is left out, because taking it writes. */
+/** Returns the SHA-256 of every file in a directory, except the lock files, which change when the lock is acquired. */
 export function filesIn(folder: string): Record<string, string> {
   const names = readdirSync(folder, { recursive: true, encoding: 'utf8' });
   const files = names.filter((name) => !/(^|\/)lock\//.test(name) && statSync(join(folder, name)).isFile());

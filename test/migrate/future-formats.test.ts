@@ -23,7 +23,7 @@ const METADATA = [
   'marker',
 ];
 
-test('a future format is named in every metadata file', async (context) => {
+test("a future format in any metadata file is rejected with the file's path", async (context) => {
   const path = join(new Unpacked(context, 'ad8c9e0/killed').dataDir, 'node-1');
   const files = Object.keys(filesIn(path)).filter((file) => METADATA.includes(basename(file)));
   assert.deepEqual([...new Set(files.map((file) => basename(file)))].sort(), METADATA);
@@ -49,7 +49,7 @@ test('a future format is named in every metadata file', async (context) => {
   await assert.rejects(requireKnownFormats(path), /the state in .*checkpoint has format 9/);
 });
 
-test('a member exits unchanged at a future format, even if another file looks corrupt', async (context) => {
+test('a node exits without changing data if it finds a future format, even if another file looks corrupt', async (context) => {
   const fixture = new Unpacked(context, 'ad8c9e0/cluster');
   const { dataDir } = fixture;
   writeFileSync(join(dataDir, 'node-1/groups/0/hard-state'), 'a layout that is not known yet');
@@ -82,7 +82,7 @@ test('a record of a future format stops a member without quarantining its data',
   await assert.rejects(verifyNode({ dataDir: fixture.dataDir, actor: 1 }), /record of format 9/);
 });
 
-test('a backup of a future format is refused', async (context) => {
+test('rejects a backup in a future format', async (context) => {
   const { folder, dataDir } = new Unpacked(context, 'ad8c9e0/backup');
   const backupDirectory = join(folder, 'backup');
   writeFileSync(join(backupDirectory, 'manifest'), FUTURE);

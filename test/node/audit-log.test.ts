@@ -4,7 +4,7 @@ import { unrestricted } from '../../src/base/index.js';
 import { AuditLog } from '../../src/node/audit-log.js';
 import { proto } from '../../src/wire/index.js';
 
-/** An audit log, and what it has told. */
+/** Returns an audit log and the entries that it has logged. */
 function auditLog(): { readonly audit: AuditLog; readonly told: [level: string, Record<string, unknown>][] } {
   const told: [string, Record<string, unknown>][] = [];
   const level = (name: string) => (fields: object) => void told.push([name, { ...fields }]);
@@ -14,7 +14,7 @@ function auditLog(): { readonly audit: AuditLog; readonly told: [level: string, 
 
 const ANN = { caller: unrestricted('ann'), peer: '10.0.0.7:5000' };
 
-test('an administrative call is told with its principal and what it names, and nothing else of the request', () => {
+test('logs an administrative call with its principal and target, but no other request fields', () => {
   const { audit, told } = auditLog();
   const request = { stream: 'orders', settings: { schemas: ['large'] }, name: '' };
   audit.answered('/flotilla.v1.StreamService/DeleteStream', ANN, 'OK', request);
@@ -23,7 +23,7 @@ test('an administrative call is told with its principal and what it names, and n
   assert.deepEqual(told, [['info', { principal: 'ann', call, stream: 'orders', peer: '10.0.0.7:5000', code: 'OK' }]]);
 });
 
-test('every call is told that changes what operators look after, makes a copy of it, or is about API keys', () => {
+test('logs every call that changes or copies administered resources, or concerns API keys', () => {
   const { audit, told } = auditLog();
   for (const service of Object.values(proto)) {
     if (typeof service !== 'object' || !('fullName' in service)) continue;
@@ -42,7 +42,7 @@ test('every call is told that changes what operators look after, makes a copy of
   ]);
 });
 
-test('refusals that are alike are told once, whatever the port is that they come from', () => {
+test('logs repeated denials once, regardless of the source port', () => {
   const { audit, told } = auditLog();
   for (let port = 1; port <= 2000; port++)
     audit.answered('/flotilla.v1.EventService/Append', { ...ANN, peer: `10.0.0.7:${port}` }, 'PERMISSION_DENIED');
@@ -56,7 +56,7 @@ test('refusals that are alike are told once, whatever the port is that they come
   );
 });
 
-test('a name that is deeply nested, or very long, does not reach the logs', () => {
+test('keeps deeply nested or very long names out of the log', () => {
   const { audit, told } = auditLog();
   const user = JSON.parse('['.repeat(100_000) + ']'.repeat(100_000));
   audit.answered('/flotilla.v1.AccessService/CreateToken', ANN, 'INVALID_ARGUMENT', { user, name: 'x'.repeat(9999) });

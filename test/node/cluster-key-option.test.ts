@@ -8,7 +8,7 @@ const KEYS: Readonly<Record<string, ClusterKey>> = {
   'two.key': ClusterKey.generate(),
 };
 
-/** The configuration, or what is wrong. */
+/** Returns the resolved cluster keys, or the configuration errors. */
 async function outcomeOf(flags: Flags): Promise<unknown> {
   const readFile = (path: string): string => {
     const key = KEYS[path];
@@ -20,7 +20,7 @@ async function outcomeOf(flags: Flags): Promise<unknown> {
   return 'config' in resolution ? resolution.config.clusterKeys.map(({ text }) => text) : resolution.problems;
 }
 
-test('who leaves loopback has a key, or says that it does not matter', async () => {
+test('a non-loopback host requires --cluster-key or --insecure', async () => {
   for (const host of ['127.0.0.1', '127.9.9.9', '[::1]', 'localhost']) assert.deepEqual(await outcomeOf({ host }), []);
   for (const host of ['10.0.0.1', 'node1', '::2', '127.evil.example']) {
     const [problem = ''] = (await outcomeOf({ host })) as string[];
@@ -30,7 +30,7 @@ test('who leaves loopback has a key, or says that it does not matter', async () 
   }
 });
 
-test('two keys are taken in the order in which they are given, and no third one', async () => {
+test('accepts two cluster keys in the given order and rejects a third', async () => {
   const texts = [KEYS['two.key']?.text, KEYS['one.key']?.text];
   assert.deepEqual(await outcomeOf({ 'cluster-key': ['two.key', 'one.key'] }), texts);
   assert.deepEqual(await outcomeOf({ 'cluster-key': ['one.key', 'two.key', 'one.key'] }), [
@@ -38,7 +38,7 @@ test('two keys are taken in the order in which they are given, and no third one'
   ]);
 });
 
-test('a key that every user of the machine may read is told', async () => {
+test('warns if other users can read the cluster key file', async () => {
   const warningsWith = async (mode: number): Promise<readonly string[]> => {
     const readFile = (): string => KEYS['one.key']?.text ?? '';
     const input = { flags: { 'cluster-key': ['one.key'] }, env: {}, readFile, modeOf: () => mode };
@@ -51,7 +51,7 @@ test('a key that every user of the machine may read is told', async () => {
   ]);
 });
 
-test('a file without a key is named, and what it holds is not repeated', async () => {
+test('reports an invalid or missing key file without echoing its contents', async () => {
   assert.deepEqual(await outcomeOf({ 'cluster-key': ['other.txt', 'missing'] }), [
     '--cluster-key: other.txt: not a valid cluster key; create one with: flotilla keygen',
     '--cluster-key: missing: ENOENT: no such file or directory',

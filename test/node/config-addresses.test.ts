@@ -25,17 +25,17 @@ describe('configuration: addresses', () => {
     ['a b:1', 'not a valid host name'],
     ['-a:1', 'not a valid host name'],
   ] as const) {
-    it(`${JSON.stringify(text)} is refused as a peer`, async () => {
+    it(`rejects ${JSON.stringify(text)} as a peer address`, async () => {
       await assertRejected(peers(text), '--peer-addr', why);
     });
   }
 
-  it('names, IPv4 and IPv6 in brackets are peers', async () => {
+  it('accepts host names, IPv4 and bracketed IPv6 addresses as peers', async () => {
     const list = ['localhost:3001', '10.0.0.1:3000', '[::1]:3002', 'node-2.example.org:65535', 'my_node:1'];
     assert.deepEqual((await resolved(peers(...list))).peerAddresses, list);
   });
 
-  it('a formatted address reads as itself', async () => {
+  it('a formatted address parses to the same address', async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.oneof(fc.domain(), fc.ipV4(), fc.ipV6()),
@@ -49,16 +49,16 @@ describe('configuration: addresses', () => {
     );
   });
 
-  it('there may be 64 of them', async () => {
+  it('rejects more than 64 peers', async () => {
     await assertRejected(peers(...Array.from({ length: 65 }, (_, index) => `n${index}:1`)), '--peer-addr', '64');
   });
 
-  it('peers need an actor id', async () => {
+  it('--peer-addr requires an actor id', async () => {
     await assertRejected({ flags: { 'peer-addr': ['a:1'] } }, '--peer-addr', '--actor-id');
     assert.equal((await resolved({ env: { FLOTILLA_SERVER_PEER_ADDR: 'a:1' }, file: 'actor-id: 3' })).actor, 3);
   });
 
-  it('a wildcard needs an address for others', async () => {
+  it('a wildcard host requires a specific --advertise address', async () => {
     for (const host of ['0.0.0.0', '::', '[::]', '0:0::0']) {
       await assertRejected({ flags: { host, insecure: true } }, '--host', '--advertise');
       await assertRejected({ flags: { host, insecure: true, advertise: '0.0.0.0:1' } }, '--advertise');
@@ -67,14 +67,14 @@ describe('configuration: addresses', () => {
     }
   });
 
-  it('others are told host and port, where nothing else is said', async () => {
+  it('advertises the listening host and port by default', async () => {
     assert.deepEqual((await resolved({ flags: { host: '[::1]', port: '3005' } })).advertise, {
       host: '::1',
       port: 3005,
     });
   });
 
-  it('a peer elsewhere that is told a loopback address is warned of', async () => {
+  it('warns if a loopback address is advertised to a remote peer', async () => {
     const { warnings } = await resolved(peers('node2:3000'));
     assert.equal(warnings.length, 1);
     assert.match(warnings[0] ?? '', /node2:3000.*127\.0\.0\.1:3000/);
