@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ByteBudget, type Evictable } from '../../src/base/index.js';
 
-/** Holds bytes until it is told to let go. */
+/** Holds bytes until it is evicted. */
 class Holder implements Evictable {
   evicted = false;
   private readonly budget: ByteBudget;
@@ -26,7 +26,7 @@ class Holder implements Evictable {
   }
 }
 
-test('whoever has been listed longest lets go, and no more of them than is needed', () => {
+test('evicts the oldest holders first, and only as many as needed', () => {
   const budget = new ByteBudget(100);
   const [first, second, third] = [new Holder(budget), new Holder(budget), new Holder(budget)];
   assert.equal(third.take(40), true);
@@ -36,7 +36,7 @@ test('whoever has been listed longest lets go, and no more of them than is neede
   assert.equal(budget.heldBytes, 70);
 });
 
-test('who takes may be the one that has to let go', () => {
+test('can evict the holder that requested the bytes', () => {
   const budget = new ByteBudget(100);
   const only = new Holder(budget);
   assert.equal(only.take(60), true);
@@ -45,7 +45,7 @@ test('who takes may be the one that has to let go', () => {
   assert.equal(budget.heldBytes, 0);
 });
 
-test('what is not listed stays, and then there may be no more', () => {
+test('never evicts unlisted bytes, and reports failure if they exceed the budget', () => {
   const budget = new ByteBudget(100);
   assert.equal(budget.take(100), true);
   assert.equal(budget.take(1), false);
@@ -56,7 +56,7 @@ test('what is not listed stays, and then there may be no more', () => {
   assert.equal(budget.heldBytes, 50);
 });
 
-test('a part of a budget lets go for itself before it costs the others anything', () => {
+test('a child budget evicts its own holders before those of its siblings', () => {
   const node = new ByteBudget(100);
   const greedy = new ByteBudget(60, node);
   const modest = new ByteBudget(60, node);
@@ -68,7 +68,7 @@ test('a part of a budget lets go for itself before it costs the others anything'
   assert.equal(newest.take(50), true);
   assert.deepEqual([victim.evicted, oldest.evicted, newest.evicted], [false, true, false]);
   assert.equal(node.heldBytes, 90);
-  // One more of the other part, and the whole is what counts: the oldest there is of all.
+  // This exceeds only the parent's limit, so the oldest holder across all child budgets is evicted.
   assert.equal(new Holder(modest).take(20), true);
   assert.equal(victim.evicted, true);
   assert.equal(node.heldBytes, 70);

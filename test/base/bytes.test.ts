@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { ByteSink, ByteSource } from '../../src/base/index.js';
 import { fc } from '../support/fast-check.js';
 
-test('what was written is read again, in as few bytes as it takes', () => {
+test('values round-trip, and varints use the minimum number of bytes', () => {
   const bits = fc.integer({ min: 0, max: 53 });
   const number = fc.tuple(bits, fc.maxSafeNat()).map(([width, value]) => Math.floor(value / 2 ** width));
   fc.assert(
@@ -27,7 +27,7 @@ test('what was written is read again, in as few bytes as it takes', () => {
   );
 });
 
-test('reading on behind the end, and what is no whole number, are broken invariants', () => {
+test('throws on reading past the end and on writing a negative varint', () => {
   const sink = new ByteSink();
   sink.varint(300);
   assert.throws(() => new ByteSource(sink.bytes.subarray(0, 1)).varint(), /past the end/);

@@ -10,7 +10,7 @@ class Connection {
   }
 }
 
-test('the connection with most calls gets no further one, and makes way for another', () => {
+test('at the limit, the busiest connection gets no new calls and is closed to admit another', () => {
   const limit = new CallLimit<Connection>(5);
   const [busy, other, third] = [new Connection(), new Connection(), new Connection()];
   assert.deepEqual(
@@ -23,7 +23,7 @@ test('the connection with most calls gets no further one, and makes way for anot
 
   assert.equal(limit.begin(third), true);
   assert.deepEqual([busy.isOpen, other.isOpen], [false, true]);
-  // The ends of its calls are told later, and were counted.
+  // The closed connection's calls were already released, so ending them later has no effect.
   for (let call = 0; call < 3; call++) assert.equal(limit.end(busy), false);
   assert.deepEqual([limit.begin(third), limit.begin(third)], [true, true]);
   assert.equal(limit.begin(third), false, 'five are under way');

@@ -19,7 +19,7 @@ function opened(limit: ConnectionLimit<Connection>, count: number): Connection[]
 
 const gone = (connections: readonly Connection[]): boolean[] => connections.map((connection) => connection.gone);
 
-test('above the limit that connection goes which has been idle for longest, one for each that comes', () => {
+test('above the limit, each new connection evicts the connection that has been idle longest', () => {
   const limit = new ConnectionLimit<Connection>(3);
   const [first, ...others] = opened(limit, 3);
   assert.ok(first !== undefined);
@@ -29,14 +29,14 @@ test('above the limit that connection goes which has been idle for longest, one 
   assert.deepEqual(gone([first, ...others, ...later]), [false, true, true, false, false]);
 });
 
-test('a connection with something under way never goes, and then the new one does', () => {
+test('closes the new connection if all others are busy', () => {
   const limit = new ConnectionLimit<Connection>(2);
   const busy = opened(limit, 2);
   for (const connection of busy) limit.busy(connection);
   assert.deepEqual(gone([...busy, ...opened(limit, 1)]), [false, false, true]);
 });
 
-test('what was closed gives its place back, and is not idle again when its last call ends', () => {
+test('a closed connection frees its slot and does not become idle when its last call ends', () => {
   const limit = new ConnectionLimit<Connection>(1);
   const [first] = opened(limit, 1);
   assert.ok(first !== undefined);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DroppingQueue } from '../../src/base/index.js';
 
-test('what is too much pushes out the oldest, and tells which', () => {
+test('drops and returns the oldest items on overflow', () => {
   const queue = new DroppingQueue<string>(10);
   assert.deepEqual(
     ['a', 'b', 'c', 'd'].map((item) => queue.push(item, 4)),
@@ -14,7 +14,7 @@ test('what is too much pushes out the oldest, and tells which', () => {
   assert.deepEqual(queue.push('f', 10), [], 'what was taken out counts no more');
 });
 
-test('the newest is kept, however large it is', () => {
+test('keeps the newest item even if it exceeds the capacity', () => {
   const queue = new DroppingQueue<string>(10);
   queue.push('a', 1);
   assert.deepEqual(queue.push('large', 100), ['a']);

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { COUNT_UNITS, DURATION_UNITS, parseQuantity, parseRateLimits, SIZE_UNITS } from '../../src/base/index.js';
 import { fc } from '../support/fast-check.js';
 
-test('common spellings have their usual value, and ambiguous ones have none', () => {
+test('parses common notations and rejects ambiguous ones', () => {
   const cases = [
     [SIZE_UNITS, { '10GB': 1e10, '1.5 gib': 1.5 * 2 ** 30, '512Mi': 2 ** 29, '7': 7 }, '10G|1,500GB|1.5|1GB1MB|GB|-1|'],
     [
@@ -20,7 +20,7 @@ test('common spellings have their usual value, and ambiguous ones have none', ()
   assert.deepEqual(parseRateLimits(['Append=10k/min']), [{ action: 'append', amount: 10_000, per: 'm' }]);
 });
 
-test('a decimal size is exact in any case and spacing', () => {
+test('parses decimal sizes exactly, regardless of case and spacing', () => {
   const unit = fc.mixedCase(fc.constantFrom('kb', 'mb', 'gb', 'tb'));
   fc.assert(
     fc.property(fc.nat(999_999), unit, fc.constantFrom('', ' '), (thousandths, name, space) => {
@@ -42,7 +42,7 @@ test('a duration is the sum of its parts in every notation', () => {
   );
 });
 
-test('any text is refused or gives a whole number, and trailing junk is never skipped', () => {
+test('any text is rejected or parses to an integer, and trailing junk is never ignored', () => {
   const text = fc.string({ unit: fc.constantFrom(...'0159.,_ -ehmskbPT'), maxLength: 6 });
   fc.assert(
     fc.property(text, fc.constantFrom(SIZE_UNITS, DURATION_UNITS, COUNT_UNITS), (each, units) => {

@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { formatRateLimit, LIMITS, parseRateLimits, present, RateMeter } from '../../src/base/index.js';
 
-/** One caller with these limits, and a clock. */
+/** Returns a function that charges one caller against these limits at a given time and returns the wait in ms. */
 function caller(...texts: readonly string[]): (cost: number, atMs: number) => number {
   const meter = new RateMeter();
   const allotments = parseRateLimits(texts).map((limit) => ({ name: 'ann', limit }));
   return (cost, atMs) => meter.take(allotments, cost, atMs)?.waitMs ?? 0;
 }
 
-test('a limit is a kind of call, a number and a time, and may be for all callers', () => {
+test('parses a rate limit into an action, an amount, a period and an optional global scope', () => {
   const limits = parseRateLimits(['append=10000/s,1000000/s:global', 'read=600/m', '9000/h']);
   assert.deepEqual(limits, [
     { action: 'append', amount: 10_000, per: 's' },
@@ -26,7 +26,7 @@ test('a limit is a kind of call, a number and a time, and may be for all callers
     );
 });
 
-test('what a limit allows can be had at once, and comes back at its pace', () => {
+test('allows a burst of the full limit and refills at the configured rate', () => {
   const take = caller('append=100/s');
   assert.equal(take(60, 0), 0);
   assert.equal(take(40, 0), 0);
@@ -37,7 +37,7 @@ test('what a limit allows can be had at once, and comes back at its pace', () =>
   assert.equal(take(1, 10_000), LIMITS.rateLimitWaitMsMin);
 });
 
-test('what is larger than all that a limit allows waits for all of it, and is paid off', () => {
+test('a cost above the limit waits for a full bucket, and the excess delays later calls', () => {
   const take = caller('append=10/s');
   assert.equal(take(1, 0), 0);
   assert.equal(take(30, 0), LIMITS.rateLimitWaitMsMin);
@@ -46,14 +46,14 @@ test('what is larger than all that a limit allows waits for all of it, and is pa
   assert.equal(take(1, 2200), 0);
 });
 
-test('of several limits each holds, and a refusal takes from none', () => {
+test('enforces each of several limits, and a rejected call consumes no tokens', () => {
   const take = caller('read=10/s,20/m');
   assert.equal(take(10, 0), 0);
   assert.equal(take(10, 1000), 0);
   assert.equal(take(1, 2000), 1000, 'a call comes back every three seconds');
 });
 
-test('callers do not share a limit, and what a node remembers of them is bounded', () => {
+test('each caller has a separate bucket, and the number of buckets is limited', () => {
   const meter = new RateMeter();
   const limit = present(parseRateLimits(['read=1/h'])[0], 'it is one');
   const take = (name: string): boolean => meter.take([{ name, limit }], 1, 0) === undefined;

@@ -9,7 +9,7 @@ const reportOf = (signature: Members): ApiReport => ({
 });
 const callback = (arg0: Members): Members => ({ arg0: { '()': { arg0, returns: 'void' } } });
 
-/** A change that breaks programs and the finding for it. The opposite change is compatible. */
+/** Breaking changes and their expected findings. The reverse of each change is compatible. */
 const BREAKS: readonly [what: string, before: Members, after: Members, finding: string][] = [
   ['removing an option', { arg0: { 'a?': 'string' } }, { arg0: {} }, 'arg0.a: removed'],
   ['requiring an option', { arg0: { 'a?': 'string' } }, { arg0: { a: 'string' } }, 'arg0.a: now required'],
@@ -22,13 +22,13 @@ const BREAKS: readonly [what: string, before: Members, after: Members, finding: 
 ];
 
 for (const [what, before, after, finding] of BREAKS) {
-  test(`${what} is a break, and the opposite is not`, () => {
+  test(`${what} is a breaking change, and the reverse is not`, () => {
     const found = apiBreaks(reportOf(before), reportOf(after));
     assert.ok(found.includes(`F.().${finding}`), found.join('\n'));
     assert.deepEqual(apiBreaks(reportOf(after), reportOf(before)), []);
   });
 }
 
-test('removing an export is a break', () => {
+test('removing an export is a breaking change', () => {
   assert.deepEqual(apiBreaks(reportOf({}), { exports: {}, types: {} }), ['m value f: removed']);
 });

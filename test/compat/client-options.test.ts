@@ -39,7 +39,7 @@ async function connect(context: TestContext, options: ClientOptions) {
   return { client, batchSizes, versions };
 }
 
-test('the client states the package version', async (context) => {
+test('the client sends its package version', async (context) => {
   const { client, versions } = await connect(context, {});
   await client.produce(EVENT);
   assert.deepEqual([...versions], [VERSION]);

@@ -10,7 +10,7 @@ function client(userAgent: string, windowMebibytes: number, version?: string): C
 const NODE = 'grpc-node-js/1.14.7';
 const PYTHON = 'grpc-python/1.51.1';
 
-/** On a cluster founded by a8c31cb, and on a later one. */
+/** Returns the release detected on a cluster created by release a8c31cb, and on one created by a later release. */
 const releasesOf = (call: ClientTraits) => [legacyReleaseOf(call, true), legacyReleaseOf(call, false)];
 
 test('the packaged clients are recognized on any cluster', () => {
@@ -18,12 +18,12 @@ test('the packaged clients are recognized on any cluster', () => {
   assert.deepEqual(releasesOf(client(NODE, 3)), ['ad8c9e0', 'ad8c9e0']);
 });
 
-test('other clients count as the founding release, unless they state a version', () => {
+test('other clients are treated as the release that created the cluster, unless they send a version', () => {
   for (const call of [client(PYTHON, 8), client(NODE, 1)]) assert.deepEqual(releasesOf(call), ['a8c31cb', 'ad8c9e0']);
   assert.deepEqual(releasesOf(client(NODE, 8, '0.2.0')), [undefined, undefined]);
 });
 
-test('a zero is a value unless the client is current or may write zeros for absent fields', () => {
+test('a zero counts as an explicit value unless the client is current or may encode absent fields as zeros', () => {
   assert.equal(sendsOptionalZeros(client(PYTHON, 4), 'ad8c9e0'), true);
   assert.equal(sendsOptionalZeros(client(NODE, 8), 'a8c31cb'), true);
   assert.equal(sendsOptionalZeros(client(NODE, 1), 'ad8c9e0'), false);

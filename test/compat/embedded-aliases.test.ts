@@ -1,4 +1,4 @@
-/** Uses the package root as a program written for a8c31cb does. */
+/** Uses the package's root exports like a program written for release a8c31cb. */
 import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -48,7 +48,7 @@ test('a node starts with only the settings of a8c31cb', async (context) => {
     await rm(folder, { recursive: true, force: true });
   });
 
-  await context.test('its replicas include the further groups and accept events', async () => {
+  await context.test('the replicas of the node include the additional Raft groups and accept events', async () => {
     const replica = await until('group 3 exists', () => node.replicas?.replica(groupId(3)));
     await until('it leads', () => replica.role === 'leader');
     assert.deepEqual(
@@ -60,7 +60,7 @@ test('a node starts with only the settings of a8c31cb', async (context) => {
     assert.ok(replica.commitIndex >= index);
   });
 
-  await context.test('producers without a name count their own calls', async () => {
+  await context.test('unnamed producers keep separate sequence numbers', async () => {
     const producers: IdempotentProducer[] = [await client.openProducer(), await client.openProducer('')];
     await Promise.all([...producers, ...producers].map((producer) => producer.append([{ namespace: '/a' }])));
     for (const { name, lastSequence } of producers) assert.deepEqual([name, lastSequence], ['', 2]);

@@ -27,7 +27,7 @@ test('the committed API report is up to date', () => {
 for (const release of releases()) {
   const released = readApi(recordPath(release, 'api.yaml'));
 
-  test(`the types and signatures of ${release} still hold`, () => {
+  test(`the types and signatures of ${release} are still compatible`, () => {
     assert.deepEqual(apiBreaks(released, current), recordedList(release, 'known-api').sort());
   });
 

@@ -13,7 +13,7 @@ const anyId = fc.record(
 );
 
 describe('event id', () => {
-  test('counter 1 of actor 1 is written as the contract says', () => {
+  test('formats an id as 25 zero-padded digits', () => {
     assert.equal(formatEventId({ counter: counter(1), actor: actorId(1) }), '0000000000000000000100001');
     assert.equal(
       formatEventId({ counter: counter(Number.MAX_SAFE_INTEGER), actor: actorId(65535) }),
@@ -21,7 +21,7 @@ describe('event id', () => {
     );
   });
 
-  test('is read from 25 digits and from counter.actor', () => {
+  test('parses the 25-digit form and the counter.actor form', () => {
     assert.deepEqual(parseEventId('0000000000000000000100001', 'id'), { counter: 1, actor: 1 });
     assert.deepEqual(parseEventId('12345.7', 'id'), { counter: 12345, actor: 7 });
     assert.deepEqual(parseEventId('1.65535', 'id'), { counter: 1, actor: 65535 });
@@ -29,7 +29,7 @@ describe('event id', () => {
     assert.deepEqual(parseEventId('0000900719925474099165535', 'id'), { counter: 9007199254740991, actor: 65535 });
   });
 
-  test('both forms come back the same, and sort as text as they sort as ids', () => {
+  test('both forms round-trip, and formatted ids sort in id order', () => {
     fc.assert(
       fc.property(anyId, anyId, (left, right) => {
         assert.deepEqual(parseEventId(formatEventId(left), 'id'), left);
@@ -81,7 +81,7 @@ describe('event id', () => {
     ['25 letters', 'abcdefghijklmnopqrstuvwxy'],
   ];
   for (const [what, text] of refused) {
-    test(`refuses ${what} and names the field`, () => {
+    test(`rejects ${what} and names the field`, () => {
       assert.throws(
         () => parseEventId(text, 'start_after'),
         (error) => {
@@ -94,7 +94,7 @@ describe('event id', () => {
     });
   }
 
-  test('a refusal stays short and on one line, whatever the text', () => {
+  test('the error message is short and on one line for any input', () => {
     for (const text of ['9'.repeat(1_000_000), 'a\nb\u001b[31m', '\ud800']) {
       assert.throws(
         () => parseEventId(text, 'id'),

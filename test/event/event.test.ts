@@ -35,7 +35,8 @@ describe('new event', () => {
     ],
     ['line breaks in metadata', { metadata: new Map([['note', 'a\nb\t']]) }],
   ];
-  for (const [what, parts] of taken) test(`may have ${what}`, () => checkNewEvent(event(parts), limits, 'events[0]'));
+  for (const [what, parts] of taken)
+    test(`accepts an event with ${what}`, () => checkNewEvent(event(parts), limits, 'events[0]'));
 
   const refused: readonly (readonly [what: string, parts: Partial<NewEvent>, code: string, message: RegExp])[] = [
     ['a bad namespace', { namespace: ' ' }, 'INVALID_ARGUMENT', /^events\[3\]\.namespace: /],
@@ -68,7 +69,7 @@ describe('new event', () => {
     ],
   ];
   for (const [what, parts, code, message] of refused) {
-    test(`may not have ${what}`, () => {
+    test(`rejects an event with ${what}`, () => {
       assert.throws(() => checkNewEvent(event(parts), limits, 'events[3]'), { code, message });
     });
   }

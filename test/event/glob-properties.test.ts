@@ -1,4 +1,4 @@
-/** The glob matcher against its plain reference, on generated patterns and names. */
+/** Compares the glob matcher with a simple reference implementation on generated patterns and names. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { compileGlob } from '../../src/event/index.js';
@@ -14,7 +14,7 @@ const nameText = fc.string({
   maxLength: 9,
 });
 
-test('agrees on every name, and on what is refused', () => {
+test('agrees with the reference on matches and on invalid patterns', () => {
   fc.assert(
     fc.property(patternText, fc.array(nameText, { minLength: 1, maxLength: 12 }), (pattern, names) => {
       const reference = referenceGlob(pattern);
@@ -32,7 +32,7 @@ test('agrees on every name, and on what is refused', () => {
   );
 });
 
-test('agrees on all short names for all short patterns', () => {
+test('agrees with the reference on all short patterns and names', () => {
   const names = combinations(['/', '.', 'a'], 5);
   for (const pattern of combinations(['/', '.', 'a', '*', '**', '?'], 4)) {
     const reference = referenceGlob(pattern);
@@ -48,8 +48,8 @@ test('agrees on all short names for all short patterns', () => {
   }
 });
 
-// The states of a long pattern fill several words, between which each step carries.
-test('agrees on long patterns and names', () => {
+// The state set of a long pattern spans several words, so each step must carry bits between them.
+test('agrees with the reference on long patterns and names', () => {
   const part = fc.constantFrom(
     '?',
     '[a-c]',
@@ -76,7 +76,7 @@ test('agrees on long patterns and names', () => {
         const pattern = units.join('');
         const reference = referenceGlob(pattern);
         if (reference === undefined) return;
-        // Names that nearly match: what stands for each unit, or for a moment something else.
+        // Build near matches by replacing each pattern unit with text that usually matches it.
         const standIns: Record<string, readonly string[]> = {
           '*': ['', 'ab', 'a'.repeat(40)],
           '/**/': ['/', '/b/', `/${'b/'.repeat(20)}`],
@@ -98,7 +98,7 @@ test('agrees on long patterns and names', () => {
   );
 });
 
-test('agrees that a pattern which ends in a slash matches only names that do', () => {
+test('a pattern that ends in a slash matches only names that end in a slash', () => {
   fc.assert(
     fc.property(patternText, nameText, (pattern, name) => {
       fc.pre(name !== '' && referenceGlob(`${pattern}/`) !== undefined);
@@ -107,7 +107,7 @@ test('agrees that a pattern which ends in a slash matches only names that do', (
   );
 });
 
-test('agrees on paths with several recursive parts and leading dots', () => {
+test('agrees with the reference on paths with several ** components and leading dots', () => {
   const part = fc.constantFrom('**', '**', '*', 'a', '.a', '*.a', '?', '[!b]*', '');
   const component = fc.constantFrom('a', 'b', '.a', 'b.a', '', '.b');
   fc.assert(

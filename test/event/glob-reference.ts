@@ -1,7 +1,6 @@
 /**
- * The glob's contract once more, as a translation into a backtracking regular
- * expression: slow, and short enough to be compared with the contract's table
- * line by line. Undefined where the pattern is refused.
+ * Reference glob implementation that translates the pattern into a backtracking regular expression. It is slow, but
+ * short enough to check against the specification line by line. Returns undefined if the pattern is invalid.
  */
 export function referenceGlob(pattern: string): ((name: string) => boolean) | undefined {
   if (pattern === '') return undefined;
@@ -27,14 +26,17 @@ export function referenceGlob(pattern: string): ((name: string) => boolean) | un
 /** A whole component without a leading dot. */
 const VISIBLE = '(?!\\.)[^/]*';
 
-/** `/`, `*`, `**`, `?`, a class with its brackets, or a character. Undefined where one is malformed. */
+/**
+ * Splits a pattern into `/`, `*`, `**`, `?`, bracketed classes and single characters. Returns undefined if a token is
+ * malformed.
+ */
 function tokenize(pattern: string): string[] | undefined {
   const units: string[] = [];
   let rest = pattern;
   while (rest !== '') {
     if (rest.startsWith('[')) {
       const match = /^\[!?[\s\S][^\]]*\]/u.exec(rest);
-      // With "!" as its only member a class would be "[!]", which is refused.
+      // A leading "!" always negates the class, so "[!]" is invalid.
       const negated = /^\[![\s\S][^\]]*\]/u.exec(rest);
       const unit = rest.startsWith('[!') ? negated?.[0] : match?.[0];
       if (unit === undefined) return undefined;
@@ -65,7 +67,7 @@ function split(units: readonly string[]): string[][] {
   return components;
 }
 
-/** Either the component has no leading dot, or a literal one takes it. */
+/** Builds the regular expression for one component. A leading dot matches only a literal dot in the pattern. */
 function componentSource(units: readonly string[]): string {
   const afterStars = units.slice(units.findIndex((unit) => unit !== '*'));
   const visible = `(?!\\.)${units.map(unitSource).join('')}`;

@@ -4,9 +4,9 @@ import { FlotillaError } from '../../src/base/index.js';
 import { compileGlob, DEFAULT_GLOB } from '../../src/event/index.js';
 import { scaled } from '../support/scale.js';
 
-/** Each row: a pattern, what it matches, what it does not. */
+/** Each row has a pattern, names that match it and names that do not. */
 const TABLE: readonly (readonly [pattern: string, matching: readonly string[], other: readonly string[]])[] = [
-  // The contract's own examples.
+  // Examples from the specification.
   ['/*', ['/foo', '/'], ['/foo/bar', 'foo', '/foo/', '/.foo', '']],
   ['/*suffix', ['/foo_suffix', '/suffix'], ['/suffixPlusMore', '/foo/suffix', '/.suffix']],
   [
@@ -27,7 +27,7 @@ const TABLE: readonly (readonly [pattern: string, matching: readonly string[], o
   ['**/foo', ['/foo', 'foo', 'a/foo', '/a/b/foo', '//foo'], ['/foo/', 'xfoo', '/.a/foo', '/foo/a']],
   ['/**/**/', ['/', '/a/', '/a/b/'], ['/a', 'a/', '', '/.a/']],
   ['/**/', ['/', '/a/', '/a/b/'], ['/a', 'a/', '', '/.a/']],
-  // A pattern that ends in a slash matches only names that do.
+  // A pattern that ends in a slash matches only names that end in a slash.
   ['**/', ['/', 'a/', 'a/b/', '/a/', '//'], ['a', '/a', '.a/', '/.a/', 'a/b']],
   ['**/**/', ['/', 'a/', 'a/b/', '/a/'], ['a', '/a', '.a/']],
   ['/**/**/**/', ['/', '/a/', '/a/b/', '//'], ['/a', 'a/', '/.a/', '/a/.b/']],
@@ -70,19 +70,19 @@ const TABLE: readonly (readonly [pattern: string, matching: readonly string[], o
   ['*', ['a', ''], ['.a', '/a', 'a/']],
   ['**/.x', ['.x', '/.x', 'a/.x'], ['.a/.x', 'x']],
   ['/**/.x/**', ['/.x/', '/.x/a', '/a/.x/b'], ['/.x', '/.x/.a']],
-  // Neither the first nor the last place for the middle part is right for every name.
+  // Neither lazy nor greedy matching of the middle component works for every name.
   ['**/*.x/**/c', ['y.x/.x/c', '.x/c', 'y.x/c', 'y.x/z/c', 'a/y.x/y.x/c'], ['y.x/.y/c', '.x/.x/c']],
   ['**/a/**/b', ['a/b', 'a/a/b/b', '/x/a/y/b', 'b/a/b'], ['b/a', 'a', 'a/.c/b', 'a/b/c']],
-  // Ordinary patterns that look like everything.
+  // Patterns that look like the match-all glob but are not.
   ['**', ['a', '/a', '/a/b', '/', ''], ['.a', '/.a', '/a/.b', '/$a']],
   ['/**', ['/', '/a', '/a/b', '/a/'], ['a', '/.a', '/a/.b', '/$a']],
   ['**/*/*', ['/a', 'a/b', '/'], ['a', '/.a', '/$a/b']],
   ['/*/**/*', ['/a/b', '//', '/a/'], ['/a', '/.a/b']],
-  // Everything.
+  // Match-all globs.
   ['/**/*', ['a', '/a', '.a', '/.a', '/a/.b/c', '/', '$a', 'a/$b', '//$', '/a/$'], ['/$', '/$a', '/$a/b']],
   ['**/*', ['a', '/a', '.a', '/.a', '/a/.b/c', '/', '$a'], ['/$', '/$a', '/$a/b']],
   ['/**/**/*', ['a', '/.a'], ['/$a']],
-  // The system's names.
+  // System namespaces.
   ['/$*', ['/$', '/$a'], ['/$a/b', '/a', '$']],
   ['/$a/**', ['/$a/', '/$a/b/c'], ['/$a', '/$b/c']],
   ['/$parked/*/x', ['/$parked/g/x'], ['/$parked/x']],
@@ -108,7 +108,7 @@ const TABLE: readonly (readonly [pattern: string, matching: readonly string[], o
   ['/*[!😀]b', ['/ab', '/😀ab'], ['/😀b']],
   ['/*[é]*', ['/é', '/aéb'], ['/e']],
   ['é', ['é'], ['e\u0301']],
-  // An empty component is one.
+  // An empty component counts as a component.
   ['/foo/*', ['/foo/', '/foo/a'], ['/foo', '/foo/a/']],
   ['/foo/*/bar', ['/foo//bar', '/foo/a/bar'], ['/foo/bar', '/foo/a/b/bar']],
   ['/foo/?/bar', ['/foo/a/bar'], ['/foo//bar']],
@@ -118,7 +118,7 @@ const TABLE: readonly (readonly [pattern: string, matching: readonly string[], o
 
 describe('glob', () => {
   for (const [pattern, matching, other] of TABLE) {
-    test(`${pattern} matches as the contract says`, () => {
+    test(`${pattern} matches as specified`, () => {
       const glob = compileGlob(pattern);
       for (const name of matching) {
         assert.equal(glob.matches(name), true, `${pattern} must match ${JSON.stringify(name)}`);
@@ -129,7 +129,7 @@ describe('glob', () => {
     });
   }
 
-  test('refused patterns are named with the field and the character', () => {
+  test('the error for an invalid pattern names the field and the character position', () => {
     const refused: readonly (readonly [string, number])[] = [
       ['', 1],
       ['/***', 2],
@@ -165,7 +165,7 @@ describe('glob', () => {
     }
   });
 
-  test('patterns are text of at most 1,024 bytes', () => {
+  test('a pattern must be valid Unicode of at most 1,024 bytes', () => {
     assert.equal(compileGlob('a'.repeat(1024)).matches('a'.repeat(1024)), true);
     for (const pattern of ['a'.repeat(1025), 'é'.repeat(513), 'a*'.repeat(5000), '\ud800', 'a\udc00b']) {
       assert.throws(() => compileGlob(pattern), { code: 'INVALID_ARGUMENT' });
@@ -173,7 +173,7 @@ describe('glob', () => {
     assert.equal(compileGlob('é'.repeat(512)).matches('é'.repeat(512)), true);
   });
 
-  test('only the default glob is everything', () => {
+  test('only the default glob and its equivalents are marked as match-all', () => {
     for (const pattern of [DEFAULT_GLOB, '**/*', '/**/**/*'])
       assert.equal(compileGlob(pattern).everything, true, pattern);
     for (const pattern of ['**', '/**', '*', '/*/**/*', '**/*/', '**/**', '/**/?', '//**/*', '/**/*a', '/$*/**/*']) {
@@ -181,7 +181,7 @@ describe('glob', () => {
     }
   });
 
-  test('the literal prefix is what stands before the first wildcard', () => {
+  test('the literal prefix is the text before the first wildcard', () => {
     const prefixes = {
       '/foo/bar': '/foo/bar',
       '/foo/b*': '/foo/b',
@@ -196,7 +196,7 @@ describe('glob', () => {
       assert.equal(compileGlob(pattern).literalPrefix, prefix, pattern);
   });
 
-  test('hostile patterns take no longer than pattern times name', () => {
+  test('pathological patterns match in time proportional to pattern length times name length', () => {
     const name = 'a'.repeat(10_000);
     const patterns = [`${'a*'.repeat(511)}b`, `${'*a'.repeat(511)}b`, `*${'a?'.repeat(200)}b`];
     const path = 'a/'.repeat(5_000);
@@ -211,7 +211,8 @@ describe('glob', () => {
     }
   });
 
-  // Where a match fails at its last character, whatever the pattern consists of: the contract's figure holds for each.
+  // Worst cases for each kind of pattern, in which the match fails at the last character. All must meet the specified
+  // time limit.
   const letters = (count: number): string => 'a'.repeat(count);
   const rare = (count: number): string =>
     Array.from({ length: count }, (_, at) => String.fromCodePoint(0x100 + at)).join('');
@@ -233,7 +234,7 @@ describe('glob', () => {
     [`${'.*/**/'.repeat(170)}b`, './'.repeat(512)],
   ];
   for (const [pattern, name] of hostile) {
-    test(`${pattern.slice(0, 12)}… of ${pattern.length} takes little CPU time on a name of ${name.length}`, () => {
+    test(`${pattern.slice(0, 12)}… (length ${pattern.length}) takes little CPU time on a name of length ${name.length}`, () => {
       const glob = compileGlob(pattern);
       assert.equal(glob.matches(name), false);
       assert.ok(processorMs(() => glob.matches(name)) < scaled(25, 5));
@@ -241,7 +242,7 @@ describe('glob', () => {
   }
 });
 
-/** Processor time, the least of three: the machine may be busy with other tests. */
+/** Returns the lowest CPU time of three runs, because other tests may be loading the machine. */
 function processorMs(work: () => void): number {
   const times = [1, 2, 3].map(() => {
     const before = process.cpuUsage();

@@ -25,7 +25,7 @@ describe('namespace', () => {
     '\u00a0a',
   ];
   for (const namespace of [...taken, 'a'.repeat(1024), 'é'.repeat(512), '😀'.repeat(256)]) {
-    test(`takes ${JSON.stringify(namespace.slice(0, 30))} of ${namespace.length} characters`, () =>
+    test(`accepts ${JSON.stringify(namespace.slice(0, 30))} of ${namespace.length} characters`, () =>
       checkNamespace(namespace, 'namespace'));
   }
 
@@ -54,7 +54,7 @@ describe('namespace', () => {
     ["the system's names", '/$parked/a', /is reserved/],
   ];
   for (const [what, namespace, why] of refused) {
-    test(`refuses ${what} and names the field`, () => {
+    test(`rejects ${what} and names the field`, () => {
       assert.throws(
         () => checkNamespace(namespace, 'events[3].namespace'),
         (error: Error & { code?: string }) =>
@@ -66,12 +66,12 @@ describe('namespace', () => {
     });
   }
 
-  test("the system's names begin with a slash and a dollar sign", () => {
+  test('system namespaces start with a slash and a dollar sign', () => {
     assert.equal(isSystemNamespace('/$'), true);
     assert.equal(isSystemNamespace('$/'), false);
   });
 
-  test('agrees with the definition on any text', () => {
+  test('namespace validation agrees with a reference definition on arbitrary text', () => {
     const unit = fc.oneof(
       fc.constantFrom('\ud83d', '\ude00', ' ', '\u00a0', '\x85', '\x7f', '\0', '/', '$', 'a', 'é'),
       fc.integer({ min: 0, max: 0x10ffff }).map((codePoint) => String.fromCodePoint(codePoint)),
@@ -97,12 +97,12 @@ describe('namespace', () => {
 });
 
 describe('stream name', () => {
-  test('takes 1 to 50 of A-Z, a-z, 0-9, dot, underscore and hyphen', () => {
+  test('accepts 1 to 50 characters from A-Z, a-z, 0-9, dot, underscore and hyphen', () => {
     for (const name of ['default', 'a', 'A-Z_0.9', '-', 'x'.repeat(50)]) checkStreamName(name, 'stream');
   });
 
   for (const name of ['', 'x'.repeat(51), 'a b', 'a/b', 'é', 'a\n', 'a:b', '\0', '\ud800', 'x'.repeat(1_000_000)]) {
-    test(`refuses ${JSON.stringify(name.slice(0, 20))} of ${name.length} characters`, () => {
+    test(`rejects ${JSON.stringify(name.slice(0, 20))} of ${name.length} characters`, () => {
       assert.throws(() => checkStreamName(name, 'stream'), { code: 'INVALID_ARGUMENT', message: /^stream: .{1,200}$/ });
     });
   }

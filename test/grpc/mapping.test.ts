@@ -28,14 +28,14 @@ const produce = (given: Partial<proto.ProduceRequest>): proto.ProduceRequest => 
 
 const ARRIVAL = { sentAfterMs: 1000 };
 
-test('what is wrong with one batch of a producer is said of that batch', () => {
+test('an invalid batch from a producer yields an error for that batch only', () => {
   const { requestId, batch } = numberedFromProto(produce({ events: [event(), event('not an id')] }), ARRIVAL);
   assert.equal(requestId, '7');
   assert.ok(batch instanceof FlotillaError);
   assert.match(batch.message, /^events\[1\]\.parent_id: /);
 });
 
-test('a batch has plain events or a packed body, not both, and a stamp with all its numbers', () => {
+test('rejects a batch with both plain events and a packed body, or with an incomplete producer stamp', () => {
   const packed = packBody([{ namespace: '/a', data: new Uint8Array(0) }]);
   assert.deepEqual(batchFromProto(produce({ packed }), ARRIVAL).content, { kind: 'packed', packed });
   assert.throws(() => batchFromProto(produce({ packed, events: [event()] }), ARRIVAL), { code: 'INVALID_ARGUMENT' });
@@ -43,14 +43,14 @@ test('a batch has plain events or a packed body, not both, and a stamp with all 
   assert.throws(() => batchFromProto(produce({ packed, producer }), ARRIVAL), /producer\.sequence: is missing/);
 });
 
-test('what was made of a large body elsewhere counts, be it a refusal', () => {
+test('uses the result of validating a large body in advance, including a rejection', () => {
   const body = packBody([{ namespace: '/a', data: new Uint8Array(0) }]);
   assert.deepEqual(batchFromProto({ ...produce({}), taken: body }, ARRIVAL).content, { kind: 'checked', body });
   const refusal = new FlotillaError('MESSAGE_TOO_LARGE', 'too large');
   assert.equal(numberedFromProto({ ...produce({}), taken: refusal }, ARRIVAL).batch, refusal);
 });
 
-test('a read is as consistent as its request says, and a way that nobody knows is refused', () => {
+test('maps the consistency level of a read and rejects unknown values', () => {
   const { UNSPECIFIED, CONFIRMED, LOCAL } = proto.Consistency;
   const asked = [UNSPECIFIED, CONFIRMED, LOCAL].map(
     (consistency) => readFromProto(readRequest({ consistency })).consistency,
@@ -60,7 +60,7 @@ test('a read is as consistent as its request says, and a way that nobody knows i
   assert.throws(() => readFromProto(unknown), { code: 'INVALID_ARGUMENT', message: /^consistency: 3/ });
 });
 
-test('a read of an empty stream begins without the id of an end', () => {
+test('a read of an empty stream starts with an empty end id', () => {
   const started = { kind: 'started', incarnation: 'f', endId: undefined, confirmed: true } as const;
   assert.deepEqual(partToProto(started), {
     $case: 'started',

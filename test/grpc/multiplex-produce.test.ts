@@ -15,7 +15,7 @@ const raw = (callId: number, value: Uint8Array): proto.ProduceCommand => ({
 const batch = (callId: number, requestId: number, bytes = 0): proto.ProduceCommand =>
   raw(callId, encodeMessage(proto.ProduceRequest, produceRequest(requestId, new Uint8Array(bytes))));
 
-/** The handler waits for `resume` before it answers a request with this id. */
+/** The handler waits for `resume` before it responds to a request with this id. */
 const SLOW = 99;
 
 function describe({ callId, content }: proto.ProduceAnswer): string {
@@ -64,7 +64,7 @@ test('a malformed request ends only its call', async (context) => {
   assert.deepEqual(await exchange(batch(1, 2), batch(2, 1), end(2)), ['2 response 1', '2 ended']);
 });
 
-test('queued requests are answered in order after the client has half-closed', async (context) => {
+test('queued requests get their responses in order after the client has half-closed', async (context) => {
   const { stream, exchange, resume } = await start(context);
   assert.deepEqual(await exchange(batch(1, SLOW), batch(1, 2), batch(2, 1)), ['2 response 1']);
   stream.end();
@@ -85,13 +85,13 @@ test('a call that overfills its queue ends after its accepted batch, and release
   assert.deepEqual(await exchange(), ['1 response 99', '1 TOO_MANY_REQUESTS']);
 });
 
-test('a call with a batch in doubt is told so before the stream is refused', async (context) => {
+test('a call with an in-flight batch gets OUTCOME_UNKNOWN before the gRPC stream fails', async (context) => {
   const { exchange } = await start(context);
   assert.deepEqual(await exchange(batch(1, SLOW), open(2)), ['1 OUTCOME_UNKNOWN']);
   await assert.rejects(exchange(), /call_id: /);
 });
 
-test('a new producer is not dated back to the start of the shared stream', async (context) => {
+test('a new producer is timed from its own start, not from the start of the shared gRPC stream', async (context) => {
   const { exchange, seen } = await start(context);
   const beforeMs = performance.now();
   await exchange(open(3));

@@ -51,7 +51,7 @@ async function start(context: TestContext) {
   return { stream, exchange, reads, internalErrors, large };
 }
 
-test('the answers of one turn share a message, and a crash fails only its call', async (context) => {
+test('responses from one event loop iteration share a message, and a crash fails only its call', async (context) => {
   const { exchange, internalErrors } = await start(context);
   assert.deepEqual((await exchange(get(1), get(2, 'crash'), get(3))).sort(), ['1 OK', '2 INTERNAL', '3 OK']);
   assert.deepEqual(
@@ -68,7 +68,7 @@ test('a reused id or too many commands end the stream', async (context) => {
 
 test("calls count against the node's limit until they are cancelled or the stream ends", async (context) => {
   const { stream, exchange, reads } = await start(context);
-  // The stream itself is a call, too.
+  // The gRPC stream itself also counts as a call.
   const commands = Array.from({ length: LIMITS.calls - 1 }, (_, n) => read(n + 1));
   while (commands.length > 0) await stream.send({ commands: commands.splice(0, LIMITS.multiplexCommands) });
   assert.deepEqual(await exchange(get(5000)), ['5000 TOO_MANY_REQUESTS']);

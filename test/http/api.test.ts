@@ -37,14 +37,14 @@ const EVENT: Event = {
   metadata: undefined,
 };
 
-/** Resolves with the address of a stream's events. */
+/** Starts a server and returns the URL of a stream's events. */
 const serve = async (events: Partial<EventUseCases>, authenticate?: Api['authenticate']): Promise<string> =>
   `http://${await apis.serve({ events }, authenticate)}/v1/streams/s/events`;
 
 const post = (url: string, body: string, headers: Record<string, string> = {}): Promise<Response> =>
   fetch(url, { method: 'POST', body, headers: { 'content-type': 'application/json', ...headers } });
 
-/** A read that gives these, and ends when its caller is gone, or with this error. */
+/** A fake read that sends `parts`, then throws `error` if given, or else waits until the caller disconnects. */
 const reading =
   (parts: readonly ReadPart[], error?: Error): EventUseCases['readInto'] =>
   async (_, __, sink, signal) => {
@@ -66,7 +66,7 @@ const openApi = v.object({
 });
 
 describe('HTTP API', () => {
-  it('a failure is a problem document with our code, and a defect tells nothing of itself', async () => {
+  it('returns errors as problem documents with an error code, and hides the details of internal errors', async () => {
     const failures: readonly (readonly [Error, number, string])[] = [
       [new FlotillaError('CONDITION_FAILED', 'event 1.1 breaks it'), 412, 'CONDITION_FAILED'],
       [new FlotillaError('NO_LEADER', 'try again'), 503, 'NO_LEADER'],
@@ -85,7 +85,7 @@ describe('HTTP API', () => {
     assert.deepEqual(apis.answered.at(-1), ['/flotilla.v1.EventService/Append', 'INTERNAL']);
   });
 
-  it('who is not let in is told so before anything is read of its body', async () => {
+  it('rejects an unauthenticated request before reading its body', async () => {
     const refused = () => {
       throw new FlotillaError('UNAUTHENTICATED', 'who is it?');
     };
@@ -97,7 +97,7 @@ describe('HTTP API', () => {
     socket.destroy();
   });
 
-  it('a principal has three quarters of the calls at most, and others go on', async () => {
+  it('limits one principal to three quarters of the concurrent calls and still serves others', async () => {
     let reads = 0;
     const readInto: EventUseCases['readInto'] = async (_, __, ___, signal) => {
       reads++;
@@ -115,7 +115,7 @@ describe('HTTP API', () => {
     await Promise.all(flood);
   });
 
-  it('log-ins that never end leave others their calls', async () => {
+  it('stalled logins do not block authenticated calls', async () => {
     const authenticate = (authorization: string | undefined): Caller => {
       if (authorization === undefined) throw new FlotillaError('UNAUTHENTICATED', 'who is it?');
       return unrestricted(authorization);
@@ -135,7 +135,7 @@ describe('HTTP API', () => {
     for (const socket of begun) socket.destroy();
   });
 
-  it('a node on loopback answers to names of its machine, not to that of a web page', async () => {
+  it('a node on loopback accepts local Host headers and rejects external domains', async () => {
     const { port } = new URL(await serve({ readInto: reading([STARTED], new FlotillaError('NOT_FOUND', 'none')) }));
     const statusFor = async (host: string): Promise<string> => {
       const socket = connect(Number(port), '127.0.0.1');
@@ -179,7 +179,7 @@ describe('HTTP API', () => {
     assert.notDeepEqual(first?.stamp, third?.stamp);
   });
 
-  it('what is wrong with a request is named', async () => {
+  it('the error for an invalid request names the offending field', async () => {
     const contradiction = new FlotillaError('INVALID_ARGUMENT', 'until_ms: a tail has no end');
     const url = await serve({ append: async () => RECEIPT, readInto: reading([], contradiction) });
     const refusals: readonly (readonly [string, Promise<Response>, RegExp])[] = [
@@ -201,11 +201,11 @@ describe('HTTP API', () => {
     }
   });
 
-  it('a batch has bounds, and a body that was refused holds no memory', async () => {
+  it('enforces the batch limits and releases the memory of rejected bodies', async () => {
     const url = await serve({ append: async () => RECEIPT });
     const large = JSON.stringify(Array.from({ length: 3 }, () => ({ namespace: '/a', data: 'x'.repeat(2 ** 20) })));
     const refused = `${large.slice(0, -1)},{"namespace":1}]`;
-    // More in all than the bodies of all requests may hold.
+    // In total, send more than the memory budget shared by all request bodies.
     for (let sent = 0; sent < 1.2 * LIMITS.httpBodiesBytes; sent += refused.length)
       assert.equal((await post(url, refused)).status, 400);
     assert.equal((await post(url, large)).status, 201);
@@ -214,7 +214,7 @@ describe('HTTP API', () => {
     assert.match(await (await post(url, many)).text(), /exceeds the limit of 8192/);
   });
 
-  it('what fails once the answer has begun cuts the connection: half a page is not taken for a whole one', async () => {
+  it('closes the connection on a failure mid-response, so that a partial page does not look complete', async () => {
     const lost = new FlotillaError('NO_LEADER', 'try again');
     const url = await serve({ readInto: reading([STARTED, { kind: 'events', events: [EVENT] }], lost) });
     for (const accept of ['application/json', 'application/x-ndjson', 'text/event-stream']) {
@@ -230,7 +230,7 @@ describe('HTTP API', () => {
     assert.deepEqual(apis.answered.at(-1), ['/flotilla.v1.EventService/Read', 'NO_LEADER']);
   });
 
-  it('a caller that goes ends what was read for it', async () => {
+  it('cancels a read when the client disconnects', async () => {
     const calls = new EventEmitter();
     const ended = once(calls, 'end');
     const readInto: EventUseCases['readInto'] = async (...call) => {
@@ -244,7 +244,7 @@ describe('HTTP API', () => {
     await ended;
   });
 
-  it('what a caller does not take holds up what is read for it', async () => {
+  it('applies backpressure to a read if the client stops receiving', async () => {
     const events = [{ ...EVENT, data: Buffer.alloc(2 ** 20, 'x') }];
     const reads = new EventEmitter();
     const held = once(reads, 'held');
@@ -261,14 +261,14 @@ describe('HTTP API', () => {
     const socket = connect(Number(port), '127.0.0.1');
     socket.write('GET /v1/streams/s/events HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n');
     await held;
-    // What the system takes of it is its own affair.
+    // Allow for the operating system's socket buffers.
     assert.ok(sent < 20, `${sent} MiB`);
     socket.resume();
     await once(socket, 'end');
     assert.equal(sent, 50);
   });
 
-  it('every operation of the OpenAPI document is there, and refuses who may do nothing', async () => {
+  it('every operation in the OpenAPI document exists and rejects a caller without permissions', async () => {
     const authenticate = () => ({ principal: 'nobody', permissions: [] });
     const url = `http://${await apis.serve({}, authenticate)}`;
     const { paths } = v.parse(openApi, await (await fetch(new URL('/v1/openapi.json', url))).json());
@@ -286,7 +286,7 @@ describe('HTTP API', () => {
     }
   });
 
-  it('so many calls are answered at a time, and probes all the same', async () => {
+  it('limits concurrent calls but still serves health probes', async () => {
     const url = await serve({ readInto: reading([STARTED, { kind: 'events', events: [EVENT] }]) });
     const leaving = new AbortController();
     const { signal } = leaving;
@@ -300,7 +300,7 @@ describe('HTTP API', () => {
   });
 });
 
-describe('a condition with a name that is not ASCII', () => {
+describe('an append condition with a non-ASCII namespace', () => {
   for (const [encoding, name] of [
     ['utf8', '/users/josé'],
     ['utf8', '/users/山田😀'],

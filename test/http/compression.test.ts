@@ -24,7 +24,7 @@ const EVENT: Event = {
 
 const eventsOf = ({ content }: NewBatch): readonly NewEvent[] => (content.kind === 'events' ? content.events : []);
 
-/** Takes what is appended in one batch or in many, and says where. */
+/** Starts a server that records the namespaces of atomic and non-atomic appends in `taken`. Returns its events URL. */
 async function taking(taken: string[]): Promise<string> {
   const append: EventUseCases['append'] = async (_, batch) => {
     taken.push(...eventsOf(batch).map(({ namespace }) => namespace));
@@ -47,20 +47,20 @@ const post = (url: string, body: Uint8Array<ArrayBuffer>, headers: Record<string
     headers: { 'content-type': 'application/x-ndjson', 'content-encoding': 'gzip', ...headers },
   });
 
-/** An answer as it comes: fetch() would decompress it. */
+/** Returns the raw response, which fetch() would decompress. */
 async function raw(url: string, headers: Record<string, string>): Promise<[IncomingMessage, Buffer]> {
   const [response]: [IncomingMessage] = (await once(get(url, { headers }), 'response')) as [IncomingMessage];
   return [response, Buffer.concat(await response.toArray())];
 }
 
-/** It has many parts that are the same: so it takes little time to make. */
+/** Builds a gzip bomb from repeated copies of one gzip member, which is faster than compressing it all. */
 function bombOf(megabytes: number, byte: string): Buffer<ArrayBuffer> {
   const part = gzipSync(Buffer.alloc(16 * MIB, byte));
   return Buffer.concat(Array.from({ length: megabytes / 16 }, () => part));
 }
 
 describe('compression over HTTP', () => {
-  it('bodies may be compressed, of one batch and of many', async () => {
+  it('accepts compressed bodies for atomic and non-atomic appends', async () => {
     const taken: string[] = [];
     const url = await taking(taken);
     assert.equal((await post(url, gzipSync('{"namespace":"/a"}\n{"namespace":"/b"}'))).status, 201);
@@ -83,7 +83,7 @@ describe('compression over HTTP', () => {
     assert.deepEqual(taken, ['/a', '/a', '/a']);
   });
 
-  it('zstd is taken where this Node.js has it', async () => {
+  it('accepts zstd if the Node.js version supports it', async () => {
     const taken: string[] = [];
     const url = await taking(taken);
     const { zstdCompressSync } = zlib as { zstdCompressSync?: (text: string) => Buffer<ArrayBuffer> };
@@ -93,7 +93,7 @@ describe('compression over HTTP', () => {
     else assert.match(await answer.text(), /content-encoding: must be gzip, or omitted/);
   });
 
-  it('what is not compressed as it says, or is cut short, is refused', async () => {
+  it('rejects a body that is truncated or does not match its content-encoding', async () => {
     const taken: string[] = [];
     const url = await taking(taken);
     const whole = gzipSync('{"namespace":"/a"}');
@@ -110,7 +110,7 @@ describe('compression over HTTP', () => {
     assert.deepEqual(apis.defects, []);
   });
 
-  it('a small body that inflates to gigabytes is refused before it is held', async () => {
+  it('rejects a small body that inflates to gigabytes without buffering it', async () => {
     const url = await taking([]);
     const bomb = bombOf(2048, ' ');
     assert.ok(bomb.byteLength < LIMITS.httpBatchBytes);
@@ -121,7 +121,7 @@ describe('compression over HTTP', () => {
     assert.ok(takenMiB < 200, `${takenMiB} MiB`);
   });
 
-  it('blank lines without end hold no memory, and no attention', async () => {
+  it('skips a huge run of blank lines without buffering them', async () => {
     const taken: string[] = [];
     const url = await taking(taken);
     const blank = bombOf((4 * LIMITS.httpBodiesBytes) / MIB, '\n');
@@ -130,7 +130,7 @@ describe('compression over HTTP', () => {
     assert.deepEqual(taken, ['/a']);
   });
 
-  it('answers are compressed for those who take that, but no event streams, and nothing small', async () => {
+  it('compresses responses if the client accepts gzip, except for SSE and small bodies', async () => {
     const readInto: EventUseCases['readInto'] = async (_, __, sink) => {
       for (let at = 0; at < 100; at++)
         await sink.send({ kind: 'events', events: Array.from({ length: 10 }, () => EVENT) });
@@ -154,9 +154,9 @@ describe('compression over HTTP', () => {
     assert.equal(headers['content-encoding'], undefined);
   });
 
-  it('a compressed answer that breaks off is seen not to be whole', async () => {
+  it('the client detects a truncated compressed response', async () => {
     const readInto: EventUseCases['readInto'] = async (_, __, sink) => {
-      // More than the compressor keeps to itself.
+      // More data than the compressor buffers internally.
       const data = randomBytes(MIB);
       let isTaken: Promise<void> | undefined;
       while (isTaken === undefined) isTaken = sink.send({ kind: 'events', events: [{ ...EVENT, data }] });

@@ -5,7 +5,7 @@ import { HttpApis } from '../support/clients/http-api.js';
 const apis = new HttpApis();
 afterEach(() => apis.close());
 
-it('the page to try the API has all that it names from this server, and may get nothing from elsewhere', async () => {
+it('the API explorer loads all its resources from this server, and its CSP blocks other origins', async () => {
   const url = `http://${await apis.serve({})}/v1/docs`;
   const page = await fetch(url);
   assert.match(page.headers.get('content-type') ?? '', /^text\/html/);
@@ -16,12 +16,12 @@ it('the page to try the API has all that it names from this server, and may get 
   assert.deepEqual(named, ['docs.js', 'openapi.json']);
   const [script, document] = await Promise.all(named.map((name) => fetch(new URL(name, url))));
   assert.match(script?.headers.get('content-type') ?? '', /^text\/javascript/);
-  // The element that the page is made of.
+  // The custom element that renders the page.
   assert.match((await script?.text()) ?? '', /["'`]rapi-doc["'`]/);
   assert.equal(document?.status, 200);
 });
 
-it('the page about the protocol over gRPC stands beside it', async () => {
+it('serves the gRPC protocol reference', async () => {
   const page = await fetch(`http://${await apis.serve({})}/v1/protocol`);
   assert.match(await page.text(), /EventService/);
 });
