@@ -38,15 +38,15 @@ import { authorize, requireCaller } from './authorize.js';
 import type { LogIn } from './log-in.js';
 import type { Revocation, RevocationRequest, Revocations } from './revocation.js';
 
-/** Tells what it is to whoever finds it, also to programs that look for secrets in the wrong places. */
+/** Makes a leaked key recognizable to people and to secret scanners. */
 const SECRET_PREFIX = 'flotilla-api-key-';
 const SECRET_BYTES = 32;
 
-/** The fields are those of the call: proto/flotilla/v1/access_service.proto. */
+/** Mirrors the request in proto/flotilla/v1/access_service.proto. */
 export interface NewApiKey {
   readonly name: string;
   readonly permissions: readonly UncheckedPermission[];
-  /** Such as `append=100/s`; none: those of the nodes hold. */
+  /** For example, `append=100/s`. If empty, each node's own limits apply. */
   readonly rateLimits: readonly string[];
 }
 
@@ -54,18 +54,18 @@ export interface NewUser extends NewApiKey {
   readonly password: string;
 }
 
-/** As it came in. */
+/** A permission as received, before validation. */
 export interface UncheckedPermission extends Omit<Permission, 'actions'> {
   readonly actions: readonly string[];
 }
 
 export interface CreatedApiKey {
   readonly apiKey: ApiKey;
-  /** It is known to nobody but its holder from here on. */
+  /** Returned only once. The cluster stores only its hash. */
   readonly secret: string;
 }
 
-/** A call about the cluster names no stream. */
+/** A cluster-wide request, which has no stream. */
 interface OfNoStream {
   readonly stream?: never;
 }
@@ -74,11 +74,11 @@ interface Named extends OfNoStream {
   readonly name: string;
 }
 
-/** A user gives itself another password. */
+/** A user's request to change their own password. */
 export interface ChangedPassword {
-  /** Absent or empty: it is the caller. */
+  /** Defaults to the caller if absent or empty. */
   readonly user?: string | undefined;
-  /** The present one. */
+  /** The current password. */
   readonly password: string;
   readonly newPassword: string;
 }
@@ -91,7 +91,7 @@ export interface AccessOptions {
   readonly revocations: Revocations;
 }
 
-/** Who may call, and what they may do. */
+/** Manages API keys, users and their permissions. */
 export class AccessUseCases {
   private readonly view: () => ClusterView;
   private readonly passwords: Passwords;
@@ -118,7 +118,7 @@ export class AccessUseCases {
         name: `access.${name}`,
         action: 'admin',
         run: async (cluster, request: Request) => {
-          // The leader may be new, and not know all accounts yet.
+          // A newly elected leader may not have applied all account changes yet.
           await cluster.group.confirmReadIndex();
           return await run(cluster, request);
         },
@@ -142,7 +142,7 @@ export class AccessUseCases {
     this.deleteUserAtLeader = atLeader('deleteUser', (cluster, { name }) => cluster.deleteUser(name));
   }
 
-  /** Makes an API key; rejects with ALREADY_EXISTS and LIMIT_REACHED. */
+  /** Creates an API key. Rejects with ALREADY_EXISTS or LIMIT_REACHED. */
   async createApiKey(caller: Caller, { name, ...may }: NewApiKey): Promise<CreatedApiKey> {
     authorize(caller, 'admin');
     checkAccountName(name, 'name');
@@ -154,20 +154,20 @@ export class AccessUseCases {
     return { apiKey: await this.createKeyAtLeader(caller, key), secret };
   }
 
-  /** In the order in which they were made. */
+  /** Lists the API keys in creation order. */
   async apiKeys(caller: Caller): Promise<readonly ApiKey[]> {
     authorize(caller, 'admin');
     return (await confirmedAccounts(this.view())).apiKeys;
   }
 
-  /** Rejects with NOT_FOUND. */
+  /** Rejects with NOT_FOUND if the key does not exist. */
   async apiKey(caller: Caller, name: string): Promise<ApiKey> {
     return requireNamed(await this.apiKeys(caller), name, 'API key');
   }
 
   /**
-   * Gives an API key another secret, and resolves with it. Earlier secrets and their tokens are good for `overlapMs`
-   * more at most. Rejects with NOT_FOUND.
+   * Generates and returns a new secret for an API key. Previous secrets and their tokens remain valid for at most
+   * `overlapMs`. Rejects with NOT_FOUND if the key does not exist.
    */
   async rotateApiKey(caller: Caller, { name, overlapMs }: Named & { readonly overlapMs: number }): Promise<string> {
     authorize(caller, 'admin');
@@ -180,8 +180,8 @@ export class AccessUseCases {
   }
 
   /**
-   * Every node refuses the key and its tokens within a second, and ends the calls with them that last. Rejects with
-   * NOT_FOUND.
+   * Within a second, every node rejects the key and its tokens and ends their long-running calls. Rejects with
+   * NOT_FOUND if the key does not exist.
    */
   async revokeApiKey(caller: Caller, name: string): Promise<void> {
     authorize(caller, 'admin');
@@ -198,7 +198,7 @@ export class AccessUseCases {
     return await this.revocations.run(caller, request, remove);
   }
 
-  /** Makes a user; rejects with ALREADY_EXISTS and LIMIT_REACHED. */
+  /** Creates a user. Rejects with ALREADY_EXISTS or LIMIT_REACHED. */
   async createUser(caller: Caller, { name, password, ...may }: NewUser): Promise<User> {
     authorize(caller, 'admin');
     checkAccountName(name, 'name');
@@ -209,18 +209,20 @@ export class AccessUseCases {
     return await this.createUserAtLeader(caller, { name, passwordHash, permissions, rateLimits });
   }
 
-  /** In the order in which they were made. */
+  /** Lists the users in creation order. */
   async users(caller: Caller): Promise<readonly User[]> {
     authorize(caller, 'admin');
     return (await confirmedAccounts(this.view())).users;
   }
 
-  /** Rejects with NOT_FOUND. */
+  /** Rejects with NOT_FOUND if the user does not exist. */
   async user(caller: Caller, name: string): Promise<User> {
     return requireNamed(await this.users(caller), name, 'user');
   }
 
-  /** Tokens that were made for the user before are refused from then on. Rejects with NOT_FOUND. */
+  /**
+   * Sets a user's password, which invalidates the user's existing tokens. Rejects with NOT_FOUND for an unknown user.
+   */
   async setPassword(caller: Caller, { name, password }: Pick<NewUser, 'name' | 'password'>): Promise<void> {
     authorize(caller, 'admin');
     checkAccountName(name, 'name');
@@ -228,7 +230,8 @@ export class AccessUseCases {
   }
 
   /**
-   * The same for a user that shows its present password: no permission is needed. Rejects as {@link LogIn.check} does.
+   * Like {@link setPassword}, but requires the current password instead of a permission. Rejects with the errors of
+   * {@link LogIn.check}.
    */
   async changePassword(
     caller: Caller,
@@ -240,11 +243,11 @@ export class AccessUseCases {
     if (name === '') throw invalidArgument('user: is required when the caller is not a user');
     const { passwordHash: replaces } = await this.logIn.check(name, password, address);
     const passwordHash = await this.hashed(newPassword, 'new_password');
-    // An administrator may have set another one since, which this node need not know of yet.
+    // `replaces` detects a concurrent password reset by an administrator that this node has not applied yet.
     await this.setPasswordAtLeader(unrestricted(`user ${name}`), { name, passwordHash, replaces });
   }
 
-  /** As {@link revokeApiKey}. */
+  /** Deletes a user, with the same effects as {@link revokeApiKey}. */
   async deleteUser(caller: Caller, name: string): Promise<void> {
     authorize(caller, 'admin');
     checkAccountName(name, 'name');
@@ -265,7 +268,7 @@ export class AccessUseCases {
   }
 }
 
-/** The accounts as a majority has them now. Rejects with NO_LEADER. */
+/** Reads the accounts linearizably. Rejects with NO_LEADER if no majority confirms the read. */
 export async function confirmedAccounts(view: ClusterView): Promise<Accounts> {
   const cluster = requireCluster(view);
   await cluster.group.confirmReadIndex();
@@ -297,7 +300,7 @@ function checkRateLimits(texts: readonly string[]): RateLimit[] {
   return limits;
 }
 
-/** Throws INVALID_ARGUMENT, which names the field. */
+/** Validates permissions. Throws INVALID_ARGUMENT with the name of the invalid field. */
 export function checkPermissions(permissions: readonly UncheckedPermission[]): Permission[] {
   const { length } = permissions;
   if (length < 1 || length > LIMITS.permissions)
@@ -333,7 +336,7 @@ function checkGroups(groups: readonly string[], actions: readonly Action[], fiel
     throw invalidArgument(`${field}: requires one of the actions ${GROUP_ACTIONS.join(', ')}`);
 }
 
-/** Rejects with UPGRADE_NEEDED while a member could ignore the permissions' groups. */
+/** Rejects with UPGRADE_NEEDED if an older cluster member could ignore the permissions' consumer group restrictions. */
 export async function requireEnforceable(view: VersionView, permissions: readonly Permission[]): Promise<void> {
   if (permissions.some(namesGroups))
     await requireCluster(view()).requireVersion(VERSION_4, 'limiting a permission to consumer groups');

@@ -16,7 +16,7 @@ export const CLUSTER_ACCOUNT: AccountRef = 'cluster';
 
 const PASSWORD_TAG_LENGTH = 8;
 
-/** Accounts are immutable, and each request needs the reference. */
+/** Cached because every request needs the reference. Accounts are immutable, so entries never go stale. */
 const USER_REFS = new WeakMap<User, AccountRef>();
 
 export function refOfKey({ name, createdMs }: ApiKey): AccountRef {
@@ -61,7 +61,7 @@ export function accountOf(ref: AccountRef): Pick<Account, 'kind' | 'name'> | und
   return kind === 'key' || kind === 'user' ? { kind, name } : undefined;
 }
 
-/** The reference that the account with this name has now, if there is one. */
+/** Returns the current reference of the named account, or undefined if it does not exist. */
 export function currentRef({ kind, name }: Pick<Account, 'kind' | 'name'>, accounts: Accounts): AccountRef | undefined {
   if (kind === 'user') {
     const user = accountNamed(accounts.users, name);

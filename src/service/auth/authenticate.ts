@@ -11,33 +11,33 @@ import { type Accounts, type ApiKey, accountNamed, type User } from '../../machi
 import type { TokenKeys } from '../../security/index.js';
 import { refOfKey, refOfUser } from './account-ref.js';
 
-/** What a caller shows of itself, by whichever door. */
+/** The credentials that a caller presents, over any transport. */
 export interface Credentials {
-  /** The header of that name. */
+  /** The value of the `authorization` header. */
   readonly authorization: string | undefined;
-  /** Its certificate is of the cluster's authority: it is a node, or has the cluster's key. */
+  /** Whether the cluster's CA signed the caller's certificate, meaning that it is a node or holds the cluster key. */
   readonly hasClusterKey: boolean;
 }
 
-/** What a token says: RFC 7519 has `sub` and `exp`, the rest is ours. */
+/** A token's claims. RFC 7519 defines `sub` and `exp`. The others are specific to Flotilla. */
 export interface TokenClaims {
-  /** The account for which it was made: its kind, a colon and its name. */
+  /** The account that the token was issued to, as `KIND:NAME`. */
   readonly sub: string;
-  /** Its fingerprint. */
+  /** The fingerprint of the account's secret or password. */
   readonly fpr: string;
-  /** What it allows; absent: all that the account may do. */
+  /** The token's permissions. If absent, it has all of the account's permissions. */
   readonly may?: readonly Permission[];
 }
 
-/** API keys by the hashes of their secrets; a change of the keys makes another list, and so another index. */
+/** API keys indexed by secret hash. Any change to the keys creates a new list, and therefore a new index. */
 const INDEXES = new WeakMap<readonly ApiKey[], ReadonlyMap<string, ApiKey>>();
 
-/** What a token consists of: RFC 7519, section 3. */
+/** The syntax of a JWT (RFC 7519, section 3). */
 const TOKEN = /^[\w-]+\.[\w-]+\.[\w-]*$/;
 
 /**
- * Says who calls a node of a cluster that has a key. Throws UNAUTHENTICATED. It does not wait: a revocation could pass
- * a call that is not known yet.
+ * Identifies the caller in a cluster that has a key, or throws UNAUTHENTICATED. Must be synchronous, because a
+ * revocation could otherwise miss a call that is not registered yet.
  */
 export function authenticate(
   { authorization, hasClusterKey }: Credentials,
@@ -58,19 +58,19 @@ export function authenticate(
   return holder;
 }
 
-/** A secret of 256 random bits needs neither salt nor a slow function. */
+/** A secret of 256 random bits needs neither a salt nor a slow hash function. */
 export function hashOf(secret: string): string {
   return createHash('sha256').update(secret).digest('hex');
 }
 
-/** Somebody that has shown the password of a user. */
+/** Returns the caller for a user whose password has been verified. */
 export function loggedIn(user: User): Caller {
   const { name, permissions, rateLimits = [], passwordHash } = user;
   const account = { kind: 'user', name, fingerprint: hashOf(passwordHash) } as const;
   return { principal: `user ${name}`, permissions, rateLimits, account, accountRef: refOfUser(user) };
 }
 
-/** Undefined unless the key has a secret with this fingerprint that is still good. */
+/** Returns undefined unless the key has an unexpired secret with this fingerprint. */
 function holderOfKey(apiKey: ApiKey, fingerprint: string): Caller | undefined {
   const { name, permissions, rateLimits = [], hash, previous } = apiKey;
   const account = { kind: 'key', name, fingerprint } as const;

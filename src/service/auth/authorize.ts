@@ -16,25 +16,27 @@ import {
   type NamespaceFilter,
 } from '../../event/index.js';
 
-/** These are about the cluster where they are about no stream: a permission for a part of it is not enough. */
+/** Without a stream, these actions are cluster-wide and require a permission with no stream or namespace limits. */
 const OF_THE_CLUSTER: ReadonlySet<Action> = new Set(['admin', 'monitor']);
 
-/** What stands behind the path below which a pattern selects everything. */
+/** The glob suffix that matches everything below a path. */
 const ALL_BELOW = '/**';
 
-/** How a pattern selects names of which a component begins with a dot. */
+/** Detects a glob that can match a path component with a leading dot. */
 const LEADING_DOT = /\/\*?\./;
 
 /** For a call that filters its result by group, or names its group later. */
 export const ANY_GROUP = Symbol('any consumer group');
 
-/** The consumer group that a call is about. Without one, permissions that name groups do not apply. */
+/** The consumer group that a call targets. If there is none, permissions limited to consumer groups do not apply. */
 export type GroupTarget = string | typeof ANY_GROUP;
 
 /**
- * Every use case asks this, or {@link namespacesFor}, before it does anything, and throws as that does; also
- * PERMISSION_DENIED unless the caller may do it with all namespaces of the stream. To append to some is enough here,
- * because each event is looked at by `Intake.take`; so is some stream, where it shows only later which one it is.
+ * Every use case must call this or {@link namespacesFor} first. Throws the same errors as `namespacesFor`, and also
+ * PERMISSION_DENIED unless the action is allowed on all namespaces of the stream.
+ *
+ * For appends, access to some namespaces is enough, because each event is checked during admission. If the stream is
+ * not known yet, access to any stream is enough.
  */
 export function authorize(caller: Caller, action: Action, stream?: string, group?: GroupTarget): void {
   const scope = namespacesFor(caller, action, stream, group);
@@ -42,19 +44,20 @@ export function authorize(caller: Caller, action: Action, stream?: string, group
   throw denied(caller, action, stream, `; access is limited to ${scope.globs.join(', ')}`);
 }
 
-/** The same caller, for what does not count against its rate limits. */
+/** Returns a copy of the caller whose operations do not count against its rate limits. */
 export function uncounted({ meter: _, ...caller }: Caller): Caller {
   return caller;
 }
 
-/** Some namespaces of a stream, where a caller may not do something with all. */
+/** The namespaces of a stream that a caller with restricted access may use. */
 export interface Scope extends NamespaceFilter {
   readonly globs: readonly string[];
 }
 
 /**
- * The namespaces with which a caller may do it; undefined: all. Throws PERMISSION_DENIED where there are none, and
- * TOO_MANY_REQUESTS where it has done as much as it may. Of appends the events count: see `countEvents`.
+ * Returns the namespaces on which the caller may perform the action, or undefined for all of them. Throws
+ * PERMISSION_DENIED if there are none, and TOO_MANY_REQUESTS if the caller exceeds a rate limit. Appends are metered
+ * per event instead (see `countEvents`).
  */
 export function namespacesFor(caller: Caller, action: Action, stream?: string, group?: GroupTarget): Scope | undefined {
   const granted = caller.permissions.filter((permission) => covers(permission, action, stream, group));
@@ -68,31 +71,34 @@ export function namespacesFor(caller: Caller, action: Action, stream?: string, g
   return scope;
 }
 
-/** Each batch of a producer asks for its scope. */
+/** Cached because every batch from a producer needs its scope. */
 const SCOPES = new WeakMap<Permission, Scope>();
 
 export function scopeOf(globs: readonly string[]): Scope {
   return { ...compileNamespaces({ globs }), globs };
 }
 
-/** Whether a caller may do it with anything of the stream. */
+/** Whether the caller may perform the action on at least part of the stream. */
 export function isPermitted({ permissions }: Caller, action: Action, stream?: string, group?: GroupTarget): boolean {
   return permissions.some((permission) => covers(permission, action, stream, group));
 }
 
-/** Throws PERMISSION_DENIED where the caller may do nothing at all. */
+/** Throws PERMISSION_DENIED if the caller has no permissions. */
 export function requireAnyPermission({ principal, permissions }: Caller): void {
   if (permissions.length === 0) throw new FlotillaError('PERMISSION_DENIED', `${principal} has no permissions`);
 }
 
-/** Of a call that also logs in: throws UNAUTHENTICATED where nobody calls, and as {@link requireAnyPermission} does. */
+/**
+ * For calls that also accept a login. Throws UNAUTHENTICATED for an anonymous caller, then applies {@link
+ * requireAnyPermission}.
+ */
 export function requireCaller(caller: Caller): void {
   if (caller === UNAUTHENTICATED_CALLER)
     throw new FlotillaError('UNAUTHENTICATED', 'user: specify a user, or authenticate with an API key or a token');
   requireAnyPermission(caller);
 }
 
-/** Throws PERMISSION_DENIED, which names `field`, where a permission shows not to be part of what the caller may do. */
+/** Throws PERMISSION_DENIED, naming `field`, unless the caller's own permissions provably cover the requested one. */
 export function requireCovered({ principal, permissions }: Caller, asked: Permission, field: string): void {
   const { actions, streams, namespaces, groups = [] } = asked;
   const eachOrAll = (names: readonly string[]): readonly (string | undefined)[] =>
@@ -145,7 +151,7 @@ function denied({ principal }: Caller, action: Action, stream: string | undefine
   return new FlotillaError('PERMISSION_DENIED', `${principal} lacks the ${action} permission${where}${hint}`);
 }
 
-/** What a caller appends, and on what that depends, is within its scope. Throws PERMISSION_DENIED. */
+/** Throws PERMISSION_DENIED unless an append's namespaces and conditions are within the caller's scope. */
 export function requireWithin(
   scope: Scope,
   namespaces: readonly string[],
@@ -157,7 +163,7 @@ export function requireWithin(
       'PERMISSION_DENIED',
       `events: the caller may not append to ${JSON.stringify(foreign)}, only to ${scope.globs.join(', ')}`,
     );
-  // A refusal names an event: of others the caller must not learn so.
+  // A failed condition reports the conflicting event, which would leak events outside the caller's scope.
   const at = conditions.findIndex(({ terms }) => !terms.globs.every((glob) => isCoveredBy(scope, glob)));
   if (at !== -1)
     throw new FlotillaError(
@@ -166,19 +172,19 @@ export function requireWithin(
     );
 }
 
-/** Whether a pattern selects nothing beyond a scope; see {@link isCovered}. */
+/** Whether a glob matches only namespaces within the scope. See {@link isCovered}. */
 export function isCoveredBy(scope: Scope, glob: string): boolean {
   const { names } = compileGlob(glob);
   if (names !== undefined) return names.every((name) => scope.matches(name));
   return scope.globs.some((granted) => isCovered(glob, granted));
 }
 
-/** Whether a pattern selects nothing that another one does not, as far as that shows: some that are covered are not. */
+/** Whether `by` matches everything that `glob` matches. Conservative: may return false for a glob that is covered. */
 function isCovered(glob: string, by: string): boolean {
   if (glob === by) return true;
   const path = by.slice(0, -ALL_BELOW.length + 1);
   if (!by.endsWith(ALL_BELOW) || path !== literalGlob(path) || !glob.startsWith(path)) return false;
-  // Below a path everything is selected but names with a leading dot, and the system's where the path is none of them.
+  // A trailing globstar excludes names with a leading dot, and system namespaces unless the path is itself one.
   const hasMore = compileGlob(glob).everything || LEADING_DOT.test(glob.slice(path.length - 1));
   return !hasMore && isSystemNamespace(glob) === isSystemNamespace(path);
 }

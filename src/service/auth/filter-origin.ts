@@ -10,7 +10,7 @@ import { requireCluster } from '../cluster/members.js';
 import type { VersionView } from '../routing/version-gate.js';
 import { isCoveredBy, type Scope, scopeOf } from './authorize.js';
 
-/** What to store with a filter that a caller with this scope chose. Empty before cluster version 5. */
+/** Returns the origin to store with a filter chosen by a caller with this scope. Empty before cluster version 5. */
 export function originOf(scope: Scope | undefined, view: VersionView): FilterOrigin {
   return scope !== undefined && requireCluster(view()).isActive(VERSION_5) ? { limitedTo: scope.globs } : {};
 }

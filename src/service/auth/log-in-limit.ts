@@ -3,7 +3,7 @@ import { Semaphore } from '../../raft-group/index.js';
 
 const WINDOW_MS = 60_000;
 
-/** Limits the wrong passwords that one address can try. */
+/** Limits the number of failed logins per IP address. */
 export class LogInLimit {
   /** Failed logins in the current minute, by network. */
   private readonly failures = new Map<string, number>();
@@ -11,7 +11,9 @@ export class LogInLimit {
   private readonly queues = new Map<string, { readonly turn: Semaphore; length: number }>();
   private sinceMs = Number.NEGATIVE_INFINITY;
 
-  /** Runs a password check in its turn and returns its result. Rejects with TOO_MANY_REQUESTS. */
+  /**
+   * Queues a password check and returns its result. Rejects with TOO_MANY_REQUESTS if the address is over its limit.
+   */
   async attempt(address: string, isRight: () => Promise<boolean>): Promise<boolean> {
     const network = networkOf(address);
     const queue = this.queues.get(network) ?? { turn: new Semaphore(1), length: 0 };
@@ -45,7 +47,7 @@ export class LogInLimit {
   }
 }
 
-/** Whoever has one address of IPv6 has the 2^64 of its network. */
+/** Groups IPv6 addresses by /64 prefix, because one client typically controls the whole prefix. */
 function networkOf(address: string): string {
   const plain = address.replace(/^::ffff:(?=\d+\.)/, '');
   const [begin = ''] = plain.split('::', 1);

@@ -11,12 +11,12 @@ import {
 import type { Metrics } from '../../telemetry/index.js';
 
 export interface RateLimitsOptions {
-  /** For every caller of this node, and for all of them together. */
+  /** This node's per-caller and global limits. */
   readonly limits: readonly RateLimit[];
   readonly metrics: Pick<Metrics, 'rateLimited'>;
 }
 
-/** How much callers have done of late at this node, which counts for itself. */
+/** Enforces rate limits. Each node counts usage independently. */
 export class RateLimits {
   private readonly options: RateLimitsOptions;
   private readonly used = new RateMeter();
@@ -25,7 +25,7 @@ export class RateLimits {
     this.options = options;
   }
 
-  /** The caller for one call, which counts. */
+  /** Attaches a meter for one call to the caller, if any limit is configured. */
   readonly metered = (caller: Caller): Caller => {
     const { rateLimits = [] } = caller;
     const isLimited = this.options.limits.length + rateLimits.length > 0;
@@ -58,7 +58,7 @@ export class RateLimits {
     );
   }
 
-  /** Limits of its account take the place of those for every caller. */
+  /** The account's own limits override the node's per-caller limits. */
   private allotmentsOf({ principal, rateLimits = [] }: Caller, action: Action): Allotment[] {
     const isOf = (limit: RateLimit): boolean => limit.action === action;
     const ofNode = this.options.limits.filter(isOf);

@@ -11,11 +11,11 @@ export interface RevocationRequest extends Pick<Account, 'kind' | 'name'> {
   readonly pauseWebhooks?: boolean | undefined;
 }
 
-/** What outlives a revoked API key or a deleted user. */
+/** The resources that remain after an API key is revoked or a user is deleted. */
 export interface Revocation {
   /** The webhooks that the account created, or whose URL it changed last. */
   readonly webhooks: readonly AccountWebhook[];
-  /** Streams that did not answer in time. They may have further webhooks, which may still be running. */
+  /** Streams that did not respond in time. They may have more webhooks that are still running. */
   readonly uncheckedStreams: readonly string[];
 }
 
@@ -29,7 +29,7 @@ export class Revocations {
     this.webhooks = webhooks;
   }
 
-  /** `remove` runs before any stream is asked, so that an unavailable stream cannot delay or prevent it. */
+  /** `remove` runs before any stream is queried, so that an unavailable stream cannot delay or prevent it. */
   async run(
     caller: Caller,
     { pauseWebhooks = false, ...named }: RevocationRequest,

@@ -6,32 +6,32 @@ import { loggedIn, subjectOf, type TokenClaims } from './authenticate.js';
 import { requireCaller, requireCovered } from './authorize.js';
 import type { LogIn } from './log-in.js';
 
-/** The fields are those of the call: proto/flotilla/v1/access_service.proto. */
+/** Mirrors the request in proto/flotilla/v1/access_service.proto. */
 export interface NewToken {
-  /** Who logs in; absent or empty: the token is for the caller itself. */
+  /** The user to log in as. If absent or empty, the token is issued to the caller. */
   readonly user?: string | undefined;
   readonly password?: string | undefined;
-  /** Absent or none: all that its holder may do. */
+  /** If absent or empty, the token gets all of its holder's permissions. */
   readonly permissions?: readonly UncheckedPermission[] | undefined;
-  /** Absent or 0: as long as may be. */
+  /** If absent or 0, the maximum lifetime applies. */
   readonly lifetimeMs?: number | undefined;
 }
 
 export interface CreatedToken {
   readonly token: string;
-  /** UTC milliseconds. */
+  /** Unix time in milliseconds. */
   readonly expiresMs: number;
 }
 
 export interface TokenOptions {
-  /** Undefined where the cluster has no key. */
+  /** Undefined if the cluster has no key. */
   readonly keys: TokenKeys | undefined;
-  /** How long a token may be good. */
+  /** The maximum lifetime of a token. */
   readonly maxAgeMs: number;
   readonly logIn: LogIn;
 }
 
-/** Logging in, and tokens: what can be handed on, expires by itself, and allows no more than what it was made for. */
+/** Logs users in and issues tokens, which are expiring bearer credentials with limited permissions. */
 export class TokenUseCases {
   private readonly options: TokenOptions;
   private readonly view: VersionView;
@@ -42,8 +42,8 @@ export class TokenUseCases {
   }
 
   /**
-   * Makes a token for a user that shows its password, or for the API key, user or token that calls. Rejects with
-   * PERMISSION_DENIED where it would allow more than its holder may do, and as {@link LogIn.check} does.
+   * Creates a token for a user who supplies a password, or for the calling API key, user or token. Rejects with
+   * PERMISSION_DENIED if the token would exceed its holder's permissions, and with the errors of {@link LogIn.check}.
    */
   async createToken(caller: Caller, request: NewToken, address: string): Promise<CreatedToken> {
     const { user = '', password = '', permissions = [], lifetimeMs } = request;
@@ -60,7 +60,7 @@ export class TokenUseCases {
     for (const [at, permission] of (allowed ?? []).entries()) requireCovered(holder, permission, `permissions[${at}]`);
     await requireEnforceable(this.view, allowed ?? []);
     const expiresMs = Math.min(endMs, holder.expiresMs ?? endMs);
-    // What is made of a token allows no more than that one does.
+    // A token derived from another token must not exceed that token's permissions.
     const may = allowed ?? (holder.expiresMs === undefined ? undefined : holder.permissions);
     const claims: TokenClaims = {
       sub: subjectOf(holder.account),

@@ -10,7 +10,6 @@ import type { Calls } from '../routing/calls.js';
 import type { Sending } from '../routing/stream-calls.js';
 import { findStream, requireIncarnation, type Streams } from '../streams/streams.js';
 
-/** What backups are made of. */
 export interface BackupSource {
   readonly streams: Streams;
   /** Empty while the cluster is still forming. */
@@ -20,18 +19,18 @@ export interface BackupSource {
   readonly calls: Pick<Calls, 'anywhere'>;
 }
 
-/** The fields are those of the call: proto/flotilla/v1/backup_service.proto. */
+/** Mirrors the request in proto/flotilla/v1/backup_service.proto. */
 export type LogRequest = Pick<proto.ReadLogRequest, 'stream'> & Partial<proto.ReadLogRequest>;
 
-/** `started` first, then pieces of the checkpoint, then records, each as it is stored. */
+/** Sent in order: `started`, checkpoint chunks, then records in their stored encoding. */
 export type LogPart =
   | ({ readonly kind: 'started' } & proto.LogStarted)
   | { readonly kind: 'checkpoint'; readonly piece: Uint8Array }
   | { readonly kind: 'records'; readonly records: readonly Uint8Array[] };
 
-/** Copying what a node stores. Each reader has a cursor of its own, and goes at its own pace. */
+/** Streams stored logs for backups. Each reader has its own cursor and flow control. */
 export class BackupUseCases {
-  /** Hands a stream's log to a sink, from its begin or behind what the caller has. */
+  /** Sends a stream's log to a sink, from its start or after the caller's last record. */
   readonly readLog: Sending<LogRequest, LogPart>;
   private readonly source: BackupSource;
 
@@ -79,7 +78,7 @@ async function sendRecords(
 ): Promise<void> {
   for (let next = logIndex(range.after + 1); next <= range.through; ) {
     if (reader.isDue) await reader.next();
-    // The records are not held while the reader's pace is waited for.
+    // Release the records before waiting for a slow reader.
     const { count, taken } = await reader.withRecords(async () => {
       const records = await stream.group.read(next, range.through, LIMITS.readChunkBytes);
       const sent = sink.send({ kind: 'records', records: records.map(({ bytes }) => bytes) });
@@ -93,18 +92,18 @@ async function sendRecords(
 
 const NO_CHECKPOINT = { index: logIndex(0), bytes: new Uint8Array(0) };
 
-/** What the first record that is served builds on. */
+/** Returns the checkpoint that precedes the first retained record. */
 async function checkpointAtBegin(
   { group: { begin } }: Stream,
   stored: GroupLog,
 ): Promise<{ index: LogIndex; bytes: Uint8Array }> {
-  // While a snapshot takes the place of the log, the disk still has the old one.
+  // While a snapshot is being installed, the disk still holds the old log.
   if (stored.cutPoint(begin.index) !== begin.index)
     throw new FlotillaError('NOT_READY', "this node's log is being replaced: try again, or use another node");
   return { index: begin.index, bytes: encodeCheckpoint(await stored.checkpointAt(begin.index)) };
 }
 
-/** The caller's last record must be one of this stream's: what follows it would be another history's. */
+/** Verifies that the caller's last record is in this log. Otherwise the backup would mix two histories. */
 async function requireRecord(stream: Stream, after: proto.LogPosition, end: CommittedEnd): Promise<void> {
   const { begin } = stream.group;
   if (after.index < begin.index) {

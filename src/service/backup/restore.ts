@@ -9,14 +9,14 @@ import type { Catalogue } from '../streams/catalogue.js';
 import type { Streams } from '../streams/streams.js';
 import { RestoredLog } from './restored-log.js';
 
-/** A copy of a log, as `BackupUseCases.readLog` gives it out: `start`, pieces of the checkpoint, records, `end`. */
+/** Part of a log exported by `BackupUseCases.readLog`. Sent in order: `start`, checkpoint chunks, records, `end`. */
 export type CopyPart =
   | ({ readonly kind: 'start' } & proto.RestoreStart)
   | { readonly kind: 'checkpoint'; readonly piece: Uint8Array }
   | { readonly kind: 'records'; readonly records: readonly Uint8Array[] }
   | { readonly kind: 'end' };
 
-/** Hands on each part in turn, and waits for its promise. Rejects with CANCELLED when its sender is gone. */
+/** Passes parts to the callback one at a time, awaiting each. Rejects with CANCELLED if the sender disconnects. */
 export interface CopySource {
   receive(onPart: (part: CopyPart) => Promise<void>): Promise<void>;
 }
@@ -28,7 +28,7 @@ export interface RestoreOptions {
   readonly view: () => ClusterView;
 }
 
-/** A stream that is being made of a copy. */
+/** A stream that is being restored. */
 interface Restoring {
   readonly stream: string;
   readonly entry: CatalogueEntry;
@@ -36,8 +36,8 @@ interface Restoring {
 }
 
 /**
- * Makes streams of copies. The node that is asked stores the whole log as its only member; with one record of the
- * cluster the stream is there, and gets its other replicas as one does that moves: docs/adr/0018.
+ * Restores streams from backups. The receiving node stores the whole log as the only replica. A single metadata record
+ * then makes the stream visible, and the other replicas are added as in a move. See docs/adr/0018.
  */
 export class RestoreUseCases {
   private readonly options: RestoreOptions;
@@ -47,8 +47,8 @@ export class RestoreUseCases {
   }
 
   /**
-   * Resolves when most of the stream's replicas have all of it. Where it rejects, there is no such stream; with
-   * OUTCOME_UNKNOWN it may be there.
+   * Resolves once a majority of the stream's replicas have the whole log. If it rejects, the stream was not created,
+   * except that it may exist after OUTCOME_UNKNOWN.
    */
   async restoreLog(caller: Caller, source: CopySource, signal: AbortSignal): Promise<CatalogueEntry> {
     authorize(caller, 'admin');
@@ -73,7 +73,7 @@ export class RestoreUseCases {
       if (whole === undefined) throw invalidArgument('end: is missing');
       await this.finish(caller, whole);
     } catch (error) {
-      // The sender may be gone while what it sent last is still being taken in.
+      // The sender may have disconnected while its last part is still being stored.
       await taking.catch(() => undefined);
       if (restoring !== undefined) await this.giveUp(caller, restoring);
       throw error;
@@ -96,12 +96,12 @@ export class RestoreUseCases {
   }
 
   private async giveUp(caller: Caller, { stream, entry: { group }, log }: Restoring): Promise<void> {
-    // Where nobody can be told, the next restore of that name takes the place of what is left.
+    // If this call fails, the next restore under the same name replaces the leftover entry.
     await this.options.catalogue.endRestore(caller, { stream, group, isWhole: false }).catch(() => undefined);
     await log.abandon();
   }
 
-  /** Resolves when a majority of the replicas that the stream is to have holds all of it. */
+  /** Resolves once a majority of the stream's assigned replicas have the whole log. */
   private async replicated({ stream, entry }: Restoring, signal: AbortSignal): Promise<CatalogueEntry> {
     const { streams, catalogue } = this.options;
     try {

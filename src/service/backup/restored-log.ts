@@ -23,23 +23,23 @@ import {
 
 export interface RestoredLogOptions {
   readonly storage: GroupRestoring;
-  /** The stream that the log is to be of. */
+  /** The stream being restored. */
   readonly entry: Pick<CatalogueEntry, 'group' | 'incarnation'>;
-  /** The node that makes it. */
+  /** The node that performs the restore. */
   readonly self: NodeInstance;
   readonly checkpointBytes: number;
 }
 
 interface OpenLog {
   readonly group: UnfinishedGroup;
-  /** Sees to it that no record is stored which a node could not apply. */
+  /** Validates each record, so that none is stored that a node could not apply. */
   readonly machine: ReturnType<typeof STREAM_KIND.initial>;
-  /** Where the log ends that came, and the one that was made of it. */
+  /** The tails of the source log and of the restored log. */
   copied: LogTail;
   tail: LogTail;
 }
 
-/** The log of a new stream, made on one node of a copy of another one: that node is its only member at first. */
+/** Builds a new stream's log from a backup. The restoring node is initially the only member of its Raft group. */
 export class RestoredLog {
   private readonly options: RestoredLogOptions;
   private readonly pieces: Uint8Array[] = [];
@@ -67,7 +67,7 @@ export class RestoredLog {
     if (this.pieceBytes === checkpointBytes) this.log = await this.begin(Buffer.concat(this.pieces.splice(0)));
   }
 
-  /** Durable when it resolves. */
+  /** Resolves once the records are durable. */
   async addRecords(encoded: readonly Uint8Array[]): Promise<void> {
     const log = this.openLog;
     const records = encoded.map((bytes) => this.append(log, openRecord(bytes)));
@@ -75,11 +75,11 @@ export class RestoredLog {
     if (records.length > 0) await log.group.persist({ records, hardState: { term, vote: undefined } });
   }
 
-  /** The log is stored whole from now on. */
+  /** Marks the stored log as complete. */
   async finish(): Promise<void> {
     const { group, machine, tail } = this.openLog;
     if (machine.isLegacy) await group.persist({ records: [noOpAfter(tail, tail, LEGACY_RULES_END)] });
-    // What is left of it from now on is removed with its stream.
+    // From here on, the log is cleaned up by deleting its stream instead of by `abandon`.
     this.log = undefined;
     await group.finish();
   }
@@ -129,8 +129,8 @@ export class RestoredLog {
 }
 
 /**
- * The members of the stream that was copied may be nodes of this cluster, which must not vote by that: a configuration
- * becomes a record without an effect, and those behind it are sealed anew.
+ * Replaces configuration records with no-ops and recomputes the checksums of later records. The source stream's members
+ * may be nodes of this cluster, and the old configurations must not make them voters.
  */
 function sealedBehind({ tail, machine }: OpenLog, record: LogRecord): LogRecord {
   if (record.kind === 'configuration') {
@@ -149,7 +149,7 @@ function noOpAfter(tail: LogTail, { term, timeMs }: Pick<LogTail, 'term' | 'time
   return sealRecord(tail, { kind: 'no-op', ...unsealed }, (target) => target.set(payload));
 }
 
-/** What can't be read is the copy's fault, and no failure of this node. */
+/** Reports a decoding failure as DATA_LOSS in the backup instead of as an internal error of this node. */
 function ofCopy<Result>(what: string, read: () => Result): Result {
   try {
     return read();

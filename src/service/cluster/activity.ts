@@ -10,7 +10,7 @@ type TrafficMetrics = Pick<Metrics, 'eventsIn' | 'eventsOut' | 'appendSeconds'>;
 
 export interface DiskSpace {
   readonly freeBytes: number;
-  /** New events are rejected below this. */
+  /** New events are rejected if free space falls below this threshold. */
   readonly thresholdBytes: number;
 }
 

@@ -18,60 +18,60 @@ import { asActor, type MembersView, removeMember, requireCluster, transferLeader
 import { Placement } from './placement.js';
 import type { QuarantinedOn } from './removal-quarantine.js';
 
-/** What there is to know of a node and its cluster at this moment. */
+/** The current state of a node and its cluster. */
 export interface ClusterView extends MembersView {
   readonly version: string;
   readonly members: readonly Member[];
   readonly links: ReadonlyMap<ActorId, LinkState>;
   readonly groups: readonly Pick<HostedGroup, 'id' | 'role' | 'roleChanged' | 'membership'>[];
-  /** Those that this node has a replica of. */
+  /** The streams that have a replica on this node. */
   readonly streams: readonly Stream[];
   readonly quarantined: () => proto.QuarantinedReplica[];
-  /** As `Replication.catchUp`, of this node. */
+  /** Calls this node's `Replication.catchUp`. */
   readonly catchUp: () => Promise<void>;
-  /** As `Replication.hasLetGo`, of this node. */
+  /** Whether this node has committed the member's removal from `group`, or from all of its Raft groups. */
   readonly hasLetGo: (seat: NodeInstance, group?: GroupId) => Promise<boolean>;
-  /** Lets the cluster form without founders that don't answer at these addresses. */
+  /** Forms the cluster without the unresponsive founding nodes at these addresses. */
   readonly formWithout: (addresses: readonly string[]) => Promise<Founding>;
 }
 
-/** A cluster that has formed. */
+/** The id and initial membership of a newly formed cluster. */
 export interface Founding {
   readonly clusterId: string;
   readonly membership: Configuration;
 }
 
-/** `unknown`: the node has not said, or is not in its cluster yet. */
+/** `unknown` means that the node did not report a role or has not joined its cluster yet. */
 export type NodeRole = 'unknown' | 'leader' | 'follower' | 'candidate' | 'learner';
 
-/** As proto/flotilla/v1/cluster_service.proto has it. */
+/** Mirrors the message in proto/flotilla/v1/cluster_service.proto. */
 export interface NodeStatus extends Omit<proto.NodeStatus, 'role'> {
   readonly role: NodeRole;
 }
 
 export interface ClusterStatus {
   readonly clusterId: string;
-  /** The node that answers. */
+  /** The responding node. */
   readonly actor: number;
   readonly nodes: readonly NodeStatus[];
   readonly activeVersion: number;
 }
 
-/** Asks another node for its own row of the status; undefined where it does not answer. */
+/** Fetches another node's own status. Resolves with undefined if the node does not respond. */
 export type AskNode = (member: Member) => Promise<NodeStatus | undefined>;
 
 interface StreamVoters {
-  /** As `Catalogue.votersOf`. */
+  /** See `Catalogue.votersOf`. */
   votersOf(caller: Caller, stream: string): Promise<number | undefined>;
 }
 
-/** The cluster: which nodes it has, and how they are. */
+/** Reports cluster status and manages membership and leadership. */
 export class ClusterUseCases {
   private readonly view: () => ClusterView;
   private readonly askNode: AskNode;
   private readonly voters: StreamVoters;
   private readonly placement: Placement;
-  /** Whether a node has let another one go: no group of it names that any more, or not this one. */
+  /** Checks whether a node has committed a member's removal from `group`, or from all of its Raft groups. */
   readonly hasLetGo: LeaderCall<
     NodeRequest & { readonly seat: NodeInstance; readonly group?: GroupId | undefined },
     boolean
@@ -90,7 +90,7 @@ export class ClusterUseCases {
     });
   }
 
-  /** Where the nodes are, which is what every client needs to know. */
+  /** Lists the members and their addresses. Every client needs them, so any permission is enough. */
   async members(caller: Caller): Promise<readonly Member[]> {
     requireAnyPermission(caller);
     return this.view().members;
@@ -102,9 +102,9 @@ export class ClusterUseCases {
     return this.view().cluster?.state.activeVersion ?? 0;
   }
 
-  /** This node's own row, and unless only that is wanted, what the others say of theirs. */
+  /** Returns this node's status and, unless `localOnly` is set, the status that each other member reports. */
   async status(caller: Caller, { localOnly = false }: { readonly localOnly?: boolean } = {}): Promise<ClusterStatus> {
-    // Other nodes ask only for that, for a call that was counted where it came in.
+    // Peers request `localOnly` on behalf of a call that the receiving node has already metered.
     authorize(localOnly ? uncounted(caller) : caller, 'monitor');
     const view = this.view();
     const { clusterId, self, members, cluster } = view;
@@ -122,7 +122,7 @@ export class ClusterUseCases {
       nodes: nodes
         .map((node) => ({
           ...node,
-          // A node that has just come back may not know yet what became of it.
+          // A node that has just reconnected may not know yet that it was drained or marked away.
           ...standingIn(cluster, node.actorId),
           lag: node.reachable ? committed - node.commitIndex : 0,
         }))
@@ -130,28 +130,28 @@ export class ClusterUseCases {
     };
   }
 
-  /** Lets a cluster that waits for founders form without those that don't answer at these addresses. */
+  /** Forms a cluster that is waiting for its founding nodes, without the unresponsive ones at these addresses. */
   async form(caller: Caller, withoutAddresses: readonly string[]): Promise<Founding> {
     authorize(caller, 'admin');
     return await this.view().formWithout(withoutAddresses);
   }
 
-  /** Takes a member out; resolves with the voters that are left. */
+  /** Removes a member and returns the remaining voters. */
   async removeMember(caller: Caller, actor: number): Promise<readonly ActorId[]> {
     authorize(caller, 'admin');
-    // A caller that may remove a member need not be allowed to manage its streams.
+    // Removing a member does not require permission to manage its streams.
     const hasMajority = async (stream: string): Promise<boolean> =>
       (await this.voters.votersOf(unrestricted(caller.principal), stream)) !== undefined;
     return await removeMember(this.view(), actor, hasMajority, () => findQuarantined(this.view(), this.askNode));
   }
 
-  /** Hands leadership to an actor, 0 for anybody; resolves with the leader then, where that is known. */
+  /** Transfers leadership to `actor`, or to any voter if it is 0. Returns the new leader, if known. */
   async transferLeadership(caller: Caller, actor: number): Promise<ActorId | undefined> {
     authorize(caller, 'admin');
     return await transferLeadership(this.view(), actor);
   }
 
-  /** As {@link Placement.drain}. */
+  /** See {@link Placement.drain}. */
   async drain(caller: Caller, actor: number): Promise<readonly string[]> {
     authorize(caller, 'admin');
     return await this.placement.drain(caller, asActor(actor));
@@ -162,7 +162,7 @@ export class ClusterUseCases {
     await this.placement.endDrain(caller, asActor(actor));
   }
 
-  /** As {@link Placement.balance}. */
+  /** See {@link Placement.balance}. */
   async balance(
     caller: Caller,
     { dryRun = false }: { readonly dryRun?: boolean } = {},
@@ -171,7 +171,7 @@ export class ClusterUseCases {
   }
 }
 
-/** Asks only connected members, so that a dead one does not delay its own removal. */
+/** Queries only connected members, so that a dead one does not delay its own removal. */
 async function findQuarantined(view: ClusterView, askNode: AskNode): Promise<QuarantinedOn> {
   const others = view.members.filter((member) => member.actor !== view.self.actor && view.isLinked(member));
   const asked = others.map(async (member) => (await askNode(member)) ?? unreachable(member));
@@ -200,7 +200,7 @@ function ownStatus({ self, stream, streams, version, cluster, quarantined }: Clu
   };
 }
 
-/** How a node takes part in a stream. */
+/** Returns this node's role in the stream's Raft group. */
 export function roleOf({ group }: Stream): Exclude<NodeRole, 'unknown'> {
   switch (group.role) {
     case 'leader':
@@ -213,7 +213,7 @@ export function roleOf({ group }: Stream): Exclude<NodeRole, 'unknown'> {
   }
 }
 
-/** False while the node catches up on a log that still names the one that had its actor id before it. */
+/** False while the node is catching up on a log that still lists the previous instance of its actor id. */
 function isSeated({ group }: Stream, { instance }: NodeInstance): boolean {
   return group.membership.members.some((member) => member.instance === instance);
 }

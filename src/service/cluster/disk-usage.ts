@@ -5,7 +5,7 @@ import type { LeaderCall, LeaderCalls, NodeRequest } from '../routing/leader-cal
 import type { ClusterView } from './cluster.js';
 import { requireCluster } from './members.js';
 
-/** Learns what the members store, to place new streams. It asks only when a stream is made. */
+/** Collects the members' disk usage for stream placement. Queries them only when a stream is created. */
 export class DiskUsage {
   private readonly view: () => ClusterView;
   private readonly mebibytesAt: LeaderCall<NodeRequest, number>;
@@ -21,7 +21,7 @@ export class DiskUsage {
     });
   }
 
-  /** Leaves out the members that don't answer at once. Streams that are made in a row share the answers. */
+  /** Omits members that do not respond promptly. The result is cached briefly for consecutive stream creations. */
   ofMembers(): Promise<StoredMebibytes> {
     const nowMs = performance.now();
     if (this.known === undefined || this.known.untilMs <= nowMs)
@@ -31,7 +31,7 @@ export class DiskUsage {
 
   private async askAll(): Promise<StoredMebibytes> {
     const { self, members } = this.view();
-    // A caller that may make a stream need not be allowed to monitor the cluster.
+    // Creating a stream does not require the monitor permission.
     const caller = unrestricted(`actor ${self.actor}`);
     const stored: Record<number, number> = {};
     const ask = async (actor: ActorId): Promise<void> => {
@@ -47,7 +47,7 @@ export class DiskUsage {
   }
 }
 
-/** Rounds down, so that a few records decide nothing. `default` is on every member, and does not count. */
+/** Rounds down, so that a few records do not affect placement. Excludes `default`, which every member stores. */
 function mebibytesIn({ streams }: ClusterView): number {
   const placed = streams.filter(({ group }) => group.id !== DEFAULT_GROUP);
   return Math.floor(placed.reduce((sum, { group }) => sum + group.storedBytes, 0) / 2 ** 20);

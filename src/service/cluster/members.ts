@@ -23,30 +23,32 @@ import type { Stream } from '../../stream/index.js';
 import type { Membership } from '../../wire/index.js';
 import { type QuarantinedOn, requireIntactMajorities } from './removal-quarantine.js';
 
-/** What is needed to change a cluster's members. */
+/** The node state that membership changes need. */
 export interface MembersView {
   readonly self: Member;
-  /** 32 hexadecimal digits; empty while the cluster is still forming. */
+  /** 32 hexadecimal digits, or empty while the cluster is still forming. */
   readonly clusterId: string;
   /** Undefined while the cluster is still forming. */
   readonly cluster: Cluster | undefined;
-  /** The stream `default`; undefined while the cluster is still forming. */
+  /** The `default` stream, or undefined while the cluster is still forming. */
   readonly stream: Stream | undefined;
-  /** The groups of this node, that of the cluster included. */
+  /** This node's Raft groups, including the metadata group. */
   readonly groups: readonly Pick<HostedGroup, 'id' | 'membership'>[];
-  /** Whether this node's link to this very node is open. */
+  /** Whether this node has an open link to that exact node instance. */
   readonly isLinked: (seat: NodeInstance) => boolean;
   readonly addressOf: (actor: ActorId | undefined) => string | undefined;
-  /** Signs for a member that this node takes in. */
+  /** Signs a voucher for a member that this node adds. */
   readonly vouch: (claim: VoucherClaim) => Voucher;
 }
 
 /**
- * Takes a node in: as a learner of each group, which is made a voter when it has caught up. A node that is a member
- * already is told so again. One that comes anew because its data was damaged takes the seat of its predecessor, which
- * is removed: it will never speak again. `predecessor`: that one's instance, where the joiner has proved to be its
- * successor. Rejects as `Cluster.takeIn` does, and with FOREIGN_NODE where its actor id belongs to another data
- * directory.
+ * Adds a node as a learner, to be promoted to voter in each Raft group once it has caught up. Idempotent for an
+ * existing member.
+ *
+ * A node that resyncs after corruption replaces its previous instance, which is removed because it can never return.
+ * `predecessor` is that instance, if the joiner has proved to be its successor.
+ *
+ * Rejects with the errors of `Cluster.takeIn`, and with FOREIGN_NODE if the actor id belongs to another data directory.
  */
 export async function addMember(view: MembersView, joiner: Member, predecessor?: string): Promise<ClusterState> {
   const cluster = leading(view.cluster, view);
@@ -66,9 +68,9 @@ export async function addMember(view: MembersView, joiner: Member, predecessor?:
 }
 
 /**
- * The data of a member was damaged. The votes and acknowledgements that it has forgotten do no harm: the others decide
- * on its removal without it, by a majority of those before the change and of those after it, and any such majority
- * holds whatever was ever committed.
+ * Checks that a corrupted member can be replaced. Its lost votes and acknowledgements are harmless, because the others
+ * commit its removal without it. That takes majorities of both the old and the new configuration, and any such quorum
+ * has every committed entry.
  */
 function requireDispensable(view: MembersView, predecessor: Member): void {
   const { actor } = predecessor;
@@ -81,12 +83,12 @@ function requireDispensable(view: MembersView, predecessor: Member): void {
   requireQuorumWithout(view, actor);
 }
 
-/** Whether a majority of a stream answers, although the members that are to have it don't. */
+/** Whether a majority of a stream's current voters responds, even though its assigned replicas are unreachable. */
 type HasMajority = (stream: string) => Promise<boolean>;
 
 /**
- * Takes a member out; resolves with the voters that are left when no group needs it any more. Rejects with
- * QUORUM_AT_RISK where the others could not go on without it.
+ * Removes a member and resolves with the remaining voters once no Raft group needs it. Rejects with QUORUM_AT_RISK if
+ * the others would have no quorum without it.
  */
 export async function removeMember(
   view: MembersView,
@@ -107,16 +109,16 @@ export async function removeMember(
   return cluster.group.members.committed.voters;
 }
 
-/** Throws INVALID_ARGUMENT where there is none of that actor id. */
+/** Throws INVALID_ARGUMENT if no member has this actor id. */
 export async function findMember(cluster: Cluster, actor: ActorId): Promise<Member> {
   const find = (): Member | undefined => cluster.state.members.find((each) => each.actor === actor);
-  // That there is none is final, so it is said only where a majority confirms that this node is not behind.
+  // Clients do not retry this error, so first confirm with a majority that this node's state is current.
   const member = find() ?? (await cluster.group.confirmReadIndex().then(find));
   if (member === undefined) throw invalidArgument(`actor ${actor} is not a member`);
   return member;
 }
 
-/** Hands leadership to `id`, 0 for anybody; resolves with the leader then, where that is known. */
+/** Transfers leadership to `id`, or to any voter if it is 0. Returns the new leader, if known. */
 export async function transferLeadership(view: MembersView, id: number): Promise<ActorId | undefined> {
   const stream = leading(view.stream, view);
   const to = id === 0 ? undefined : asActor(id);
@@ -126,12 +128,12 @@ export async function transferLeadership(view: MembersView, id: number): Promise
       `actor_id: actor ${to} is drained: \`flotilla cluster drain ${to} --end\` lets it lead again`,
     );
   if (to !== undefined && !stream.group.membership.voters.includes(to)) {
-    // The same: another node may lead by now, of whose voters this one has not heard.
+    // Confirm before rejecting, because a newer leader may have added voters that this node does not know about.
     await stream.group.confirmReadIndex();
     throw invalidArgument(`actor_id: actor ${to} is not a voter of this cluster`);
   }
   if (await transferAndWait(stream.group, LIMITS.transferMs, to)) {
-    // What else this node does for the cluster goes with it, as far as that other node can take it.
+    // Also transfer leadership of the metadata group, on a best-effort basis.
     if (view.cluster?.group.role === 'leader') await transferAndWait(view.cluster.group, LIMITS.transferMs, to);
     return stream.group.leader;
   }
@@ -144,7 +146,8 @@ export async function transferLeadership(view: MembersView, id: number): Promise
 }
 
 /**
- * Resolves when this node has seen its successor stand, so that it can tell its producers; false where it still leads.
+ * Transfers leadership and waits to learn the new leader, so that producers can be redirected to it. Returns false if
+ * this node is still the leader.
  */
 export async function transferAndWait(
   group: Pick<HostedGroup, 'handOver' | 'leader' | 'roleChanged'>,
@@ -162,7 +165,7 @@ export function requireCluster({ cluster }: Pick<MembersView, 'cluster'>): Clust
   throw new FlotillaError('NOT_READY', 'the cluster is still forming; nothing was changed');
 }
 
-/** The cluster's own group, or a stream, where this node leads it. */
+/** Returns the given cluster or stream if this node leads its Raft group, and throws otherwise. */
 function leading<Led extends { readonly group: Pick<HostedGroup, 'role' | 'leader'> }>(
   led: Led | undefined,
   { addressOf }: MembersView,
@@ -180,10 +183,12 @@ function groupsOfAllMembers(view: MembersView): MembersView['groups'] {
 }
 
 /**
- * The streams that may hold up a removal: only a majority of a stream can copy it to another member, or say that it has
- * moved. The member that leaves counts, if it runs. The catalogue does not say whether a move has ended, so a stream
- * whose places are down is asked. `isLost` of the machine can't ask, and guesses that former members still vote; a
- * removal can't be taken back, and must not rest on that.
+ * Returns the streams that may block a removal. A stream needs a quorum to move a replica or confirm a move, and the
+ * leaving member counts toward it if it is running.
+ *
+ * The catalogue does not record whether a move has finished, so streams without a reachable majority of assigned
+ * replicas are queried. The state machine's `isLost` cannot query them and assumes that former members still vote,
+ * which is too weak a basis for an irreversible removal.
  */
 async function stuckStreams(view: MembersView, leaving: ActorId, hasMajority: HasMajority): Promise<CatalogueEntry[]> {
   const cluster = requireCluster(view);
@@ -193,7 +198,7 @@ async function stuckStreams(view: MembersView, leaving: ActorId, hasMajority: Ha
     const { replicas } = entry.placement;
     return 2 * replicas.filter((actor) => !unreachable.includes(actor)).length <= replicas.length;
   });
-  // One is enough for a refusal, and each further one might cost a time-out.
+  // Stop at the first failure, which is enough to reject the removal. Each further query could time out.
   for (const [at, { name }] of doubted.entries()) if (!(await hasMajority(name))) return doubted.slice(at);
   return [];
 }
@@ -208,7 +213,7 @@ function requireNoneStuck(stuck: readonly CatalogueEntry[], leaving: ActorId): v
   );
 }
 
-/** Each group that names a member must be able to go on without it. */
+/** Checks that every cluster-wide Raft group that includes the member keeps a quorum without it. */
 function requireQuorumWithout(view: MembersView, actor: ActorId): void {
   for (const { membership } of groupsOfAllMembers(view)) {
     if (!membership.members.some((seat) => seat.actor === actor)) continue;
@@ -222,13 +227,13 @@ function requireQuorumWithout(view: MembersView, actor: ActorId): void {
   }
 }
 
-/** Both before and after the change, a majority of those that vote in a group must be there to decide. */
+/** Requires a reachable majority of voters in both the old and the new configuration. */
 function requireQuorum(next: Configuration, membership: Membership, view: MembersView, leaving: ActorId): void {
   const { self, isLinked } = view;
   const isThere = (actor: ActorId): boolean =>
     actor === self.actor || membership.members.some((seat) => seat.actor === actor && isLinked(seat));
   if (isQuorum(next, isThere)) return;
-  // It may be the leaving one itself that the voters before the change lack for a majority.
+  // The old configuration may need the leaving member itself for a majority.
   const voters = [...new Set([...next.voters, ...next.outgoing])].sort((a, b) => a - b);
   const away = voters.filter((actor) => !isThere(actor));
   const wayOut = away.some((actor) => actor !== leaving) ? 'bring them back, or remove them first' : 'bring it back';
