@@ -6,7 +6,7 @@ import { WeightedSemaphore } from '../../src/rpc/index.js';
 const allowance = (amount: number): WeightedSemaphore =>
   new WeightedSemaphore({ amount, refusal: 'all of it is taken' });
 
-/** Notes when a promise is kept. */
+/** Appends `name` to `order` when the request is granted, or `name` and the error code if it is rejected. */
 function noting(order: string[], name: string, taken: Promise<void> | undefined): void {
   if (taken === undefined) order.push(name);
   else
@@ -18,7 +18,7 @@ function noting(order: string[], name: string, taken: Promise<void> | undefined)
 
 const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-test('what is left is given at once, and then in the order in which it was asked for', async () => {
+test('grants available capacity immediately, and serves waiters in FIFO order', async () => {
   const shared = allowance(10);
   const order: string[] = [];
   noting(order, 'first', shared.take(10));
@@ -35,7 +35,7 @@ test('what is left is given at once, and then in the order in which it was asked
   assert.deepEqual(order, ['first', 'second', 'third', 'fourth']);
 });
 
-test('nobody overtakes those who wait, however little is asked for', async () => {
+test('a new request never overtakes waiters, however small it is', async () => {
   const shared = allowance(1);
   const order: string[] = [];
   noting(order, 'first', shared.take(4));
@@ -52,7 +52,7 @@ test('nobody overtakes those who wait, however little is asked for', async () =>
   assert.deepEqual(order, ['first', 'second', 'third']);
 });
 
-test('who waits in vain is refused, and who goes away is forgotten', async (context: TestContext) => {
+test('rejects and removes waiters that time out or are aborted', async (context: TestContext) => {
   context.mock.timers.enable({ apis: ['setTimeout'] });
   const stopped = context.mock.method(globalThis, 'clearTimeout').mock;
   const shared = allowance(1);

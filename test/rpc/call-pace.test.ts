@@ -9,14 +9,14 @@ import { proto } from '../../src/wire/index.js';
 import { until } from '../support/until.js';
 import { framed, produceRequest, readResponse, startFixture } from './rpc-fixture.js';
 
-/** Longer than calls may take of a turn. */
+/** Exceeds the time budget for calls in one event loop iteration. */
 const LONG_MS = 8;
 
 function workFor(ms: number): void {
   for (const endMs = performance.now() + ms; performance.now() < endMs; );
 }
 
-test('what takes long goes on in its order, one step in each turn of the event loop', async () => {
+test('runs slow work in order and yields to the event loop in between', async () => {
   const pace = new CallScheduler();
   const connection = {};
   const seen: string[] = [];
@@ -38,7 +38,7 @@ test('what takes long goes on in its order, one step in each turn of the event l
   assert.notEqual(seen.indexOf('third') - seen.indexOf('second'), 1, 'others have their turn in between');
 });
 
-test('connections take turns: one with a thousand calls does not keep another waiting', async () => {
+test('schedules connections round-robin, so a busy one does not starve another', async () => {
   const pace = new CallScheduler();
   const [busy, other] = [{}, {}];
   const seen: string[] = [];
@@ -49,7 +49,7 @@ test('connections take turns: one with a thousand calls does not keep another wa
   assert.equal(seen.indexOf('other'), 1);
 });
 
-test('a call that was given up before its turn never begins, and the server goes on', async (context) => {
+test('keeps serving after many queued calls are cancelled', async (context) => {
   const { address, client } = await startFixture(context, {
     append: async () => {
       workFor(LONG_MS);
@@ -71,7 +71,7 @@ test('a call that was given up before its turn never begins, and the server goes
   assert.deepEqual(await client.unary('append', request), { receipt: undefined });
 });
 
-test('the messages of one packet are taken in over many turns, in order, and the end behind them', async (context) => {
+test("handles one packet's messages in order across iterations, followed by the end", async (context) => {
   const seen: string[] = [];
   const { address } = await startFixture(context, {
     produce: async (stream) => {
@@ -101,7 +101,7 @@ test('the messages of one packet are taken in over many turns, in order, and the
 });
 
 for (const stalls of [false, true])
-  test(`the calls of a broken connection end in turns, its ${stalls ? 'socket' : 'window'} full`, async (context) => {
+  test(`ends a broken connection's calls gradually if its ${stalls ? 'socket' : 'window'} is full`, async (context) => {
     const seen: string[] = [];
     const calls = 12;
     let begun = 0;

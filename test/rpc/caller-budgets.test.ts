@@ -10,7 +10,7 @@ const principal = (name: string): Caller => ({
   account: { kind: 'key', name, fingerprint: '' },
 });
 
-/** Holds a request of this size until it has to let go; tells whether it had to. */
+/** Holds `bytes` of the inbound budget until evicted. Returns a function that reports whether it was evicted. */
 function hold(connection: ConnectionBudgets, caller: Caller, bytes: number): () => boolean {
   const inbound = connection.begin(caller)?.inbound;
   assert.ok(inbound !== undefined);
@@ -27,7 +27,7 @@ function hold(connection: ConnectionBudgets, caller: Caller, bytes: number): () 
   return () => evicted;
 }
 
-test('a principal that floods a node takes nothing from others, behind the same proxy either', () => {
+test('a flooding principal evicts only its own requests, even behind a shared proxy', () => {
   const all = new CallerBudgets();
   const [one, other] = [all.connected('10.0.0.1'), all.connected('10.0.0.1')];
   const hasLetGo = hold(one, principal('shop'), MiB);
@@ -38,7 +38,7 @@ test('a principal that floods a node takes nothing from others, behind the same 
   assert.equal(all.node.inbound.heldBytes, LIMITS.inboundBytesPerCaller + MiB);
 });
 
-test('callers that do not say who they are share what an address may have', () => {
+test('anonymous callers from one address share a budget', () => {
   const all = new CallerBudgets();
   const anybody = unrestricted('anybody');
   const first = hold(all.connected('10.0.0.1'), anybody, MiB);
@@ -48,7 +48,7 @@ test('callers that do not say who they are share what an address may have', () =
   assert.deepEqual([first(), elsewhere()], [true, false]);
 });
 
-test('a principal has three quarters of the calls at most, on however many connections', () => {
+test("limits a principal's concurrent calls across all its connections", () => {
   const all = new CallerBudgets();
   const connections = [all.connected('10.0.0.1'), all.connected('10.0.0.2')];
   const begin = (at: number, name: string) => connections[at % 2]?.begin(principal(name));
@@ -59,7 +59,7 @@ test('a principal has three quarters of the calls at most, on however many conne
   assert.notEqual(begin(1, 'flood'), undefined);
 });
 
-test('log-ins that never end leave others their calls, from however many addresses they come', () => {
+test('stalled logins from many addresses do not block authenticated calls', () => {
   const all = new CallerBudgets();
   const begin = (at: number, caller: Caller) => all.connected(`10.0.0.${at}`).begin(caller);
   for (let at = 0; at < LIMITS.callsOfNobody; at++) assert.notEqual(begin(at, UNAUTHENTICATED_CALLER), undefined);

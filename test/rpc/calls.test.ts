@@ -14,7 +14,7 @@ import {
   startFixture,
 } from './rpc-fixture.js';
 
-test('a unary call carries its request there and the response back', async (context) => {
+test('a unary call delivers its request and returns the response', async (context) => {
   const { client } = await startFixture(context, {
     append: async (request) => appendResponse(`for ${request.stream}`),
   });
@@ -32,7 +32,7 @@ test('the metadata of a unary call reaches the handler', async (context) => {
   assert.equal(response.receipt?.firstId, '7 undefined 127.0.0.1');
 });
 
-test('a server stream delivers everything in order, and ends', async (context) => {
+test('a server stream delivers all messages in order and then ends', async (context) => {
   const { client } = await startFixture(context, {
     read: async (request, stream) => {
       for (let n = 0; n < request.limit; n++) await stream.send(readResponse(Buffer.from([n % 256])));
@@ -49,7 +49,7 @@ test('a server stream delivers everything in order, and ends', async (context) =
   );
 });
 
-test('messages before the failure of a server stream arrive before it', async (context) => {
+test('a failing server stream delivers its earlier messages before the error', async (context) => {
   const { client } = await startFixture(context, {
     read: async (_request, stream) => {
       for (let n = 0; n < 5; n++) await stream.send(readResponse(Buffer.from([n])));
@@ -68,7 +68,7 @@ test('messages before the failure of a server stream arrive before it', async (c
   assert.equal((await stream.ended)?.code, 'POSITION_REMOVED');
 });
 
-test('many messages both ways keep their order in a duplex call', async (context) => {
+test('a duplex call preserves message order in both directions', async (context) => {
   const { client } = await startFixture(context, {
     produce: async (stream) => {
       await stream.receive((request) => stream.send(produceResponse(Number(request.requestId))));
@@ -90,7 +90,7 @@ test('many messages both ways keep their order in a duplex call', async (context
   );
 });
 
-test('the caller of a duplex call iterates its responses', async (context) => {
+test("a duplex call's responses can be read with for await", async (context) => {
   const { client } = await startFixture(context, {
     produce: async (stream) => {
       await stream.receive((request) => stream.send(produceResponse(Number(request.requestId) * 2)));
@@ -104,7 +104,7 @@ test('the caller of a duplex call iterates its responses', async (context) => {
   assert.deepEqual(seen, [2, 4, 6]);
 });
 
-test('the headers of a duplex call are seen before any message', async (context) => {
+test("a duplex call's headers arrive before any message is sent", async (context) => {
   const { client } = await startFixture(context, {
     produce: async (stream, call) => {
       call.sendHeaders({ 'flotilla-test': 'yes' });
@@ -117,7 +117,7 @@ test('the headers of a duplex call are seen before any message', async (context)
   await call.receive(() => undefined);
 });
 
-test('what onMessage throws ends the duplex call', async (context) => {
+test('an error thrown by the message handler ends the duplex call', async (context) => {
   const { client } = await startFixture(context, {
     produce: async (stream) => {
       await stream.receive((request) => {
@@ -134,7 +134,7 @@ test('what onMessage throws ends the duplex call', async (context) => {
   await assert.rejects(async () => await call.send(produceRequest(4)), { code: 'INVALID_ARGUMENT' });
 });
 
-test('cancelling by a signal reaches the handler', async (context) => {
+test("aborting the caller's signal aborts the handler's signal", async (context) => {
   const gone = deferred<string>();
   const { client } = await startFixture(context, {
     append: async (_request, call) => {
@@ -154,14 +154,14 @@ test('cancelling by a signal reaches the handler', async (context) => {
   assert.match(await gone.promise, /the caller disconnected/);
 });
 
-test('a call with an aborted signal fails at once', async (context) => {
+test('a call with an aborted signal fails immediately', async (context) => {
   const { client } = await startFixture(context, { append: async () => appendResponse('') });
   await assert.rejects(client.unary('append', appendRequest(''), { signal: AbortSignal.abort() }), {
     code: 'CANCELLED',
   });
 });
 
-test("leaving the loop ends the handler's stream", async (context) => {
+test("breaking out of the response loop cancels the handler's stream", async (context) => {
   const ended = deferred<unknown>();
   const { client } = await startFixture(context, {
     read: async (_request, stream) => {
@@ -178,7 +178,7 @@ test("leaving the loop ends the handler's stream", async (context) => {
   assert.ok(error instanceof FlotillaError && error.code === 'CANCELLED', String(error));
 });
 
-test('a regular end is no abort', async (context) => {
+test("normal completion does not abort the handler's signal", async (context) => {
   let signal: AbortSignal | undefined;
   const { client } = await startFixture(context, {
     append: async (_request, call) => {
@@ -191,7 +191,7 @@ test('a regular end is no abort', async (context) => {
   assert.equal(signal?.aborted, false);
 });
 
-test("the deadline is the caller's, and reaches the handler", async (context) => {
+test("the caller's deadline also aborts the handler", async (context) => {
   const aborted = deferred<void>();
   const { client } = await startFixture(context, {
     append: async (_request, call) => {
@@ -205,7 +205,7 @@ test("the deadline is the caller's, and reaches the handler", async (context) =>
   await aborted.promise;
 });
 
-test('a closed client refuses calls', async (context) => {
+test('a closed client rejects calls with UNREACHABLE', async (context) => {
   const { address } = await startFixture(context);
   const client = new RpcClient(proto.EventServiceDefinition, address);
   client.close();

@@ -5,10 +5,10 @@ import { CommandProcess } from '../support/processes/command-process.js';
 
 const WOKEN_CALLER = fileURLToPath(new URL('woken-caller.ts', import.meta.url));
 
-/** Where it fails, the process spins and grows by hundreds of megabytes a second: it is not given long. */
+/** Kept short, because on failure the process spins and grows by hundreds of megabytes per second. */
 const TIMEOUT_MS = 10_000;
 
-test('a call that is given up while the end of another one is read ends, and the process goes on', async () => {
+test("cancelling a call while another call's reset is being read does not hang the process", async () => {
   const caller = new CommandProcess(process.execPath, ['--import', import.meta.resolve('tsx'), WOKEN_CALLER]);
   await caller.says(/^connected$/m);
   const { code, stdout, stderr } = await caller.result(TIMEOUT_MS);

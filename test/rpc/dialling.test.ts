@@ -7,7 +7,7 @@ import { Dialer } from '../../src/rpc/grpc-internals/dialer.js';
 import { collect } from '../support/collect.js';
 import { freePort } from '../support/processes/free-ports.js';
 
-test('a channel that dials for long while its peer is away keeps only the newest sockets', async () => {
+test('a channel that keeps reconnecting to a closed port retains only its newest sockets', async () => {
   const port = await freePort();
   const dialling = new Dialer();
   const address = dialling.addressOf('127.0.0.1', port) as TcpSocketConnectOpts;

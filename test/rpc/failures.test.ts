@@ -11,7 +11,7 @@ import { failLookups } from '../support/fakes/failing-dns.js';
 import { readRequest } from '../support/fakes/read-request.js';
 import { appendRequest, appendResponse, produceRequest, readResponse, startFixture } from './rpc-fixture.js';
 
-/** A call with bytes of the test's own choosing. */
+/** Makes a unary call with raw request bytes. */
 function rawUnary(address: string, path: string, bytes: Uint8Array): Promise<ServiceError | Buffer> {
   const client = new Client(address, credentials.createInsecure());
   const same = (value: Buffer): Buffer => value;
@@ -25,7 +25,7 @@ function rawUnary(address: string, path: string, bytes: Uint8Array): Promise<Ser
 
 const APPEND_PATH = '/flotilla.v1.EventService/Append';
 
-test('an error of the handler becomes its status, with code and leader', async (context) => {
+test("a handler's FlotillaError reaches the caller with its code, message and leader", async (context) => {
   const { client, internalErrors } = await startFixture(context, {
     append: async () => {
       throw new FlotillaError('NO_LEADER', 'keine Führung \u{1F6A2} \uD800', { leader: '10.0.0.1:3000' });
@@ -41,7 +41,7 @@ test('an error of the handler becomes its status, with code and leader', async (
   assert.equal(internalErrors.length, 0);
 });
 
-test('a crash of the handler is INTERNAL, without details, and is reported', async (context) => {
+test('an unexpected handler error is reported and returned as INTERNAL without details', async (context) => {
   const { client, internalErrors } = await startFixture(context, {
     append: async () => {
       throw new TypeError('secret of the inside');
@@ -63,7 +63,7 @@ test('a crash of the handler is INTERNAL, without details, and is reported', asy
   );
 });
 
-test("a response that can't be encoded leaves the outcome unknown, and is reported", async (context) => {
+test('a response that cannot be encoded is reported and fails with OUTCOME_UNKNOWN', async (context) => {
   const { client, internalErrors } = await startFixture(context, {
     append: async () => ({
       receipt: {
@@ -82,7 +82,7 @@ test("a response that can't be encoded leaves the outcome unknown, and is report
   assert.equal(internalErrors.length, 1);
 });
 
-test('malformed bytes are INVALID_ARGUMENT and say why, and the server goes on', async (context) => {
+test('rejects malformed protobuf with INVALID_ARGUMENT and a reason, and keeps serving', async (context) => {
   const { address, client, internalErrors } = await startFixture(context, {
     append: async () => appendResponse('fine'),
   });
@@ -104,7 +104,7 @@ test('malformed bytes are INVALID_ARGUMENT and say why, and the server goes on',
   assert.deepEqual(internalErrors, []);
 });
 
-/** Sends messages on a Produce stream, and ends it. */
+/** Sends raw messages on a Produce stream and then ends it. */
 async function rawProduce(
   address: string,
   ...messages: readonly (readonly number[])[]
@@ -125,7 +125,7 @@ async function rawProduce(
   return { responses, failure };
 }
 
-test('request ids of 64 bits come back as they were', async (context) => {
+test('64-bit request ids round-trip unchanged', async (context) => {
   const { address } = await startFixture(context, {
     produce: async (stream) => stream.receive(({ requestId }) => void stream.send({ requestId, outcome: undefined })),
   });
@@ -139,7 +139,7 @@ test('request ids of 64 bits come back as they were', async (context) => {
   assert.deepEqual(responses, ids.map(Buffer.from));
 });
 
-test('a malformed message in a stream is refused behind the answers to those before', async (context) => {
+test('a malformed stream message is rejected after the responses to earlier ones', async (context) => {
   const { address } = await startFixture(context, {
     produce: async (stream) => stream.receive(({ requestId }) => void stream.send({ requestId, outcome: undefined })),
   });
@@ -150,7 +150,7 @@ test('a malformed message in a stream is refused behind the answers to those bef
   assert.deepEqual(responses, before.map(Buffer.from));
 });
 
-test('a message that is too large is refused by its sender, and by the server', async (context) => {
+test('both client and server reject an oversized message', async (context) => {
   const { address, client } = await startFixture(context, { append: async () => appendResponse('') });
   await client.unary('append', appendRequest('x'.repeat(MESSAGE_BYTES_MAX - 100)));
   await assert.rejects(client.unary('append', appendRequest('x'.repeat(MESSAGE_BYTES_MAX))), {
@@ -184,7 +184,7 @@ test('a closed port is UNREACHABLE', async () => {
   client.close();
 });
 
-test('a host that never answers is UNREACHABLE at the deadline', async (context) => {
+test('a host that never responds is UNREACHABLE at the deadline', async (context) => {
   const silent = createServer();
   silent.listen(0, '127.0.0.1');
   await new Promise((resolve) => silent.once('listening', resolve));
@@ -204,7 +204,7 @@ test('an unknown host is UNREACHABLE', async (context) => {
   await assert.rejects(client.unary('append', appendRequest('')), { code: 'UNREACHABLE' });
 });
 
-test('a connection that is lost while a call is under way leaves its outcome unknown', async (context) => {
+test('losing the connection during a call fails it with OUTCOME_UNKNOWN', async (context) => {
   const { client, server } = await startFixture(context, {
     append: async () => {
       setImmediate(() => void server.close(0));
@@ -214,7 +214,7 @@ test('a connection that is lost while a call is under way leaves its outcome unk
   await assert.rejects(client.unary('append', appendRequest('')), { code: 'OUTCOME_UNKNOWN' });
 });
 
-test('a server that comes back is dialled again within half a second', async (context) => {
+test('a client reconnects to a restarted server within a second', async (context) => {
   const first = await startFixture(context, { append: async () => appendResponse('first') });
   await first.client.unary('append', appendRequest(''));
   await first.server.close(0);
@@ -235,7 +235,7 @@ test('a server that comes back is dialled again within half a second', async (co
   assert.equal((await first.client.unary('append', appendRequest(''))).receipt?.firstId, 'second');
 });
 
-test('a taken port says what to do', async (context) => {
+test('listening on a port that is in use fails with a helpful message', async (context) => {
   const { address } = await startFixture(context);
   const second = new RpcServer({ onInternalError: () => undefined });
   await assert.rejects(second.listen('127.0.0.1', Number(address.split(':')[1])), {
@@ -245,7 +245,7 @@ test('a taken port says what to do', async (context) => {
   await second.close(0);
 });
 
-test('localhost is reachable by name, and by its address', async (context) => {
+test('a server on localhost is reachable by name and by IP address', async (context) => {
   const server = new RpcServer({ onInternalError: () => undefined });
   const missing = (): Promise<never> => Promise.reject(new Error('not in this test'));
   server.add(proto.EventServiceDefinition, {
@@ -265,7 +265,7 @@ test('localhost is reachable by name, and by its address', async (context) => {
   }
 });
 
-test('close lets calls end within the grace time', async (context) => {
+test('close lets in-flight calls finish within the grace period', async (context) => {
   const begun = new AbortController();
   let finish: () => void = () => undefined;
   const { client, server } = await startFixture(context, {
@@ -285,7 +285,7 @@ test('close lets calls end within the grace time', async (context) => {
   await closed;
 });
 
-test('a reader that stops reading holds the server back', async (context) => {
+test('a client that stops reading applies backpressure to the server', async (context) => {
   const chunk = Buffer.alloc(256 * 1024);
   let sent = 0;
   let lastSentAt = Date.now();
@@ -307,7 +307,7 @@ test('a reader that stops reading holds the server back', async (context) => {
       }),
   );
   received.catch(() => undefined);
-  // Quiet for a while: whatever fits into windows and buffers is there.
+  // Wait until sending stalls, which means that all windows and buffers are full.
   while (sent === 0 || Date.now() - lastSentAt < 200) await new Promise((resolve) => setTimeout(resolve, 20));
   assert.ok(
     sent < LIMITS.flowControlWindowBytes + 8 * 1024 * 1024,
@@ -319,7 +319,7 @@ test('a reader that stops reading holds the server back', async (context) => {
   await assert.rejects(received, { code: 'CANCELLED' });
 });
 
-test('a handler that stops taking in holds the caller back', async (context) => {
+test('a handler that stops reading applies backpressure to the caller', async (context) => {
   const { client } = await startFixture(context, {
     produce: async (stream) => stream.receive(() => new Promise<void>(() => undefined)),
   });
@@ -338,7 +338,7 @@ test('a handler that stops taking in holds the caller back', async (context) => 
   call.cancel();
 });
 
-test('too many headers are refused before any handler', async (context) => {
+test('oversized metadata is rejected before the handler runs', async (context) => {
   let calls = 0;
   const { client } = await startFixture(context, {
     append: async () => {
@@ -353,7 +353,7 @@ test('too many headers are refused before any handler', async (context) => {
   await client.unary('append', appendRequest(''));
 });
 
-test('the windows of a server are raised', async (context) => {
+test('a server advertises enlarged flow control windows', async (context) => {
   const { address } = await startFixture(context);
   const session = connect(`http://${address}`);
   context.after(() => session.destroy());

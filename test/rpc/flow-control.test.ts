@@ -9,7 +9,7 @@ import { readRequest } from '../support/fakes/read-request.js';
 import { until } from '../support/until.js';
 import { readResponse, startFixture } from './rpc-fixture.js';
 
-/** A call whose connection takes what the test says. */
+/** A fake call whose writes complete only when the test calls `take`. */
 class Call {
   readonly written: number[] = [];
   private readonly callbacks: (() => void)[] = [];
@@ -25,7 +25,7 @@ class Call {
           this.callbacks.push(written);
         },
       },
-      // A message is as long as it says.
+      // Each message is a number that gives its encoded length.
       encode: (length) => new Uint8Array(length),
       unsent,
       signal: () => this.leaving.signal,
@@ -33,7 +33,7 @@ class Call {
     });
   }
 
-  /** Sends until that is to wait; what is waited for. */
+  /** Sends messages until backpressure applies, and returns the promise to wait for. */
   fill(bytes: number): Promise<void> {
     for (;;) {
       const pending = this.sender.send(bytes);
@@ -64,7 +64,7 @@ async function isPending(promise: Promise<void>): Promise<boolean> {
   return (await Promise.race([promise.then(() => undefined), Promise.resolve(pending)])) === pending;
 }
 
-test('a call waits by bytes and by messages, and goes on as its connection takes them', async () => {
+test('a call blocks at its byte or message limit and resumes as writes complete', async () => {
   const unsent = new UnsentResponses(LIMITS.unsentBytes);
   const large = new Call(unsent);
   const waiting = large.fill(1 * MiB);
@@ -82,7 +82,7 @@ test('a call waits by bytes and by messages, and goes on as its connection takes
   await taken;
 });
 
-test('many calls whose connections take nothing hold a bound in all, and so does each larger response', async () => {
+test('stalled calls together exceed the shared limit by at most one response', async () => {
   for (const bytes of [128 * 1024, 4 * MiB, LIMITS.eventDataBytesMax]) {
     const unsent = new UnsentResponses(LIMITS.unsentBytes);
     const calls = Array.from({ length: 300 }, () => new Call(unsent));
@@ -100,7 +100,7 @@ test('many calls whose connections take nothing hold a bound in all, and so does
   }
 });
 
-test('those that wait do not all go on at once when something has been taken', async () => {
+test('released capacity resumes only as many waiting calls as fit', async () => {
   const unsent = new UnsentResponses(LIMITS.unsentBytes);
   const holder = new Call(unsent);
   holder.sender.send(LIMITS.unsentBytes)?.catch(() => undefined);
@@ -115,7 +115,7 @@ test('those that wait do not all go on at once when something has been taken', a
   assert.equal(unsent.holders, 0);
 });
 
-test('what calls of one part hold is bounded there, and the rest of the whole is left to others', async () => {
+test('a child budget limits its calls and leaves the rest of the parent budget to others', async () => {
   const whole = new UnsentResponses(64 * MiB);
   const part = new UnsentResponses(48 * MiB, whole);
   const calls = Array.from({ length: 100 }, () => new Call(part));
@@ -130,7 +130,7 @@ test('what calls of one part hold is bounded there, and the rest of the whole is
   assert.deepEqual([part.holders, whole.holders], [0, 0]);
 });
 
-test('whoever waits for others goes on when they have gone, and hears of it when it is broken itself', async () => {
+test('a waiting call resumes when capacity is released, and rejects if it is cancelled', async () => {
   const unsent = new UnsentResponses(LIMITS.unsentBytes);
   const first = new Call(unsent);
   const held = [first.sender.send(LIMITS.unsentBytes)];
@@ -150,7 +150,7 @@ test('whoever waits for others goes on when they have gone, and hears of it when
   second.leave();
 });
 
-test('a call that is over gives back what its connection never took, once', () => {
+test('a finished call releases its unsent bytes exactly once', () => {
   const unsent = new UnsentResponses(LIMITS.unsentBytes);
   const call = new Call(unsent);
   call.sender.send(10);
@@ -165,7 +165,7 @@ test('a call that is over gives back what its connection never took, once', () =
   assert.equal(other.bytes, LIMITS.unsentBytesPerStream);
 });
 
-test('a server ends a call of which nothing is taken while others wait for what it holds', async (context) => {
+test('a server ends a stalled call if other calls are waiting for its memory', async (context) => {
   const large = new Uint8Array(15 * MiB);
   const { address } = await startFixture(context, {
     read: async (_request, stream) => {
@@ -187,7 +187,7 @@ test('a server ends a call of which nothing is taken while others wait for what 
       (bytes: Buffer) => bytes,
       Buffer.alloc(0),
     );
-    // What comes is not read; the end is noticed all the same.
+    // The responses are never read, but the error is still emitted.
     return new Promise<ServiceError>((resolve) => call.on('error', resolve));
   });
   let messages = 0;

@@ -1,4 +1,4 @@
-/** A connection that was given up is gone, on both sides, however far it had come, and whatever its peer does. */
+/** Closing a client releases its connection on both sides, in any connection state and whatever the peer does. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
@@ -28,7 +28,7 @@ afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-/** Takes connections and says nothing, as a paused node does. */
+/** Starts a server that accepts connections but never responds, like a paused node. */
 async function startMute(
   port = 0,
 ): Promise<{ server: Server; sockets: Set<Socket>; taken: () => number; address: string }> {
@@ -37,7 +37,7 @@ async function startMute(
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     taken++;
     sockets.add(socket);
-    // It does not close its side either. What it is sent must be read, or it would not hear of the other's end.
+    // Never close this side. Discard incoming data, or the client's close would go unnoticed.
     socket.resume().on('error', () => undefined);
     socket.on('close', () => sockets.delete(socket));
   });
@@ -50,7 +50,7 @@ async function startMute(
   return { server, sockets, taken: () => taken, address: `127.0.0.1:${(server.address() as AddressInfo).port}` };
 }
 
-test('closed in the turn of its first call, it does not dial', async () => {
+test('a client closed in the same iteration as its first call never connects', async () => {
   const mute = await startMute();
   const all = openResources();
   for (let round = 0; round < 20; round++) {
@@ -63,28 +63,28 @@ test('closed in the turn of its first call, it does not dial', async () => {
   assert.equal(mute.taken(), 0);
 });
 
-test('closed while somebody waits for it, it does not come back to life with its host', async () => {
+test('a client closed while waiting for a connection does not reconnect when the host returns', async () => {
   const port = await freePort();
   const clients = Array.from({ length: 20 }, () => new RpcClient(SERVICE, `127.0.0.1:${port}`));
   const waits = clients.map((client) =>
     assert.rejects(client.waitForReady(60_000), { code: 'UNREACHABLE', message: /has been closed/ }),
   );
   await Promise.all(clients.map((client) => assert.rejects(client.unary('get', GET), { code: 'UNREACHABLE' })));
-  // Some are in the middle of an attempt, and some wait for the next.
+  // Close some clients during a connection attempt and others during their backoff.
   for (const [position, client] of clients.entries()) {
     if (position % 2 === 0) await pause(10);
     client.close();
   }
   await Promise.all(waits);
   const mute = await startMute(port);
-  // Longer than any of their back-offs.
+  // Wait longer than the maximum backoff.
   await pause(700);
   assert.equal(mute.taken(), 0);
   mute.server.close();
   await untilReleased(before);
 });
 
-test('a peer that takes connections and says nothing is not waited for', async () => {
+test('close does not wait for a peer that accepts connections but never responds', async () => {
   const mute = await startMute();
   const all = openResources();
   const client = new RpcClient(SERVICE, mute.address);
@@ -92,7 +92,7 @@ test('a peer that takes connections and says nothing is not waited for', async (
   await until('it was dialled', () => mute.sockets.size === 1);
   await call;
   client.close();
-  // The peer's side is half open: it ends once it writes, or is told with a reset.
+  // The peer's socket may stay half-open until it writes or receives a reset.
   await until(
     'the peer heard of the end',
     () => [...mute.sockets].every((socket) => socket.readableEnded || socket.destroyed),
@@ -104,7 +104,7 @@ test('a peer that takes connections and says nothing is not waited for', async (
   await untilReleased(all);
 });
 
-test('a peer that fell silent is not waited for', async (context) => {
+test('close does not wait for a peer that has stopped responding', async (context) => {
   const { client: other, address } = await startFixture(context, { get: () => new Promise(() => undefined) });
   other.close();
   const proxy = await LinkProxy.to(Number(address.split(':')[1]));
@@ -116,7 +116,7 @@ test('a peer that fell silent is not waited for', async (context) => {
   proxy.cut();
   await assert.rejects(call);
   client.close();
-  // The cut holds the proxy's own two sockets, and that of the server behind it.
+  // The cut keeps the proxy's two sockets and the server's socket open.
   const behind = 3;
   await untilReleased({
     ...all,
@@ -125,7 +125,7 @@ test('a peer that fell silent is not waited for', async (context) => {
   });
 });
 
-test('a peer that does not answer the dial is not waited for', async () => {
+test('close aborts connection attempts that get no response', async () => {
   const backlog = new Worker(
     `const { parentPort } = require('node:worker_threads');
      const server = require('node:net').createServer();
@@ -143,7 +143,7 @@ test('a peer that does not answer the dial is not waited for', async () => {
     await backlog.terminate();
   });
   const all = openResources();
-  // The kernel takes two or three in for it; the packets of the others are dropped.
+  // The kernel accepts two or three connections into the backlog and drops the packets of the others.
   const clients = Array.from({ length: 8 }, () => new RpcClient(SERVICE, `127.0.0.1:${port}`));
   const calls = clients.map((client) => client.unary('get', GET, { timeoutMs: 200 }));
   await Promise.allSettled(calls);
@@ -152,7 +152,7 @@ test('a peer that does not answer the dial is not waited for', async () => {
   await untilReleased(all);
 });
 
-test('calls that are under way when it is closed end by themselves, and then nothing is left', async (context) => {
+test('in-flight calls finish after close, and then all resources are released', async (context) => {
   let answer: (response: proto.GetResponse) => void = () => undefined;
   const answered = new Promise<proto.GetResponse>((resolve) => {
     answer = resolve;
@@ -169,7 +169,7 @@ test('calls that are under way when it is closed end by themselves, and then not
   await server.close(0);
 });
 
-test('a host is dialled by its name; one without an address is told as unreachable', async (context) => {
+test('connects by host name, and reports an unresolvable host as UNREACHABLE', async (context) => {
   const { address } = await startFixture(context, { get: () => Promise.resolve({ event: undefined }) });
   const byName = new RpcClient(SERVICE, address.replace('127.0.0.1', 'localhost'));
   assert.deepEqual(await byName.unary('get', GET), { event: undefined });

@@ -112,7 +112,7 @@ test('the error messages that reveal whether a call was sent are unchanged', () 
   );
 });
 
-test('queued requests that are encoded into the same memory arrive intact', async (context) => {
+test('queued requests that reuse one encoding buffer arrive intact', async (context) => {
   const bodies = Array.from({ length: 40 }, (_, n) => Buffer.alloc(400_000 - 1000 * (n % 7), n));
   const intact: boolean[] = [];
   const { client } = await startFixture(context, {

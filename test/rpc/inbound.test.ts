@@ -36,13 +36,13 @@ function open(
   return stream;
 }
 
-/** How a call ends: gRPC status and our code. */
+/** Waits for a call to end and returns its gRPC status and Flotilla error code. */
 async function ending(stream: ClientHttp2Stream): Promise<readonly [status: string, code: string | undefined]> {
   const told: IncomingHttpHeaders = {};
   stream.on('response', (headers) => Object.assign(told, headers));
   stream.on('trailers', (headers) => Object.assign(told, headers));
   stream.resume();
-  // The stream itself may stay open: the caller has not said that it sends nothing more.
+  // The stream may stay open if the caller has not half-closed it, so also listen for 'end'.
   await new Promise((resolve) => stream.on('end', resolve).on('close', resolve));
   const code = told['flotilla-code'];
   return [String(told['grpc-status']), code === undefined ? undefined : String(code)];
@@ -50,7 +50,7 @@ async function ending(stream: ClientHttp2Stream): Promise<readonly [status: stri
 
 const request = encodeMessage(proto.AppendRequest, appendRequest('here'));
 
-test('a request is inflated, as gzip and as deflate, and one that inflates to too much is not', async (context) => {
+test('inflates gzip and deflate requests, and rejects invalid or oversized ones', async (context) => {
   const { address } = await startFixture(context, { append: async ({ stream }) => appendResponse(stream) });
   const over = await session(context, address);
   const call = (headers: Record<string, string>, message: Buffer): Promise<readonly [string, string | undefined]> => {
@@ -68,7 +68,7 @@ test('a request is inflated, as gzip and as deflate, and one that inflates to to
   assert.deepEqual(await call({ 'grpc-encoding': 'gzip' }, framed(bomb, true)), ['8', 'MESSAGE_TOO_LARGE']);
 });
 
-test('health answers a compressed request, and refuses one that inflates to too much', async (context) => {
+test('the health service accepts a compressed request and rejects an oversized one', async (context) => {
   const { address, server } = await startFixture(context);
   server.setServing(true);
   const over = await session(context, address);
@@ -88,7 +88,7 @@ test('health answers a compressed request, and refuses one that inflates to too 
   assert.deepEqual(await check(framed(Buffer.alloc(LIMITS.standardRequestBytes + 1))), ['8', 'MESSAGE_TOO_LARGE']);
 });
 
-test('a call with one message that sends none, two, or half of one is refused', async (context) => {
+test('rejects a unary call with no message, two messages or a truncated one', async (context) => {
   const { address } = await startFixture(context, { append: async ({ stream }) => appendResponse(stream) });
   const over = await session(context, address);
   for (const sent of [
@@ -102,7 +102,7 @@ test('a call with one message that sends none, two, or half of one is refused', 
   }
 });
 
-test('requests that never end hold no more than a connection may, and keep no whole one out', async (context) => {
+test('unfinished requests are limited per connection and do not block complete ones', async (context) => {
   const { address } = await startFixture(context, {
     append: async ({ stream }) => appendResponse(stream),
     produce: async (stream) => stream.receive(() => undefined),
@@ -112,7 +112,7 @@ test('requests that never end hold no more than a connection may, and keep no wh
   const count = 3 * (LIMITS.inboundBytesPerConnection / part.byteLength);
   const outcomes: Promise<readonly [string, string | undefined]>[] = [];
   for (let at = 0; at < count; at++) {
-    // Half of them never end a message, and half never end a request after it.
+    // Some requests send a whole message but never end. The others never finish their message.
     const whole = at % 2 === 0;
     const stream = open(flood, at % 4 < 2 ? APPEND : PRODUCE);
     stream.write(framed(part, false, whole && at % 4 < 2 ? part.byteLength : part.byteLength + 1));
@@ -121,11 +121,11 @@ test('requests that never end hold no more than a connection may, and keep no wh
     answered.end(framed(request));
     assert.deepEqual(await ending(answered), ['0', undefined], `beside ${at} of them`);
   }
-  // Those that were there first had to go.
+  // The oldest requests were evicted.
   for (const outcome of outcomes.slice(0, count / 2)) assert.deepEqual(await outcome, ['8', 'TOO_MANY_REQUESTS']);
 });
 
-/** A server that takes everybody at the name that it gives. */
+/** Starts a TLS server that authenticates each caller as the name in its authorization header. */
 async function startSecured(
   context: TestContext,
   open: readonly 'append'[] = [],
@@ -149,7 +149,7 @@ async function startSecured(
   return { ca, address };
 }
 
-test('what anybody may call is small, and ends in time', async (context) => {
+test('unauthenticated calls are limited in size, number and duration', async (context) => {
   const { ca, address } = await startSecured(context, ['append']);
   const over = await session(context, address, ca);
   const large = open(over, APPEND);
@@ -166,7 +166,7 @@ test('what anybody may call is small, and ends in time', async (context) => {
   await Promise.all(begun.map((stream) => ending(stream)));
 });
 
-test('a principal that floods a node ends no request of another one that comes from its address', async (context) => {
+test("a flooding principal cannot evict another's request from the same address", async (context) => {
   const { ca, address } = await startSecured(context);
   const slow = open(await session(context, address, ca), APPEND, { authorization: 'shop' });
   const message = framed(request);
@@ -184,7 +184,7 @@ test('a principal that floods a node ends no request of another one that comes f
   assert.deepEqual(await ending(slow), ['0', undefined]);
 });
 
-test('a message that is too large ends its stream behind those before it', async (context) => {
+test('an oversized message ends its stream after earlier messages are handled', async (context) => {
   const seen: string[] = [];
   const { address } = await startFixture(context, {
     produce: async (stream) => stream.receive(({ requestId }) => void seen.push(requestId)),
@@ -197,7 +197,7 @@ test('a message that is too large ends its stream behind those before it', async
   assert.deepEqual(seen, ['1']);
 });
 
-test('messages arrive as they were sent, however they are cut, while their handler is busy', async (context) => {
+test('reassembles arbitrarily fragmented messages while the handler is busy', async (context) => {
   const seen: string[] = [];
   const sizes = [0, 1, 100, 3000, 20_000, 100_000];
   const { address } = await startFixture(context, {
@@ -216,7 +216,7 @@ test('messages arrive as they were sent, however they are cut, while their handl
   for (const pieceBytes of [1, 3, 4, 5, 7, 1000, all.byteLength]) {
     seen.length = 0;
     const stream = open(await session(context, address), PRODUCE);
-    // The last piece is the rest: as frames of single bytes it would take long.
+    // Send at most 600 pieces and then the rest at once, because tiny frames are slow.
     let at = 0;
     for (; at < Math.min(all.byteLength, 600 * pieceBytes); at += pieceBytes)
       stream.write(all.subarray(at, at + pieceBytes));

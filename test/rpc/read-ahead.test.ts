@@ -5,7 +5,7 @@ import { LIMITS } from '../../src/base/index.js';
 import { readRequest } from '../support/fakes/read-request.js';
 import { type Fixture, readResponse, startFixture } from './rpc-fixture.js';
 
-/** A server of messages of that size, and how many it has handed to the connection: a few more than that has taken. */
+/** Starts a server that streams `messages` of size `bytes`. `sent` includes the few that are still in its buffer. */
 async function startSender(
   context: TestContext,
   messages: number,
@@ -33,12 +33,12 @@ async function untilStill(count: () => number): Promise<number> {
   return count();
 }
 
-test('a stream that is not read holds one large message and a window, not sixteen messages', async (context) => {
+test('an unread stream buffers one large message and a window, not sixteen messages', async (context) => {
   const { client, sent } = await startSender(context, 60, 4 * 1024 * 1024);
   const call = client.serverStream('read', readRequest());
   const iterator = call[Symbol.asyncIterator]();
   assert.equal((await iterator.next()).done, false);
-  // One was taken, one is here and not taken; of the third some may lie in the window.
+  // One message was consumed and one is buffered. Part of the third may be in the window.
   const ahead = (await untilStill(sent)) - LIMITS.unsentMessagesPerStream;
   assert.ok(ahead <= 4, `${ahead} messages of 4 MiB came to a reader that took one`);
   let rest = 0;
@@ -51,7 +51,7 @@ test('a stream that is not read holds one large message and a window, not sixtee
   assert.equal(await call.ended, undefined);
 });
 
-test('small messages are fetched ahead of a slow receiver, up to some bytes', async (context) => {
+test('small messages are prefetched for a slow receiver up to a byte limit', async (context) => {
   const bytes = 16 * 1024;
   const { client, sent } = await startSender(context, 2000, bytes);
   const call = client.serverStream('read', readRequest());

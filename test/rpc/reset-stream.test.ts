@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 
 const STALLED_CALLER = fileURLToPath(new URL('stalled-caller.ts', import.meta.url));
 
-test('a connection that takes nothing and breaks after its calls were ended does not hold the event loop', async () => {
+test('the event loop does not hang if a stalled connection breaks after its calls were reset', async () => {
   const command = ['--import', import.meta.resolve('tsx'), STALLED_CALLER];
   await promisify(execFile)(process.execPath, command, { timeout: 20_000, killSignal: 'SIGKILL' });
 });

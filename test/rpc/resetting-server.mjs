@@ -1,7 +1,6 @@
 /**
- * A thread with an HTTP/2 server that lets every call in, and resets the first
- * one when it is told to. Sets the first word of its data once that has left
- * for the caller, who may be waiting for it without turning its event loop.
+ * A worker thread with an HTTP/2 server that accepts all calls and resets the first one on request. Once the reset has
+ * been written, it sets `workerData[0]`, so that the caller can wait for it without running its event loop.
  */
 import { createServer } from 'node:http2';
 import { parentPort, workerData } from 'node:worker_threads';

@@ -14,7 +14,7 @@ export interface Fixture {
   readonly internalErrors: { readonly error: unknown; readonly method: string }[];
 }
 
-/** A server with the given handlers (the others fail) and a client of it; both end with the test. */
+/** Starts a server and a client, and closes both after the test. Methods without a given handler fail. */
 export async function startFixture(
   context: TestContext,
   handlers: Partial<EventHandlers> = {},
@@ -39,7 +39,7 @@ export async function startFixture(
     },
     { open },
   );
-  // What a client asks before it asks for a change.
+  // Clients call listMembers before they request a change.
   server.add(proto.ClusterServiceDefinition, {
     listMembers: () => Promise.resolve({ members: [], highestVersion: 0, activeVersion: 0 }),
     getStatus: missing,
@@ -89,7 +89,7 @@ export const readResponse = (data: Uint8Array): proto.ReadResponse => ({
   content: { $case: 'batches', value: { batches: [data] } },
 });
 
-/** A message as it travels. */
+/** Adds the gRPC length prefix to a message. */
 export function framed(bytes: Uint8Array, compressed = false, length = bytes.byteLength): Buffer {
   const prefix = Buffer.from([compressed ? 1 : 0, 0, 0, 0, 0]);
   prefix.writeUInt32BE(length, 1);

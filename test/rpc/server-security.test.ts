@@ -16,7 +16,7 @@ const newAuthority = (): CertificateAuthority => new CertificateAuthority(Cluste
 
 interface SecuredServer {
   readonly port: number;
-  /** Whether it takes a caller for one with the cluster's key: on a first connection, and on one that resumes it. */
+  /** Returns whether the server treats the caller as having the cluster key, on a new and on a resumed session. */
   believes(identity?: Identity): Promise<boolean[]>;
 }
 
@@ -57,7 +57,7 @@ async function startServer(context: TestContext, authority: CertificateAuthority
   return { port, believes };
 }
 
-test('a resumed connection proves no more than the first one did', async (context) => {
+test('a resumed TLS session has the same privileges as the original one', async (context) => {
   const authority = newAuthority();
   const server = await startServer(context, authority);
   assert.deepEqual(await server.believes(), [false, false]);
@@ -65,7 +65,7 @@ test('a resumed connection proves no more than the first one did', async (contex
   assert.deepEqual(await server.believes(authority.identify('a node', [])), [true, true]);
 });
 
-test('a call ends with its token by the clock of the node, however that is set', (context) => {
+test('a call ends when its token expires by the wall clock, even if the clock jumps', (context) => {
   context.mock.timers.enable({ apis: ['setTimeout'] });
   let nowMs = 0;
   context.mock.method(Date, 'now', () => nowMs);
@@ -85,7 +85,7 @@ test('a call ends with its token by the clock of the node, however that is set',
   assert.equal(ended, 2, 'the clock was put forward');
 });
 
-test('certificates are replaced while a server and its callers go on', async (context) => {
+test('server and client certificates can be replaced without a restart', async (context) => {
   const authority = newAuthority();
   const authorities = [authority.certificate];
   const [expired, identity] = [new Date('2020-01-01'), new Date()].map((now) => authority.identify('a node', [], now));
@@ -110,7 +110,7 @@ test('certificates are replaced while a server and its callers go on', async (co
   assert.deepEqual(believed, [false, true]);
 });
 
-test('callers that never agree on keys are not piled up, and keep nobody out', async (context) => {
+test('stalled TLS handshakes are limited and do not block other callers', async (context) => {
   const { port, believes } = await startServer(context, newAuthority());
   const surplus = 20;
   const silent = Array.from({ length: LIMITS.tlsHandshakes + surplus }, () => connectPlain(port, '127.0.0.1'));

@@ -1,4 +1,4 @@
-/** Since when what comes in at a server was sent: what was held up on its way is as old as it is. */
+/** The server's lower bound on when a request was sent, which must account for delays in transit. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { RpcClient } from '../../src/rpc/index.js';
@@ -7,7 +7,7 @@ import { LinkProxy } from '../support/faults/link-proxy.js';
 import { until } from '../support/until.js';
 import { appendRequest, appendResponse, startFixture } from './rpc-fixture.js';
 
-/** A client that calls through a proxy, and the times that its calls were told to be sent after. */
+/** Returns a client that calls through a proxy, and the `sentAfterMs` that the server recorded for each call. */
 async function throughProxy(context: TestContext): Promise<{
   readonly proxy: LinkProxy;
   readonly call: () => Promise<unknown>;
@@ -29,7 +29,7 @@ async function throughProxy(context: TestContext): Promise<{
   return { proxy, times, call: () => client.unary('append', appendRequest('')) };
 }
 
-test('a call is sent after its connection began, and after the last ping that was answered', async (context) => {
+test('sentAfterMs starts at the connection time and advances with acknowledged pings', async (context) => {
   const beforeMs = performance.now();
   const { call, times } = await throughProxy(context);
   await call();
@@ -42,7 +42,7 @@ test('a call is sent after its connection began, and after the last ping that wa
   assert.ok((times.at(-1) ?? 0) < performance.now());
 });
 
-test('a call that was held up on its way is as old as when it was sent', async (context) => {
+test('the sentAfterMs of a call delayed in transit precedes the delay', async (context) => {
   const { proxy, call, times } = await throughProxy(context);
   await call();
   proxy.cut();

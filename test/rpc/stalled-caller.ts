@@ -1,6 +1,6 @@
 /**
- * Ends calls of which the connection takes nothing any more, and then lets it break; ends with 0 if the event loop goes
- * on. Where it stands still, only a signal ends this process.
+ * Resets calls on a stalled connection and then breaks the connection. Exits with 0 if the event loop keeps running. If
+ * the loop hangs, only a signal can end this process.
  */
 import { once } from 'node:events';
 import { constants, createServer, type ServerHttp2Stream } from 'node:http2';

@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { Client, credentials } from '@grpc/grpc-js';
 import { appendResponse, startFixture } from './rpc-fixture.js';
 
-/** A protobuf field 7 (list_services) of "*", and field 1 (service) of a health request. */
+/** A reflection request with field 7 (list_services) set to "*". */
 const LIST_SERVICES = Buffer.from([0x3a, 0x01, 0x2a]);
 
 function openRaw(address: string): Client {
@@ -15,7 +15,7 @@ function openRaw(address: string): Client {
 
 const same = (value: Buffer): Buffer => value;
 
-test('reflection lists our services', async (context) => {
+test('reflection lists the Flotilla services', async (context) => {
   const { address } = await startFixture(context);
   const client = openRaw(address);
   context.after(() => client.close());
@@ -31,7 +31,7 @@ test('reflection lists our services', async (context) => {
     assert.ok(text.includes(service), service);
 });
 
-test('health follows setServing', async (context) => {
+test('the health status follows setServing', async (context) => {
   const { address, server } = await startFixture(context);
   const client = openRaw(address);
   context.after(() => client.close());
@@ -52,7 +52,7 @@ test('health follows setServing', async (context) => {
   assert.equal(await check('flotilla.v1.EventService'), 2);
 });
 
-test('the descriptor set is what the present contract compiles to', () => {
+test('the checked-in descriptor set matches the proto files', () => {
   const compiled = execFileSync('node_modules/.bin/buf', [
     'build',
     '--as-file-descriptor-set',
@@ -66,7 +66,7 @@ test('the descriptor set is what the present contract compiles to', () => {
   );
 });
 
-test('a strict reader of the reflection service finds a method by its name', async (context) => {
+test('buf curl can call a method using only the reflection service', async (context) => {
   const { address } = await startFixture(context, { append: async () => appendResponse('seen by buf') });
   const url = `http://${address}/flotilla.v1.EventService/Append`;
   const data = JSON.stringify({ events: [{ namespace: '/a', metadata: { key: 'value' } }] });

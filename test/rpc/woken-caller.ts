@@ -1,8 +1,7 @@
 /**
- * A process that does what a node does that wakes from a pause, in one turn of
- * its event loop: it has something to write on a connection; then it reads there
- * that one of its two calls was reset, and gives up the other. Says `connected`,
- * and `ended` once both calls are over.
+ * Simulates a node that wakes from a pause. In one event loop iteration, it queues a write on a connection, reads that
+ * one of its two calls was reset, and cancels the other. Prints `connected`, and then `ended` once both calls have
+ * ended.
  */
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
@@ -24,7 +23,7 @@ void first.ended.then(() => {
   client.close();
 });
 process.stdout.write('connected\n');
-// Timers come before what is read: what is sent here is still to be written when the reset is read.
+// Timers run before I/O, so this write is still pending when the reset is read.
 setTimeout(() => {
   server.postMessage('reset the first');
   Atomics.wait(wasReset, 0, 0);
