@@ -12,29 +12,29 @@ import type { HostedGroup } from '../../raft-group/index.js';
 import type { LeaderCall, LeaderCalls, NodeRequest } from '../routing/leader-calls.js';
 import { findMember, type MembersView, requireCluster } from './members.js';
 
-/** What is needed to say who leads what. */
+/** The node state that placement changes need. */
 interface PlacementView extends Pick<MembersView, 'self' | 'cluster' | 'isLinked'> {
-  /** The groups of this node, that of the cluster included. */
+  /** This node's Raft groups, including the metadata group. */
   readonly groups: readonly Pick<HostedGroup, 'id' | 'role' | 'roleChanged'>[];
 }
 
 interface DrainRequest {
-  /** It is about none. */
+  /** The request is cluster-wide. */
   readonly stream?: never;
   readonly actor: ActorId;
   readonly isDrained: boolean;
 }
 
 export interface BalanceRequest {
-  /** It is about all of them. */
+  /** The request covers all streams. */
   readonly stream?: never;
-  /** Nothing is changed. */
+  /** Report the moves without making them. */
   readonly dryRun: boolean;
 }
 
-/** Which members have and lead the streams, as far as an operator asks for something else. */
+/** Operator commands that move replicas and leadership: drain and balance. */
 export class Placement {
-  /** Gives the members an even share of the streams and of leading them; resolves with what moves. */
+  /** Spreads replicas and leaders evenly across the members and returns the moves. */
   readonly balance: LeaderCall<BalanceRequest, readonly StreamMove[]>;
   private readonly setDrained: LeaderCall<DrainRequest, void>;
   private readonly handedOver: LeaderCall<NodeRequest, readonly string[]>;
@@ -62,9 +62,9 @@ export class Placement {
   }
 
   /**
-   * Has a member lead nothing until {@link endDrain}. Resolves when that is so, with the names of those streams that
-   * it goes on leading because no other member that may lead has a replica. Rejects with QUORUM_AT_RISK where no other
-   * member could lead, and with OUTCOME_UNKNOWN where it takes too long.
+   * Moves all leadership off a member until {@link endDrain}. Resolves once that is done, with the names of the streams
+   * that it still leads because no other eligible member has a replica. Rejects with QUORUM_AT_RISK if no other member
+   * could lead, and with OUTCOME_UNKNOWN on a timeout.
    */
   async drain(caller: Caller, actor: ActorId): Promise<readonly string[]> {
     await this.setDrained(caller, { actor, isDrained: true });
@@ -97,10 +97,10 @@ export class Placement {
     await cluster.drain({ actor, instance, isDrained });
   }
 
-  /** Resolves when this node leads nothing that another one may lead, with what it goes on leading. */
+  /** Waits until this node has transferred all the leadership that it can. Returns the streams that it still leads. */
   private async handedOverHere(): Promise<readonly string[]> {
     const cluster = requireCluster(this.view());
-    // It may not have heard yet that it is drained.
+    // This node may not have applied the drain yet.
     await cluster.group.confirmReadIndex();
     const late = AbortSignal.timeout(LIMITS.memberChangeMs);
     for (;;) {
@@ -120,7 +120,7 @@ async function balance(
   { dryRun }: BalanceRequest,
   { isLinked }: PlacementView,
 ): Promise<readonly StreamMove[]> {
-  // The leader may be new, and not know all of the streams yet.
+  // A newly elected leader may not have applied all stream changes yet.
   await cluster.group.confirmReadIndex();
   const before = cluster.state;
   const unreachable = cluster.unreachableBy(isLinked);

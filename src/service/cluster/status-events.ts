@@ -1,26 +1,26 @@
 import type { ActorId } from '../../base/index.js';
 import type { LeaderCall, LeaderCalls } from '../routing/leader-calls.js';
 
-/** What a node has to tell of itself and of its callers. */
+/** An event that a node publishes about itself or its clients. */
 export interface StatusEvent {
-  /** Below `/$status/`. */
+  /** The namespace, relative to `/$status/`. */
   readonly topic: string;
   readonly type: string;
-  /** Goes out as JSON. */
+  /** Encoded as JSON. */
   readonly data: Readonly<Record<string, unknown>>;
 }
 
 interface WriteRequest {
   readonly stream: string;
-  /** The node that tells. */
+  /** The reporting node. */
   readonly actor: ActorId;
   readonly events: readonly StatusEvent[];
 }
 
-/** Below it no client writes. */
+/** Clients cannot write under this prefix. */
 const STATUS = '/$status';
 
-/** Events of the nodes themselves: their stream's leader makes them, so that nothing else can be written there. */
+/** Appends status events. The stream's leader builds them, so this call cannot write outside `/$status`. */
 export class StatusUseCases {
   readonly write: LeaderCall<WriteRequest, void>;
 

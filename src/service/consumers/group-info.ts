@@ -9,18 +9,18 @@ import { storedFilter } from '../read/stored-filter.js';
 import { requireIncarnation } from '../streams/streams.js';
 import { isPausedIn } from './pause.js';
 
-/** Settings as a caller gives them; what is absent has its default. */
+/** Consumer group settings as supplied by a caller. Absent fields use their defaults. */
 export type NewGroupSettings = {
   readonly [Name in Exclude<keyof GroupSettings, 'filter'>]?: GroupSettings[Name] | undefined;
 } & { readonly filter?: FilterTerms | undefined };
 
-/** Where a group begins; `beginning` and `end` are those of the stream. */
+/** A consumer group's start position. `beginning` and `end` refer to the stream. */
 export type GroupStart =
   | 'beginning'
   | 'end'
-  /** Behind this event, which is one of the stream; refused where that has another `incarnation`. */
+  /** Start after this event, which must be in the stream. Rejected if the stream's `incarnation` differs. */
   | { readonly after: EventId; readonly incarnation?: string | undefined }
-  /** With the first event that was appended at this log time or later, UTC milliseconds. */
+  /** Start at the first event appended at or after this log time, in Unix milliseconds. */
   | { readonly sinceMs: number };
 
 /** A leader of release ad8c9e0 reports no backlog. */
@@ -32,7 +32,7 @@ export interface GroupInfo
   readonly paused?: boolean;
 }
 
-/** Describes a group on the leader without reading the log. Throws NOT_FOUND. */
+/** Describes a consumer group on the leader without reading the log. Throws NOT_FOUND if it does not exist. */
 export function infoOf(stream: Stream, name: string): GroupInfo {
   const group = groupOf(stream, name);
   return describe(stream, group, stream.consumers.figuresOf(group));
@@ -63,21 +63,24 @@ export function backlogOf(info: Partial<BacklogStats>): BacklogStats {
   return { backlog, backlogAgeMs, backlogComplete, backlogCountedThrough };
 }
 
-/** Throws NOT_FOUND. */
+/** Throws NOT_FOUND if the consumer group does not exist. */
 export function groupOf(stream: Stream, name: string): ConsumerGroup {
   const group = stream.state.groups.get(name);
   if (group === undefined) throw unknownGroup(name);
   return group;
 }
 
-/** That of a webhook is the leader's own. Throws INVALID_ARGUMENT for it, and NOT_FOUND. */
+/** Like {@link groupOf}, but throws INVALID_ARGUMENT for a webhook's group, which only the leader may consume. */
 export function requireOpenGroup(stream: Stream, name: string): ConsumerGroup {
   const group = groupOf(stream, name);
   if (group.webhook === undefined) return group;
   throw invalidArgument(`name: "${group.name}" is a webhook and cannot be joined or configured as a consumer group`);
 }
 
-/** Counter of the event behind which a group begins, on the leader. Rejects as a read that begins there. */
+/**
+ * Returns the counter of the event after which a consumer group starts. Runs on the leader, and rejects with the same
+ * errors as a read from that position.
+ */
 export async function positionOf(stream: Stream, start: GroupStart): Promise<number> {
   const { afterCounter } = firstPosition(stream);
   if (start === 'beginning') return afterCounter;
@@ -103,13 +106,13 @@ const DEFAULTS: Omit<GroupSettings, 'filter'> = {
   maxInFlightPerMember: LIMITS.groupMemberEvents,
 };
 
-/** `given`: what of them changes. Throws INVALID_ARGUMENT. */
+/** Applies the changes in `given` to `settings`. Throws INVALID_ARGUMENT if the result is invalid. */
 export function changedSettings(settings: GroupSettings, given: NewGroupSettings): GroupSettings {
   const changes = Object.entries(given).filter(([, value]) => value !== undefined);
   return settingsOf({ ...settings, ...Object.fromEntries(changes) }, settings);
 }
 
-/** With every default written out, so that settings that are the same look so. Throws INVALID_ARGUMENT. */
+/** Fills in all defaults, so that equivalent settings compare equal. Throws INVALID_ARGUMENT for invalid settings. */
 export function settingsOf({ filter = {}, ...given }: NewGroupSettings, existing?: GroupSettings): GroupSettings {
   const stored = storedFilter(filter, existing?.filter);
   const order = given.order ?? DEFAULTS.order;

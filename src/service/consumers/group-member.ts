@@ -30,13 +30,13 @@ import { infoOf, requireOpenGroup } from './group-info.js';
 import { requireAccess } from './group-scope.js';
 import type { JoinRequest, MemberAnswer, MemberRequest, NumberedSettlement } from './member-messages.js';
 
-/** A member of a group, as it asks and hears. */
+/** The bidirectional call between a consumer and this node. */
 export interface MemberStream {
-  /** IP:PORT of the member. */
+  /** The consumer's address, as IP:PORT. */
   readonly address: string;
-  /** Calls `onRequest` for each request in turn, waiting for its promise, if any. Resolves behind the last. */
+  /** Calls `onRequest` for one request at a time, awaiting any promise it returns. Resolves after the last request. */
   receive(onRequest: (request: MemberRequest) => Promise<void> | undefined): Promise<void>;
-  /** A promise where the member's pace has to be waited for; rejects with CANCELLED when it is gone. */
+  /** Returns a promise if there is backpressure. It rejects with CANCELLED if the consumer disconnects. */
   answer(answer: MemberAnswer): Promise<void> | undefined;
 }
 
@@ -48,17 +48,17 @@ export interface MemberSessionOptions {
   readonly call: MemberStream;
 }
 
-/** What a member has joined: the group where it runs, or the way there. */
+/** A handle to the joined consumer group, either local or relayed to the leader. */
 interface Joined {
-  /** A promise where the way there has a pace that has to be waited for; never rejects. */
+  /** Returns a promise if the relay applies backpressure. Never rejects. */
   say(request: MemberRequest): Promise<void> | undefined;
   leave(): void;
 }
 
-/** Between nodes. */
+/** The name of the relayed call between nodes. */
 export const JOIN = 'groups.join';
 
-/** What a member says and hears by way of another node: batches and errors are data there. */
+/** The relayed forms of a consumer's requests and responses, with batches and errors as plain data. */
 interface PassedOnRequest {
   readonly settlement?: Omit<NumberedSettlement, 'batch'> & { readonly batch: RelayedBatch | undefined };
   readonly credit: number;
@@ -72,24 +72,24 @@ type PassedOnAnswer =
       readonly expired?: readonly number[];
     };
 
-/** One member, on the node that it is connected to. */
+/** One consumer's session, on the node that it is connected to. */
 export class MemberSession {
   private readonly options: MemberSessionOptions;
   private joined: Joined | undefined;
   private isOver = false;
   private isDismissed = false;
-  /** Settlements that the member has no answer to yet. */
+  /** The number of settlements that are awaiting a response. */
   private openSettlements = 0;
   private onAnswered: () => void = () => undefined;
   private endWith: (reason: unknown) => void = () => undefined;
-  /** Rejects when the member is one no more, and never resolves. */
+  /** Rejects when the session is terminated. Never resolves. */
   private readonly over = new Promise<never>((_, reject) => {
     this.endWith = reject;
   });
 
   constructor(options: MemberSessionOptions) {
     this.options = options;
-    // Where the member leaves by itself nobody waits for it.
+    // Avoid an unhandled rejection if the consumer has already left.
     this.over.catch(() => undefined);
   }
 
@@ -103,7 +103,7 @@ export class MemberSession {
     }
   }
 
-  /** A message that is wrong ends the stream, and hides nothing: settlements before it are answered first. */
+  /** Processes requests. An invalid message ends the call, but only after earlier settlements have their responses. */
   private async receive(): Promise<void> {
     try {
       await this.options.call.receive((request) => this.onRequest(request));
@@ -114,7 +114,7 @@ export class MemberSession {
     }
   }
 
-  /** Resolves when no more than so many settlements are open. */
+  /** Resolves once at most `open` settlements are outstanding. */
   private async answeredBut(open: number): Promise<void> {
     while (this.openSettlements > open && !this.isOver)
       await new Promise<void>((resolve) => {
@@ -122,7 +122,7 @@ export class MemberSession {
       });
   }
 
-  /** The node stops. */
+  /** Ends the session because the node is shutting down. */
   stop(error: FlotillaError): void {
     this.isDismissed = true;
     this.endWith(error);
@@ -137,7 +137,7 @@ export class MemberSession {
     if (settlement === undefined && credit === 0) throw invalidArgument('request: expected a settlement or credit');
     if (settlement !== undefined) this.openSettlements++;
     const said = this.joined.say(request);
-    // A member that does not read its answers is not listened to either.
+    // Stop reading from a consumer that does not read its responses.
     return (
       said ?? (this.openSettlements > LIMITS.groupMemberEvents ? this.answeredBut(LIMITS.groupMemberEvents) : undefined)
     );
@@ -154,7 +154,7 @@ export class MemberSession {
         else this.joinElsewhere(leaderElsewhere(stream, caller), request, stream);
       });
     };
-    // Not within `run`, which would take this node's refusal for one of the leader, and try again.
+    // Join outside `run`, which would mistake this node's own rejection for the leader's and retry.
     const leader = await calls.elsewhere.run(caller, here, async (to) => to);
     if (leader !== undefined)
       await withLeaderHint(streams, { group: { leader } }, async () => this.joinElsewhere(leader, request));
@@ -173,7 +173,7 @@ export class MemberSession {
       deliver: (deliveries) => {
         if (scope === undefined || deliveries.every(({ event }) => scope.matches(event.namespace)))
           return this.send({ kind: 'deliveries', deliveries });
-        // They were parked while the group had a wider filter, and are replayed.
+        // These are replayed events that were parked while the consumer group had a wider filter.
         this.endWith(new FlotillaError('PERMISSION_DENIED', `group "${group}" has events that the caller may not see`));
         return undefined;
       },
@@ -182,7 +182,7 @@ export class MemberSession {
         this.endWith(errorFromRecord({ ...errorToRecord(reason), leader }));
       },
     });
-    // The member has left while its group was looked for.
+    // The consumer left while the join was in progress.
     if (this.isOver) {
       seat.leave();
       return;
@@ -221,14 +221,14 @@ export class MemberSession {
       return undefined;
     }
     requireSameStream(name || DEFAULT_STREAM, batch.stream);
-    // It is appended to the group's stream, whichever the empty name stands for elsewhere.
+    // An empty stream name here means the consumer group's stream, not the default stream.
     return await intake.append(caller, { ...batch, stream: name }, stream, async (valid) => {
       const place = await seat.settle({ batch: { takenInBy: caller.via, ...valid }, ...settlement });
       return present(place, 'a settlement with a batch has no position');
     }).receipt;
   }
 
-  /** The member is one of the leader's: this node passes on what both sides say. `stream`: where it is here, too. */
+  /** Joins on the leader and relays messages in both directions. `stream` is the local replica, if there is one. */
   private joinElsewhere(to: ActorId, request: JoinRequest, stream?: Stream): void {
     const { calls, caller } = this.options;
     if (request.leaderOnly === true)
@@ -237,7 +237,7 @@ export class MemberSession {
     const call = { name: JOIN, request: { ...request, address } };
     const relay = calls.relayed.open(to, caller, call, { isLasting: true, probesOften: stream === undefined });
     const leaving = new AbortController();
-    // That the way there is gone shows where answers are awaited.
+    // Ignore send failures, because the receive loop reports a broken relay.
     const send = (said: PassedOnRequest, bytes = 0): Promise<void> | undefined =>
       relay.send(said, bytes)?.catch(() => undefined);
     this.joined = {
@@ -251,7 +251,7 @@ export class MemberSession {
     if (stream !== undefined) void this.endWithLeadership(stream, to, leaving.signal);
   }
 
-  /** Passes on what the leader says, as long as it does. Never rejects. */
+  /** Forwards the leader's responses until the relay ends. Never rejects. */
   private async follow(relay: OutboundCall, stream: Stream | undefined): Promise<void> {
     let reason: unknown = leaderLost();
     try {
@@ -263,8 +263,8 @@ export class MemberSession {
   }
 
   /**
-   * A leader that is silent may be one no more long before its connection breaks. And a replica that has moved away
-   * hears of no commit, which receipts wait for.
+   * Ends the session if the leader changes or the local replica is removed. An unresponsive leader can be deposed long
+   * before its connection breaks, and a removed replica no longer sees the commits that receipts wait for.
    */
   private async endWithLeadership(stream: Stream, leader: number, signal: AbortSignal): Promise<void> {
     const { group } = stream;
@@ -273,7 +273,7 @@ export class MemberSession {
     if (!signal.aborted) this.endWith(withLeader(leaderLost(), this.options.streams, stream));
   }
 
-  /** The batch is checked and encoded here, where it comes in. */
+  /** Forwards a request to the leader. Its batch is validated and encoded here, on the receiving node. */
   private passOn(
     { settlement, credit }: MemberRequest,
     send: (said: PassedOnRequest, bytes?: number) => Promise<void> | undefined,
@@ -290,7 +290,7 @@ export class MemberSession {
     }
   }
 
-  /** A receipt leaves this node only once that can serve the events, where it has the stream. */
+  /** Handles a response from the leader. A receipt is held until the local replica, if any, can serve its events. */
   private hear(answer: PassedOnAnswer, stream: Stream | undefined): Promise<void> | undefined {
     if (answer.kind !== 'settled') return this.send(answer);
     const { requestId, outcome, expired } = answer;
@@ -305,7 +305,7 @@ export class MemberSession {
     return undefined;
   }
 
-  /** Answers a settlement with what comes of it. Never rejects. */
+  /** Runs a settlement and sends its result or error to the consumer. Never rejects. */
   private async settled(
     { requestId }: Pick<NumberedSettlement, 'requestId'>,
     settle: () => Promise<Receipt | undefined>,
@@ -320,7 +320,7 @@ export class MemberSession {
     await this.send({ kind: 'settled', requestId, outcome });
   }
 
-  /** Never rejects: a member that is gone needs no answer. */
+  /** Never rejects, because a disconnected consumer needs no response. */
   private async send(answer: MemberAnswer): Promise<void> {
     try {
       await this.options.call.answer(answer);
@@ -334,7 +334,7 @@ export class MemberSession {
   }
 }
 
-/** A member as another node passes it on. */
+/** Adapts a call relayed by another node to a `MemberStream`. */
 export function relayedMember(relay: InboundRelay): MemberStream {
   const { address, ...request } = relay.call.request as JoinRequest & Pick<MemberStream, 'address'>;
   return {
@@ -359,7 +359,7 @@ function passedOnAnswer(answer: MemberAnswer): PassedOnAnswer {
   return { ...answer, outcome: outcome instanceof FlotillaError ? errorToRecord(outcome) : outcome };
 }
 
-/** What answers events goes with their acknowledgements into one log. */
+/** Output events and acknowledgements are committed together, so they must go to the same stream. */
 function requireSameStream(own: string, named: string): void {
   if (named === '' || named.toLowerCase() === own.toLowerCase()) return;
   const [group, other] = [own, named].map((name) => JSON.stringify(name));

@@ -1,4 +1,4 @@
-/** Consumer groups for a caller that may see only some namespaces: it knows of those groups that select no others. */
+/** A caller restricted to some namespaces sees only the consumer groups whose filters lie within them. */
 import { type Action, type Caller, FlotillaError } from '../../base/index.js';
 import { compileGlob } from '../../event/index.js';
 import type { ConsumerGroup } from '../../machine/stream/index.js';
@@ -15,13 +15,13 @@ export function isVisible({ settings }: Pick<ConsumerGroup, 'settings'>, scope: 
 export interface GroupAccess {
   readonly caller: Caller;
   readonly action: Action;
-  /** The stream as the request names it. */
+  /** The stream name as given in the request. */
   readonly stream: string;
   /** The caller's namespaces for this action and group. */
   readonly scope: Scope | undefined;
 }
 
-/** A caller's namespaces can differ from one group to the next. */
+/** Whether the consumer group appears in the caller's listing. The caller's scope can differ for each group. */
 export function isListedFor(caller: Caller, stream: string, group: ConsumerGroup): boolean {
   const target = group.webhook === undefined ? group.name : undefined;
   if (!isPermitted(caller, 'read', stream, target)) return false;
@@ -50,7 +50,10 @@ export function requireAccess(stream: Stream, name: string, access: GroupAccess)
   );
 }
 
-/** The filter of a group that the caller makes: "everything" is all that it may see. Throws PERMISSION_DENIED. */
+/**
+ * Returns the filter for a consumer group that the caller creates. A filter for all namespaces is narrowed to the
+ * caller's scope. Throws PERMISSION_DENIED if the filter exceeds that scope.
+ */
 export function filterWithin(filter: FilterTerms, scope: Scope | undefined): FilterTerms {
   if (scope === undefined) return filter;
   const isEverything = (filter.globs ?? []).every((glob) => compileGlob(glob).everything);

@@ -35,7 +35,7 @@ import { filterWithin, type GroupAccess, isListedFor, isVisible, requireAccess }
 import { listParked, type ParkedRequest, type UnparkRequest, unpark } from './parked-events.js';
 import { changePause } from './pause.js';
 
-/** A group of a stream, of which an empty name is the default one's. */
+/** Identifies a consumer group. An empty `stream` means the default stream. */
 export interface GroupName {
   readonly stream: string;
   readonly name: string;
@@ -46,7 +46,7 @@ export interface NewGroup extends GroupName {
   readonly start: GroupStart;
 }
 
-/** What is absent stays as it is. */
+/** Absent settings are unchanged. */
 export interface GroupChanges extends GroupName {
   readonly settings: NewGroupSettings;
 }
@@ -69,7 +69,7 @@ interface SettleRequest extends GroupName, Omit<Settlement, 'batch'> {
   readonly returnsExpired?: boolean;
 }
 
-/** Every worker calls `create` when it starts, so it counts only a short backlog. */
+/** Every worker calls `create` at startup, so it counts the backlog only if the lag is at most this value. */
 const COUNTED_AT_CREATION = 2000;
 
 type GroupRun<Request, Answer> = (
@@ -79,32 +79,32 @@ type GroupRun<Request, Answer> = (
   signal?: AbortSignal,
 ) => Promise<Answer>;
 
-/** Consumer groups: what the leader of their stream does for their members, and for who looks after them. */
+/** Consumer group operations for consumers and operators. Most run on the stream's leader. */
 export class GroupUseCases {
   /**
-   * Resolves with the group that there is then. Rejects with ALREADY_EXISTS where it has other settings, and with
-   * LIMIT_REACHED.
+   * Creates the consumer group unless it exists, and returns it. Rejects with ALREADY_EXISTS if it has different
+   * settings, and with LIMIT_REACHED if the stream has too many groups.
    */
   readonly create: LeaderCall<NewGroup, GroupInfo>;
   readonly show: LeaderCall<GroupName, GroupInfo>;
   readonly list: LeaderCall<Pick<GroupName, 'stream'>, GroupInfo[]>;
   /** Consumers must rejoin if the filter or the order changes. */
   readonly change: LeaderCall<GroupChanges, GroupInfo>;
-  /** Sets a group back, or on. */
+  /** Moves a consumer group's position backward or forward. */
   readonly reset: LeaderCall<GroupReset, GroupInfo>;
   /** Stops new deliveries. Consumers stay connected and can settle the events that they hold. */
   readonly pause: LeaderCall<GroupName, GroupInfo>;
   readonly resume: LeaderCall<GroupName, GroupInfo>;
   readonly delete: LeaderCall<GroupName, void>;
-  /** Some events of the group, as soon as there are any: {@link settle} answers for them. */
+  /** Returns events as soon as any are available. Acknowledge them with {@link settle}. */
   readonly pull: LeaderCall<GroupName & PullLimits, readonly Delivery[]>;
-  /** Rejects with `ExpiredDeliveries` if some answers came too late. The others are applied. */
+  /** Rejects with `ExpiredDeliveries` if some deliveries had already expired. The others are still settled. */
   readonly settle: LeaderCall<GroupName & Omit<Settlement, 'batch'>, void>;
-  /** Parked events come to their group again, from the first on; resolves with how many. */
+  /** Redelivers parked events to their consumer group, oldest first, and returns their number. */
   readonly replay: LeaderCall<UnparkRequest, number>;
-  /** Parked events don't come again. */
+  /** Discards parked events without redelivering them. */
   readonly drop: LeaderCall<UnparkRequest, number>;
-  /** The events that a group has parked, in the order in which it did. */
+  /** Lists a consumer group's parked events in the order in which they were parked. */
   readonly parked: Listing<ParkedRequest, readonly ParkedEvent[]>;
   private readonly options: GroupUseCasesOptions;
 
@@ -191,7 +191,7 @@ export class GroupUseCases {
     }
   }
 
-  /** A member of a group, from its first request until it leaves. */
+  /** Runs a consumer's session, from its first request until it leaves. */
   async consume(caller: Caller, call: MemberStream): Promise<void> {
     // The stream and the group are checked when the consumer joins.
     authorize(caller, 'consume', undefined, ANY_GROUP);
@@ -199,7 +199,7 @@ export class GroupUseCases {
     intake.requireOpen();
     const join = (member: MemberStream): Promise<void> =>
       intake.trackSession(new MemberSession({ ...this.options, caller, call: member }));
-    // Where another node has passed it on, that one tells of it.
+    // For a relayed call, the receiving node reports the subscription.
     if (onSubscribed === undefined || caller.via !== undefined) await join(call);
     else await tellingOfMember(onSubscribed, caller, call, join);
   }
@@ -258,7 +258,7 @@ async function create(
     if (settings.filter === undefined)
       requireAdoptable(`consumer group "${created.name}"`, stored, scope, 'change the filter of the group');
   }
-  // What was left out is as the group has it.
+  // Omitted settings match whatever the existing group has.
   const asked = changedSettings(created.settings, { ...settings, filter: settings.filter && filter });
   if (isVisible(created, scope) && JSON.stringify(created.settings) === JSON.stringify(asked))
     return created.lag > COUNTED_AT_CREATION ? created : await countedInfoOf(stream, name);
@@ -284,7 +284,7 @@ async function change(
   const filter = settings.filter && filterWithin(settings.filter, scope);
   const before = requireOpenGroup(stream, name);
   const wanted = changedSettings(before.settings, { ...settings, filter });
-  // A restricted caller that repeats the stored filter does not narrow it.
+  // A restricted caller that resubmits the stored filter does not count as choosing it.
   const choosesFilter =
     filter !== undefined && (scope === undefined || !isDeepStrictEqual(wanted.filter, before.settings.filter));
   const origin = choosesFilter ? originOf(scope, view) : before.limitedTo && { limitedTo: before.limitedTo };
@@ -337,7 +337,7 @@ async function pull(
   const scope = requireAccess(stream, name, access);
   requireOpenGroup(stream, name);
   const deliveries = await stream.consumers.pull(name, { limit, waitMs }, signal);
-  // The group may have got another filter meanwhile.
+  // The group's filter may have changed while the pull was waiting.
   return deliveries.filter(({ event }) => scope?.matches(event.namespace) ?? true);
 }
 

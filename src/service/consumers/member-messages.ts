@@ -9,22 +9,22 @@ export type NumberedSettlement = Omit<Settlement, 'batch'> & {
 };
 
 export interface JoinRequest {
-  /** Empty: the default one. */
+  /** Empty for the default stream. */
   readonly stream: string;
   readonly group: string;
-  /** Elsewhere than on the leader of the stream the member is refused, and told where that is. */
+  /** If set, a node that is not the stream's leader rejects the join with a leader hint instead of relaying it. */
   readonly leaderOnly?: boolean;
-  /** Refused where the stream has another. */
+  /** The join is rejected if the stream's incarnation differs. */
   readonly incarnation?: string | undefined;
   /** See `JoinGroup.tracks_leases` in the protocol. */
   readonly tracksLeases?: boolean;
 }
 
-/** What a member of a group asks for. */
+/** A message from a consumer. */
 export interface MemberRequest {
   readonly join?: JoinRequest | undefined;
   readonly settlement?: NumberedSettlement | undefined;
-  /** So many events more are welcome. */
+  /** The number of additional events that the consumer can accept. */
   readonly credit: number;
 }
 

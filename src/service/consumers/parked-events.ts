@@ -15,30 +15,30 @@ import type { Reader } from '../read/read-resources.js';
 import { groupOf } from './group-info.js';
 import { type GroupAccess, requireAccess } from './group-scope.js';
 
-/** Some of the events that a group has parked: from the first on, where no other one is named. */
+/** Selects parked events of a consumer group, starting from the oldest by default. */
 export interface ParkedSelection {
-  /** Empty: the default one. */
+  /** Empty for the default stream. */
   readonly stream: string;
   readonly group: string;
-  /** The namespaces that the events had; without any: all. */
+  /** Filters by the events' original namespaces. Absent or empty matches all. */
   readonly globs?: readonly string[];
-  /** At most so many; none or 0: no limit. */
+  /** The maximum number of events. Absent or 0 means no limit. */
   readonly limit?: number;
 }
 
 export interface ParkedRequest extends ParkedSelection {
-  /** Begin behind the event with this copy. */
+  /** Start after the event whose parked copy has this id. */
   readonly afterCopyId?: string;
 }
 
 export interface UnparkRequest extends ParkedSelection {
-  /** Only the events with these copies. An id that is no longer parked is ignored. */
+  /** Selects only the events whose parked copies have these ids. An id that is no longer parked is ignored. */
   readonly copyIds?: readonly string[];
-  /** Change nothing. */
+  /** Count the matching events without changing anything. */
   readonly dryRun?: boolean;
 }
 
-/** A parked event, and the counters from behind the copy before its own up to that. */
+/** A parked event, with the counter range from just after the previous parked copy through its own copy. */
 interface Found {
   readonly parked: ParkedEvent;
   readonly range: CounterRange;
@@ -64,7 +64,7 @@ export async function* listParked(
   }
 }
 
-/** Takes parked events off, on the leader: they come to their group again, or are dropped. Resolves with how many. */
+/** Replays or drops parked events and returns their number. Runs on the leader. */
 export async function unpark(
   stream: Stream,
   { isReplay, ...request }: UnparkRequest & { readonly isReplay: boolean },
@@ -114,7 +114,7 @@ function checkRanges({ length }: readonly CounterRange[]): void {
   );
 }
 
-/** What is parked as of now, some at a time. */
+/** Yields the currently parked events in pages. */
 async function* standing(
   stream: Stream,
   { name, unparked }: ConsumerGroup,
@@ -139,7 +139,7 @@ async function* standing(
   }
 }
 
-/** That there is none is final, so it is said only where a majority has confirmed it. */
+/** Clients do not retry NOT_FOUND, so it is reported only after a majority confirms that this replica is current. */
 async function findGroup(stream: Stream, name: string): Promise<ConsumerGroup> {
   const { confirmed } = await committedEnd(stream);
   if (!confirmed && stream.state.groups.get(name) === undefined) await stream.group.confirmReadIndex();
@@ -151,7 +151,7 @@ function selectionOf({ globs = [] }: ParkedSelection, scope?: Scope): (namespace
   return (namespace) => (asked?.matches(namespace) ?? true) && (scope?.matches(namespace) ?? true);
 }
 
-/** As many at once as one message may well have. */
+/** Splits events into chunks that each fit in one message. */
 function* inMessages(events: readonly ParkedEvent[]): Generator<readonly ParkedEvent[], void, undefined> {
   let [begin, bytes] = [0, 0];
   for (const [at, { event }] of events.entries()) {

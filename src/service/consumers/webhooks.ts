@@ -33,22 +33,22 @@ import {
 import type { GroupName } from './groups.js';
 import { changePause, isPausedIn } from './pause.js';
 
-/** What of a webhook's group there is to choose. */
+/** The configurable settings of a webhook's consumer group. */
 type Choices = Pick<NewGroupSettings, 'filter' | 'order' | 'maxDeliveries' | 'backoffMs' | 'backoffMaxMs'>;
 
-/** And of the webhook itself. */
+/** The configurable settings of the webhook itself. */
 type Target = Pick<
   Webhook,
   'url' | 'format' | 'timeoutMs' | 'maxRedirects' | 'maxPerMinute' | 'onUndeliverable' | 'headers' | 'uniqueIds'
 >;
 
-/** As a caller gives them; what is absent has its default, or stays as it is. */
+/** Settings as supplied by a caller. Absent fields use their defaults on creation and are unchanged on update. */
 export type WebhookSettings = Choices & { readonly [Name in keyof Target]?: Target[Name] | undefined };
 
 export interface NewWebhook extends GroupName {
   readonly settings: WebhookSettings;
   readonly start: GroupStart;
-  /** Empty: one is made. */
+  /** Generated if empty. */
   readonly secret?: string;
 }
 
@@ -57,18 +57,18 @@ export interface WebhookChanges extends GroupName {
 }
 
 export interface SecretRotation extends GroupName {
-  /** Empty: one is made. */
+  /** Generated if empty. */
   readonly secret?: string;
-  /** Requests are signed with the secrets before it for so long, too. */
+  /** How long requests are also signed with the previous secrets. */
   readonly overlapMs: number;
 }
 
 export interface AttemptsRequest extends GroupName {
-  /** None or 0: all. */
+  /** Absent or 0 returns all attempts. */
   readonly limit?: number;
 }
 
-/** A webhook without its secrets, and how far its group is. */
+/** A webhook without its secrets, plus the progress of its consumer group. */
 export interface WebhookInfo
   extends Omit<Webhook, 'secrets' | 'incarnation' | 'headers' | 'createdBy' | 'urlChangedBy'>,
     GroupInfo {
@@ -87,7 +87,7 @@ interface AccountWebhooksRequest extends Pick<GroupName, 'stream'> {
   readonly pause: boolean;
 }
 
-/** One call on the stream's leader. */
+/** The context of one call on the stream's leader. */
 interface Call {
   readonly stream: Stream;
   readonly caller: Caller;
@@ -97,25 +97,25 @@ interface Call {
 
 export interface WebhookWithSecret {
   readonly webhook: WebhookInfo;
-  /** It is told this once. */
+  /** Returned only once. */
   readonly secret: string;
 }
 
-/** Webhooks: consumer groups of which the stream's leader sends the events to a URL. */
+/** Manages webhooks, which are consumer groups whose events the stream's leader sends to a URL. */
 export class WebhookUseCases {
-  /** Rejects with ALREADY_EXISTS where there is a webhook, or a group, of that name, and with LIMIT_REACHED. */
+  /** Rejects with ALREADY_EXISTS if a webhook or consumer group has that name, and with LIMIT_REACHED at the limit. */
   readonly create: LeaderCall<NewWebhook, WebhookWithSecret>;
   readonly show: LeaderCall<GroupName, WebhookInfo>;
-  /** By name. */
+  /** Sorted by name. */
   readonly list: LeaderCall<Pick<GroupName, 'stream'>, WebhookInfo[]>;
   readonly change: LeaderCall<WebhookChanges, WebhookInfo>;
   readonly pause: LeaderCall<GroupName, WebhookInfo>;
-  /** The event that it paused with has all its attempts again. */
+  /** Resets the attempt count of the event on which the webhook paused. */
   readonly resume: LeaderCall<GroupName, WebhookInfo>;
   readonly rotateSecret: LeaderCall<SecretRotation, WebhookWithSecret>;
-  /** Sends an event that is none of the stream, also where the webhook is paused. */
+  /** Sends a synthetic test event, even if the webhook is paused. */
   readonly test: LeaderCall<GroupName, WebhookAttempt>;
-  /** The last ones, the newest first. */
+  /** Lists recent delivery attempts, newest first. */
   readonly attempts: LeaderCall<AttemptsRequest, readonly WebhookAttempt[]>;
   readonly delete: LeaderCall<GroupName, void>;
   /** Lists, and optionally pauses, the webhooks that an account created or whose URL it changed last. */
@@ -164,7 +164,7 @@ function newFeatureOf({ settings: { headers = {}, uniqueIds } }: WebhookChanges)
   return uniqueIds === true ? 'a unique webhook id' : undefined;
 }
 
-/** A URL has to be given: this one is none. */
+/** `url` is required. Its empty default fails validation. */
 const DEFAULTS: Target = {
   url: '',
   format: 'json',
@@ -175,8 +175,8 @@ const DEFAULTS: Target = {
 };
 
 /**
- * What its group has that nobody chooses: the member is part of the leader, and has time-outs of its own, so that it
- * never has to lose an event.
+ * The fixed settings of a webhook's consumer group. The consumer runs inside the leader and has its own timeouts, so
+ * the ack timeout is long enough that deliveries never expire.
  */
 const OWN = { ackTimeoutMs: 24 * 60 * 60 * 1000, maxInFlight: LIMITS.webhookEvents };
 
@@ -270,7 +270,7 @@ function newest(secret = ''): WebhookSecret {
   return { secret: secret === '' ? newSecret() : secret };
 }
 
-/** Throws NOT_FOUND, also where a group of that name is no webhook. */
+/** Throws NOT_FOUND if the webhook does not exist, including if the name belongs to a plain consumer group. */
 function webhookOf(stream: Stream, name: string): WebhookGroup {
   const group = stream.state.groups.get(name);
   if (group !== undefined && isWebhook(group)) return group;
@@ -323,7 +323,7 @@ async function ofAccount({ stream }: Call, request: AccountWebhooksRequest): Pro
   }));
 }
 
-/** Throws ALREADY_EXISTS where the secret is not in force, because another one came at the same time. */
+/** Throws ALREADY_EXISTS if a concurrent request has replaced the secret. */
 async function withSecret(call: Call, name: string, { secret }: WebhookSecret): Promise<WebhookWithSecret> {
   const { stream } = call;
   if (webhookOf(stream, name).webhook.secrets.some((each) => each.secret === secret))
@@ -335,7 +335,7 @@ function choicesOf({ filter, order, maxDeliveries, backoffMs, backoffMaxMs }: We
   return { filter, order, maxDeliveries, backoffMs, backoffMaxMs };
 }
 
-/** Throws INVALID_ARGUMENT. */
+/** Applies `settings` to `before`. Throws INVALID_ARGUMENT if the result is invalid. */
 function targetOf(before: Target, settings: WebhookSettings): Target {
   const { url = before.url, format = before.format, timeoutMs = before.timeoutMs } = settings;
   const { maxRedirects = before.maxRedirects, onUndeliverable = before.onUndeliverable } = settings;

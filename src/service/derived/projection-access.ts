@@ -7,7 +7,7 @@ import type { Scope } from '../auth/authorize.js';
 import { selectsWithin } from '../consumers/group-scope.js';
 import { storedFilter } from '../read/stored-filter.js';
 
-/** A restricted caller knows only the projections whose filters lie within its namespaces. */
+/** A restricted caller sees only the projections whose filters lie within its namespaces. */
 export function isVisible({ filter }: Pick<Projection, 'filter'>, scope: Scope | undefined): boolean {
   return scope === undefined || selectsWithin(filter, scope);
 }
@@ -29,7 +29,7 @@ export function permittedFilter(terms: FilterTerms, scope: Scope | undefined): S
   return filter;
 }
 
-/** An instance that cannot read all matching events would move the checkpoint past those that it misses. */
+/** Requires access to every event that the filter matches. Otherwise the checkpoint would move past unseen events. */
 export function requireWhole(filter: StoredFilter, scope: Scope | undefined): void {
   if (isVisible({ filter }, scope)) return;
   throw new FlotillaError(

@@ -44,7 +44,7 @@ export class Leases {
       throw new FlotillaError('UNAUTHENTICATED', 'authorization: the API key or password is no longer valid');
   }
 
-  /** Whether an instance holds the lease, so that no other may take it. */
+  /** Whether an instance holds the lease, which prevents other instances from acquiring it. */
   isLeased(projection: Projection): boolean {
     const owner = this.ownerOf(projection);
     if (owner !== undefined && this.revoked.includes(owner)) return false;
@@ -57,7 +57,7 @@ export class Leases {
     return projection.instance === instance && (this.ownerOf(projection) ?? this.account) === this.account;
   }
 
-  /** Restarts the caller's own lease. */
+  /** Renews the caller's own lease. */
   renew(projection: Projection): void {
     this.stream.projections.renew(projection, this.account);
   }
