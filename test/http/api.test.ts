@@ -150,7 +150,7 @@ describe('HTTP API', () => {
       assert.equal(await statusFor(host), '403', host);
   });
 
-  it('a batch has the events of the body, the conditions, and a stamp that only key and caller decide', async () => {
+  it('a batch has the events and conditions of the request, and a stamp derived from idempotency key and caller', async () => {
     const batches: NewBatch[] = [];
     const append = async (_: unknown, batch: NewBatch): Promise<Receipt> => {
       batches.push(batch);

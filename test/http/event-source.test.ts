@@ -14,14 +14,14 @@ async function answerAt(code: ErrorCode, headers: Record<string, string>): Promi
   return `${response.status} ${await response.text()}`;
 }
 
-test('an EventSource is told to come again where a failure passes, and is refused where it is final', async () => {
+test('an EventSource gets a retry hint on a transient error, and an error status on a permanent one', async () => {
   assert.match(await answerAt('NO_LEADER', { 'last-event-id': '1.1' }), /^200 retry: 1000\n: .*"NO_LEADER".*\n\n$/);
   assert.match(await answerAt('NOT_READY', { 'cache-control': 'no-cache' }), /^200 retry/);
   assert.match(await answerAt('NOT_FOUND', { 'last-event-id': '1.1' }), /^404 /);
   assert.match(await answerAt('NO_LEADER', {}), /^503 /);
 });
 
-test('an EventSource that began from now on an empty stream goes on at its beginning', async () => {
+test('an EventSource opened with fromNow on an empty stream resumes from the start of the stream', async () => {
   const asked: unknown[] = [];
   const readInto: EventUseCases['readInto'] = async (_, { fromNow, startAfter }, sink) => {
     asked.push([fromNow, startAfter]);
@@ -34,7 +34,7 @@ test('an EventSource that began from now on an empty stream goes on at its begin
   assert.deepEqual(asked.at(-1), [false, '']);
 });
 
-test('with onGap=continue, a reader that retention overtakes is notified and restarts at the first event', async () => {
+test('with onGap=continue, a reader that falls behind retention is notified and restarts at the first event', async () => {
   const asked: unknown[] = [];
   const readInto: EventUseCases['readInto'] = async (_, { fromNow, incarnation }, sink) => {
     await sink.send({ kind: 'started', incarnation: 'i', endId: undefined, confirmed: true });

@@ -1,4 +1,4 @@
-/** Properties of the header and URL parsers. */
+/** Property tests for the header and URL parsers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError } from '../../src/base/index.js';
@@ -14,7 +14,7 @@ const space = fc.constantFrom('', ' ', '\t ');
 const token = fc.stringMatching(/^[a-z][a-z0-9_-]{0,8}$/);
 const noise = fc.string({ unit: fc.constantFrom(...'/\\.,;="% {}[]:?#@aqé0', '%2e', '%C3', '"globs"', 'flotilla') });
 
-/** What Node.js reports for text that was sent as UTF-8. */
+/** Returns the header value that Node.js reports for text sent as UTF-8. */
 const received = (sent: string): string => Buffer.from(sent).toString('latin1');
 const quoted = (value: string): string => `"${value.replace(/["\\]/g, '\\$&')}"`;
 
@@ -32,7 +32,7 @@ function unlessRefused<Result>(parse: () => Result): Result | undefined {
   }
 }
 
-test('weights are read regardless of case, spacing and quoted parameters', () => {
+test('parses q-values regardless of case, spacing and quoted parameters', () => {
   const item = fc.record({ name: token, weight: fc.nat(4).map((quarters) => quarters / 4), gap: space, note: noise });
   fc.assert(
     fc.property(fc.uniqueArray(item, { selector: ({ name }) => name }), (items) => {
@@ -47,7 +47,7 @@ test('weights are read regardless of case, spacing and quoted parameters', () =>
   );
 });
 
-test('conditions are read exactly as they were sent', () => {
+test('append conditions round-trip through their header', () => {
   const condition = fc.tuple(fc.array(text), fc.array(text)).map(([globs, types]) => ({ globs, types }));
   fc.assert(
     fc.property(fc.array(condition, { minLength: 1, maxLength: 4 }), (conditions) => {
@@ -95,7 +95,7 @@ test('names and queries are decoded without loss', () => {
   );
 });
 
-test('malformed values are refused instead of being dropped or altered', () => {
+test('malformed values are rejected instead of being dropped or altered', () => {
   fc.assert(
     fc.property(noise, (raw) => {
       const header = raw.trim();

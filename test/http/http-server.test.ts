@@ -32,7 +32,7 @@ afterEach(async () => {
 
 const get = (port: number, path: string, init: RequestInit = {}) => fetch(`http://127.0.0.1:${port}${path}`, init);
 
-/** Sends bytes as they are and returns all that comes back until the server closes. */
+/** Sends raw bytes and returns everything received until the server closes the connection. */
 async function raw(port: number, bytes: string): Promise<string> {
   const socket = connect(port, '127.0.0.1');
   socket.on('error', () => undefined);
@@ -46,13 +46,13 @@ async function received(socket: Socket): Promise<string> {
   socket.on('data', (part: string) => {
     text += part;
   });
-  // Not once(): a connection that is reset is closed, too.
+  // once() would reject on a connection reset, which should count as a close.
   await new Promise((resolve) => socket.on('close', resolve));
   return text;
 }
 
 describe('HTTP server', () => {
-  it('/readyz has its warnings for those alone who may read the metrics', async () => {
+  it('/readyz shows warnings only to callers that may read the metrics', async () => {
     const requireMonitor = (authorization: string | undefined): void => {
       if (authorization !== 'Bearer good') throw new FlotillaError('UNAUTHENTICATED', 'no key');
     };
@@ -64,7 +64,7 @@ describe('HTTP server', () => {
     assert.deepEqual(await (await get(port, '/readyz', { headers })).json(), health);
   });
 
-  it('/livez and /healthz are 200 while the process runs, ready or not', async () => {
+  it('/livez and /healthz return 200 even if the node is not ready', async () => {
     const port = await start({ readiness: () => ({ ready: false, reasons: ['No leader is known.'] }) });
     for (const path of ['/livez', '/healthz', '/livez?verbose']) {
       const response = await get(port, path);
@@ -72,7 +72,7 @@ describe('HTTP server', () => {
     }
   });
 
-  it('/readyz follows the node, with the reasons', async () => {
+  it('/readyz reports the current readiness of the node and the reasons', async () => {
     let reasons = ['No leader is known.', 'The node is stopping.'];
     const port = await start({ readiness: () => ({ ready: reasons.length === 0, reasons }) });
     const before = await get(port, '/readyz');
@@ -83,13 +83,13 @@ describe('HTTP server', () => {
     assert.equal(later.headers.get('cache-control'), 'no-store');
   });
 
-  it('/metrics is what the registry says, in its content type', async () => {
+  it('/metrics returns the output and content type of the registry', async () => {
     const response = await get(await start(), '/metrics');
     assert.deepEqual([response.status, await response.text()], [200, 'flotilla_up 1\n']);
     assert.equal(response.headers.get('content-type'), 'text/plain; version=0.0.4');
   });
 
-  it('HEAD is GET without the body', async () => {
+  it('HEAD returns the headers of GET without a body', async () => {
     const port = await start();
     for (const path of ['/livez', '/readyz', '/metrics']) {
       const response = await get(port, path, { method: 'HEAD' });
@@ -98,7 +98,7 @@ describe('HTTP server', () => {
     }
   });
 
-  it('anything else is 404', async () => {
+  it('unknown paths return 404', async () => {
     const port = await start();
     for (const path of [
       '/',
@@ -116,7 +116,7 @@ describe('HTTP server', () => {
     }
   });
 
-  it('another method is 405 and told which there are', async () => {
+  it('unsupported methods return 405 and list the allowed ones', async () => {
     const port = await start();
     for (const method of ['POST', 'PUT', 'DELETE', 'OPTIONS']) {
       const response = await get(port, '/metrics', { method });
@@ -127,7 +127,7 @@ describe('HTTP server', () => {
     }
   });
 
-  it('a body is not read: the answer comes at once and the connection closes', async () => {
+  it('responds without reading the request body, then closes the connection', async () => {
     const port = await start();
     const answer = await raw(port, 'POST /metrics HTTP/1.1\r\nHost: a\r\nContent-Length: 1000000000\r\n\r\nsome');
     assert.match(answer, /^HTTP\/1\.1 405 /);
@@ -144,7 +144,7 @@ describe('HTTP server', () => {
     assert.match(chunked, /^HTTP\/1\.1 200 /);
   });
 
-  it('a head that is too large or malformed is refused, and the server lives on', async () => {
+  it('rejects oversized or malformed headers and keeps serving', async () => {
     const port = await start();
     assert.match(
       await raw(port, `GET /livez HTTP/1.1\r\nHost: a\r\nX: ${'x'.repeat(LIMITS.httpHeaderBytes)}\r\n\r\n`),
@@ -155,7 +155,7 @@ describe('HTTP server', () => {
     assert.equal((await get(port, '/livez')).status, 200);
   });
 
-  it('a failing callback is a 500 without a stack trace, and is logged', async () => {
+  it('a failing callback is logged and returns 500 without a stack trace', async () => {
     const port = await start({
       exposition: async () => {
         throw new Error('secret detail');
@@ -167,13 +167,13 @@ describe('HTTP server', () => {
     assert.deepEqual(logged, ['an HTTP request failed']);
   });
 
-  it('above the limit the connection goes that was silent for longest, and the newcomer is served', async () => {
+  it('above the connection limit, closes the longest idle connection and serves the new one', async () => {
     const port = await start({ connections: CONNECTIONS });
     const sockets: Socket[] = [];
     for (let at = 0; at < CONNECTIONS; at++) {
       const socket = connect(port, '127.0.0.1');
       await once(socket, 'connect');
-      // Each is alive, and none of them ever gets to the end of its headers.
+      // Each connection stays open without finishing its headers.
       socket.on('error', () => undefined).write('GET /livez HTTP/1.1\r\nX: ');
       sockets.push(socket);
     }
@@ -187,7 +187,7 @@ describe('HTTP server', () => {
     for (const socket of sockets) socket.destroy();
   });
 
-  it('a flood of slow headers does not keep probes out, nor is a request under way given up for it', async () => {
+  it('a flood of slow headers neither blocks probes nor evicts an in-flight request', async () => {
     let answer: () => void = () => undefined;
     const asked = new Promise<void>((resolve) => {
       answer = resolve;
@@ -227,7 +227,7 @@ describe('HTTP server', () => {
     for (const socket of flood) socket.destroy();
   });
 
-  it('a taken port is named, with what to do', async () => {
+  it('the error for a port in use names the port and suggests --http-port', async () => {
     const port = await start();
     const second = new HttpServer({
       readiness: () => ({ ready: true, reasons: [] }),
@@ -242,7 +242,7 @@ describe('HTTP server', () => {
     await second.close();
   });
 
-  it('an address that this machine lacks is named, with what to do', async (context) => {
+  it('the error for an unavailable address names the address and suggests --host', async (context) => {
     context.mock.method(Server.prototype, 'listen', function (this: Server) {
       setImmediate(() => this.emit('error', Object.assign(new Error('not available'), { code: 'EADDRNOTAVAIL' })));
       return this;
@@ -255,7 +255,7 @@ describe('HTTP server', () => {
     await assert.rejects(server.listen('127.0.0.7', 0), /127\.0\.0\.7.*--host/);
   });
 
-  it('close waits for nobody who keeps a connection open', { timeout: 60_000 }, async () => {
+  it('close() does not wait for clients that keep their connections open', { timeout: 60_000 }, async () => {
     const port = await start();
     const idle = connect(port, '127.0.0.1');
     await once(idle, 'connect');

@@ -4,7 +4,7 @@ import { FlotillaError, LIMITS } from '../../src/base/index.js';
 import { type JsonSplitter, LineSplitter, ValueSplitter } from '../../src/http/events/json-texts.js';
 import { fc } from '../support/fast-check.js';
 
-/** The texts of a body that comes in pieces of this size. */
+/** Feeds a body to the splitter in chunks of `size` bytes and returns the JSON texts found. */
 function textsOf(cutter: JsonSplitter, body: string, size = Number.POSITIVE_INFINITY): string[] {
   const bytes = Buffer.from(body);
   const texts: string[] = [];
@@ -21,8 +21,8 @@ function textsOf(cutter: JsonSplitter, body: string, size = Number.POSITIVE_INFI
 
 const refusal = (pattern: RegExp) => (error: unknown) => error instanceof FlotillaError && pattern.test(error.message);
 
-describe('JSON texts of a body', () => {
-  it('an array is cut between its elements, wherever the pieces of the body end', () => {
+describe('splitting a request body into JSON texts', () => {
+  it('splits an array into its elements regardless of chunk boundaries', () => {
     const elements = [{ a: '],["\\"\\\\' }, [1, [2, {}]], 'é\\', 7, {}, { b: { c: ['}'] } }];
     for (const body of [JSON.stringify(elements), ` ${JSON.stringify(elements, undefined, 2)}\r\n `])
       for (const size of [1, 2, 3, 7, 1000])
@@ -32,7 +32,7 @@ describe('JSON texts of a body', () => {
         );
   });
 
-  it('a piece that ends behind a backslash changes nothing for later strings', () => {
+  it('a chunk that ends in a backslash does not affect later strings', () => {
     const text = fc.string({ unit: fc.constantFrom('"', '\\', ',', ']', '\n', 'a') });
     fc.assert(
       fc.property(fc.array(text), fc.integer({ min: 1, max: 20 }), (elements, size) => {
@@ -46,12 +46,12 @@ describe('JSON texts of a body', () => {
     );
   });
 
-  it('one value is one text, and an empty array none', () => {
+  it('a single value yields one text, and an empty array yields none', () => {
     assert.deepEqual(textsOf(new ValueSplitter(), ' {"a":[1,2]} ', 2), [' {"a":[1,2]} ']);
     assert.deepEqual(textsOf(new ValueSplitter(), ' [ ] '), []);
   });
 
-  it('what is no JSON is refused, or left to JSON.parse', () => {
+  it('invalid JSON is rejected by the splitter or by JSON.parse', () => {
     for (const body of ['[1,]', '[1 2]', '[{"a":1]]', '{} {}', '', ' ', '[,1]', '["a""b"]'])
       assert.throws(() => textsOf(new ValueSplitter(), body, 1).map((text) => JSON.parse(text)), SyntaxError, body);
     assert.throws(() => textsOf(new ValueSplitter(), '[1'), refusal(/unterminated array/));
@@ -59,7 +59,7 @@ describe('JSON texts of a body', () => {
     assert.throws(() => textsOf(new ValueSplitter(), '[1] 2'), refusal(/unexpected data after/));
   });
 
-  it('lines are numbered, blank ones as well, and what is blank between them is one text', () => {
+  it('line numbers include blank lines, and consecutive blank lines yield one empty text', () => {
     const cutter = new LineSplitter();
     const found = [
       ...cutter.take(Buffer.from('{}\n\n \r\n {"a')),
@@ -76,7 +76,7 @@ describe('JSON texts of a body', () => {
     );
   });
 
-  it('a text that is too long, or not UTF-8, is refused', () => {
+  it('rejects a text that is too long or is not UTF-8', () => {
     const long = Buffer.alloc(LIMITS.httpEventBytes / 2 + 1, 'x');
     for (const cutter of [new ValueSplitter(), new LineSplitter()]) {
       assert.deepEqual([...cutter.take(long)], []);

@@ -1,4 +1,4 @@
-/** Deeply nested JSON, in every place that takes JSON from a user. */
+/** Tests deeply nested JSON in every input that accepts JSON from a user. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -60,7 +60,7 @@ test('a stored schema over the limit still validates, and can be shown', () => {
   assert.equal(stringifyJson([rest, JSON.parse(text)], 2), `[${JSON.stringify(rest)},${text}]`);
 });
 
-/** Bodies that have `value` in place of the whole, of one property, or of one of its members. */
+/** Returns request bodies with `value` substituted for the whole body, or for one property or element at any depth. */
 function bodiesWith(value: string, schema: Schema): string[] {
   const least = JSON.stringify(minimalBody(schema));
   const properties = [schema, ...(schema.anyOf ?? [])].flatMap((each) => Object.entries(each.properties ?? {}));

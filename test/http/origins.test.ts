@@ -1,4 +1,4 @@
-/** Pages of other servers, as browsers let them call (CORS). */
+/** Tests cross-origin requests from browsers (CORS). */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type IncomingMessage, type OutgoingHttpHeaders, request } from 'node:http';
@@ -18,22 +18,22 @@ const authenticate = (authorization: string | undefined) => {
   if (authorization === 'Bearer k') return unrestricted('k');
   throw new FlotillaError('UNAUTHENTICATED', 'who is it?');
 };
-/** A preflight, for an append. */
+/** Sends the preflight request for an append. */
 const asking = (url: string, origin: string): Promise<Response> => {
   const method = { 'access-control-request-method': 'POST' };
   const headers = { ...method, 'access-control-request-headers': 'authorization,ce-id,content-type' };
   return fetch(url, { method: 'OPTIONS', headers: { origin, ...headers } });
 };
 
-describe('pages of other servers', () => {
-  it('a named one is told beforehand that it may call, without a credential, and may read each answer', async () => {
+describe('cross-origin requests', () => {
+  it('an allowed origin passes the preflight without credentials and may read every response', async () => {
     const url = `http://${await apis.serve({ streams: {} }, authenticate, [SHOP])}/v1/streams/s/events`;
     const asked = await asking(url, SHOP);
     assert.equal(asked.status, 204);
     assert.equal(asked.headers.get('access-control-allow-origin'), SHOP);
     assert.equal(asked.headers.get('access-control-allow-headers'), 'authorization,ce-id,content-type');
     assert.match(asked.headers.get('access-control-allow-methods') ?? '', /\bPOST\b.*\bPATCH\b.*\bDELETE\b/);
-    // Answers that refuse are read, too.
+    // Error responses must be readable too.
     for (const [path, status] of [
       [url, 401],
       [`${url}/nowhere/at/all`, 404],
@@ -45,7 +45,7 @@ describe('pages of other servers', () => {
     }
   });
 
-  it('all others are told nothing, and so is everybody where none is named', async () => {
+  it('sends no CORS headers to an origin that is not on the allowlist, even if the list is empty', async () => {
     for (const [named, origin] of [
       [[SHOP], 'https://evil.example'],
       [[SHOP], `${SHOP}.evil.example`],
@@ -68,7 +68,10 @@ describe('pages of other servers', () => {
 const ROUTES = apiRoutes(stubService());
 const WRITES = ROUTES.filter(({ method }) => method !== 'GET');
 
-/** Unlike `fetch`, this can set `Host`. Resolves with the header that a 403 names, or with `accepted`. */
+/**
+ * Sends a request and returns the name of the header that caused a 403, or `accepted`. Unlike `fetch`, this can set
+ * `Host`.
+ */
 async function verdict(address: string, method: string, path: string, headers: OutgoingHttpHeaders): Promise<string> {
   const sent = request(`http://${address}${samplePath(path)}`, { method, headers, agent: false }).end();
   const [response] = (await once(sent, 'response')) as [IncomingMessage];
@@ -88,7 +91,7 @@ describe('every route', () => {
       }
   });
 
-  it('accepts a write from a program, the console, a listed origin and a reverse proxy', async () => {
+  it('accepts a write from a non-browser client, the console, an allowed origin and a reverse proxy', async () => {
     const address = await apis.serve({}, undefined, [SHOP]);
     for (const { method, path } of WRITES)
       for (const headers of [

@@ -1,4 +1,4 @@
-/** Requests that a caller sends before it has the answers to earlier ones: RFC 9112, section 9.3.2. */
+/** Tests HTTP pipelining (RFC 9112, section 9.3.2). */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
@@ -36,7 +36,7 @@ function send(address: string, text: string): Raw {
   return { socket, heard: () => heard };
 }
 
-test('they are answered in their order, and those behind one that goes on are given up with it', async () => {
+test('serves pipelined requests in order, and drops those queued behind an SSE read on disconnect', async () => {
   const readers: AbortSignal[] = [];
   const readInto: EventUseCases['readInto'] = async (_, __, ___, signal) => {
     readers.push(signal);
@@ -51,7 +51,7 @@ test('they are answered in their order, and those behind one that goes on are gi
 });
 
 for (const [what, upgrade] of Object.entries(UPGRADES))
-  test(`who asks for ${what} before it has its answers is cut, and nobody else`, async () => {
+  test(`an upgrade to ${what} with responses pending closes only that connection`, async () => {
     const readInto: EventUseCases['readInto'] = async (_, __, ___, signal) => {
       if (!signal.aborted) await once(signal, 'abort');
     };
@@ -65,13 +65,13 @@ for (const [what, upgrade] of Object.entries(UPGRADES))
     next.socket.destroy();
   });
 
-test('a caller that sends more ahead than anybody needs is cut', async () => {
+test('closes a connection that pipelines too many requests', async () => {
   const { socket, heard } = send(await apis.serve({}), TAIL.repeat(LIMITS.httpPipelinedRequests + 1));
   await once(socket, 'close');
   assert.equal(heard(), '');
 });
 
-test('many connections together have a bound on what they send ahead, and free it when they close', async () => {
+test('limits pipelined requests across all connections, and frees the slots when they close', async () => {
   const readInto: EventUseCases['readInto'] = async (_, __, ___, signal) => {
     if (!signal.aborted) await once(signal, 'abort');
   };

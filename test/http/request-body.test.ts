@@ -10,7 +10,7 @@ import { TimeSlicer } from '../../src/stream/index.js';
 
 const PIECE = Buffer.alloc(2 * LIMITS.httpSmallBodyBytes);
 
-/** A body that is being read, and has begun to arrive. */
+/** Starts reading a request body and sends its first chunk. */
 async function upload(memory: BodyMemory, principal = 'ann', piece = PIECE) {
   const sender = Object.assign(new PassThrough(), { headers: {} });
   const gone = new AbortController();
@@ -32,13 +32,13 @@ async function upload(memory: BodyMemory, principal = 'ann', piece = PIECE) {
   return { finish, gone };
 }
 
-it('bodies that have taken all memory between them do not wait for each other', async () => {
+it('request bodies that together exhaust the memory budget do not deadlock', async () => {
   const memory = new BodyMemory(4 * PIECE.byteLength);
   const uploads = await Promise.all(Array.from({ length: 8 }, () => upload(memory)));
   await Promise.all(uploads.map(({ finish }) => finish()));
 });
 
-it('bodies that never end keep out neither small ones nor those of another principal', async () => {
+it('stalled bodies block neither small bodies nor those of another principal', async () => {
   const memory = new BodyMemory(1);
   const stalled = await Promise.all(Array.from({ length: 8 }, () => upload(memory)));
   await (await upload(memory, 'ann', Buffer.from('small'))).finish();
@@ -46,7 +46,7 @@ it('bodies that never end keep out neither small ones nor those of another princ
   await Promise.all(stalled.map(({ finish }) => finish()));
 });
 
-it('a body that waits for memory in vain gives back no more than it took', async () => {
+it('a body that is cancelled while waiting for memory releases only what it acquired', async () => {
   const memory = new BodyMemory(1);
   const holders = [await upload(memory), await upload(memory)];
   const waiting = await upload(memory);
@@ -60,7 +60,7 @@ it('a body that waits for memory in vain gives back no more than it took', async
   assert.notEqual(next.hold(1), undefined);
 });
 
-it('the endless bodies of one principal leave memory to those of others', async () => {
+it('the streaming bodies of one principal cannot use up the memory of other principals', async () => {
   const memory = new BodyMemory(4 * PIECE.byteLength);
   const gone = new AbortController();
   const take = (principal: string): Promise<void> => memory.open(principal, gone.signal).holdBriefly(PIECE.byteLength);

@@ -20,7 +20,7 @@ const eventAt = (at: number): Event => ({
 const id = eventAt(1).id;
 const RECEIPT: Receipt = { firstId: id, lastId: id, count: 1, term: 1, logIndex: 1, incarnation: 'i', deadLetters: [] };
 
-/** Gives these events at once, and then nothing until its caller is gone. */
+/** A fake read that sends `events` immediately, then waits until the caller disconnects. */
 const readingOf =
   (events: readonly Event[]): EventUseCases['readInto'] =>
   async (_, __, sink, signal) => {
@@ -44,7 +44,7 @@ class Caller {
     return this;
   }
 
-  /** Resolves with what is heard in answer, up to a message of this `op`. */
+  /** Sends a message, waits for a response with the given `op`, and returns all messages received since. */
   async ask(message: Record<string, unknown>, op: string): Promise<Record<string, unknown>[]> {
     const from = this.heard.length;
     this.socket.send(JSON.stringify(message));
@@ -54,7 +54,7 @@ class Caller {
 }
 
 describe('websocket', () => {
-  it('publishes, and follows a stream as fast as it is told to', async () => {
+  it('publishes events, and delivers a subscription only as far as its credit allows', async () => {
     const append: EventUseCases['append'] = async () => RECEIPT;
     const address = await apis.serve({ events: { append, readInto: readingOf([1, 2, 3, 4, 5].map(eventAt)) } });
     const caller = await new Caller(address).open();
@@ -74,7 +74,7 @@ describe('websocket', () => {
     assert.deepEqual(apis.defects, []);
   });
 
-  it('is a member of a group, which gets back what is answered for as credit', async () => {
+  it('joins a consumer group and regains credit for acknowledged deliveries', async () => {
     const asked: MemberRequest[] = [];
     const consume: GroupUseCases['consume'] = async (_, { receive, answer }) => {
       await receive(async (request) => {
@@ -100,7 +100,7 @@ describe('websocket', () => {
     );
   });
 
-  it('says what is wrong with a message, and goes on', async () => {
+  it('reports an invalid message and keeps the connection open', async () => {
     const caller = await new Caller(await apis.serve({ events: { readInto: readingOf([]) } })).open();
     await caller.ask({ op: 'subscribe', id: 't' }, 'caught-up');
     const refusals: readonly (readonly [Record<string, unknown>, RegExp])[] = [
@@ -123,7 +123,7 @@ describe('websocket', () => {
     await until('a refusal of bytes', () => /not as bytes/.test(String(caller.heard.at(-1)?.['detail'])));
   });
 
-  it('lets in who says so in time: in the handshake, or in the first message', async () => {
+  it('authenticates a client in the handshake or with an authenticate message', async () => {
     const authenticate = (authorization: string | undefined) => {
       if (authorization === 'Bearer k') return unrestricted('k');
       throw new FlotillaError('UNAUTHENTICATED', 'who is it?');
@@ -147,7 +147,7 @@ describe('websocket', () => {
     }
   });
 
-  it('ends a subscription that waits for credit, however often its read asks for that', async () => {
+  it('unsubscribes while the read is waiting for credit in a loop', async () => {
     const readInto: EventUseCases['readInto'] = async (_, __, sink) => {
       for (let at = 1; ; at++) {
         for (let open = sink.whenOpen?.(); open !== undefined; open = sink.whenOpen?.()) await open;
@@ -159,7 +159,7 @@ describe('websocket', () => {
     await caller.ask({ op: 'unsubscribe', id: 't' }, 'unsubscribed');
   });
 
-  it('opens for no page of another server, unless that was named', async () => {
+  it('rejects a cross-origin handshake unless the origin is allowed', async () => {
     const address = await apis.serve({}, undefined, ['https://shop.example']);
     for (const origin of ['https://evil.example', 'http://shop.example', 'https://shop.example.evil.example', 'null']) {
       const [error] = await once(new Caller(address, [], { origin }).socket, 'error');
@@ -169,7 +169,7 @@ describe('websocket', () => {
     await new Caller(address, [], { origin: 'https://shop.example' }).open();
   });
 
-  it('does not pile up answers for who pings and reads nothing', async () => {
+  it('does not queue unlimited pongs for a client that pings without reading', async () => {
     const caller = await new Caller(await apis.serve({})).open();
     const { socket } = caller;
     let pongs = 0;
@@ -185,7 +185,7 @@ describe('websocket', () => {
     assert.ok(pongs < flood, `${pongs} pongs`);
   });
 
-  it('a caller that breaks its connection does not end the node, whether it was let in or not', async () => {
+  it('a connection reset does not crash the node, whether or not the client is authenticated', async () => {
     const authenticate = (authorization: string | undefined) => {
       if (authorization === undefined) return unrestricted('anybody');
       throw new FlotillaError('UNAUTHENTICATED', 'who is it?');
@@ -199,7 +199,7 @@ describe('websocket', () => {
           `GET /v1/streams/s/socket HTTP/1.1\r\nhost: ${hostname}\r\n${header}\r\nconnection: upgrade\r\n` +
             'upgrade: websocket\r\nsec-websocket-version: 13\r\nsec-websocket-key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n',
         );
-        // No frame has these bits.
+        // An invalid WebSocket frame.
         if (at % 2 === 0) socket.write(Buffer.alloc(100, 0xff));
         if (at % 3 > 0) await new Promise((resolve) => setImmediate(resolve));
         socket.resetAndDestroy();

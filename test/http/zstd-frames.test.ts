@@ -25,7 +25,7 @@ async function split(body: Buffer, pieceBytes: number): Promise<Buffer[]> {
   return frames;
 }
 
-test('zstd frames are found however the body arrives, and a partial frame is refused', async () => {
+test('finds zstd frames regardless of chunk boundaries, and rejects a partial frame', async () => {
   const bodies = fc.array(fc.constantFrom(...FRAMES), { minLength: 1, maxLength: 4 });
   await fc.assert(
     fc.asyncProperty(bodies, fc.integer({ min: 1, max: 40 }), fc.nat(), async (frames, pieceBytes, cut) => {

@@ -1,4 +1,4 @@
-/** Error messages, unsupported schemas and the limits on effort. */
+/** Tests error messages, unsupported schemas and the limits on validation cost. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
@@ -9,8 +9,8 @@ import { ROOT } from '../support/processes/command-process.js';
 const compiled = (schema: unknown): JsonSchema => new JsonSchema(JSON.stringify(schema));
 const violation = (schema: unknown, value: unknown): Violation | undefined => compiled(schema).violation(value);
 
-test('Ajv is loaded with the first schema, and not before', () => {
-  // Other test files share this process and may have loaded it.
+test('Ajv is loaded lazily, with the first schema', () => {
+  // Use a child process, because other test files share this one and may have loaded Ajv.
   const program = `
     import('./src/schema/index.ts').then(({ JsonSchema }) => {
       const isLoaded = () => Object.keys(require.cache).some((file) => file.includes('/ajv/'));
@@ -20,7 +20,7 @@ test('Ajv is loaded with the first schema, and not before', () => {
   assert.deepEqual(JSON.parse(output), [false, null, true]);
 });
 
-test('a violation names the place and what must be there', () => {
+test('a violation reports the JSON pointer and the failed constraint', () => {
   const line = { type: 'object', properties: { id: { type: 'integer' } }, additionalProperties: false };
   const order = {
     type: 'object',
@@ -55,7 +55,7 @@ test('a violation names the place and what must be there', () => {
   assert.equal(told({ ...good, lines: [{ id: 1 }, { id: 2 }, { id: 1 }] }), '/lines must NOT have duplicate items');
 });
 
-test('what is no schema, or has no bound, is refused with the place', () => {
+test('rejects an invalid, unsupported or too expensive schema and reports the location', () => {
   const refusals: readonly (readonly [unknown, RegExp])[] = [
     [7, /^at "": a schema must be an object/],
     [{ properties: { a: { minLength: -1 } } }, /^at "\/properties\/a\/minLength": must be >= 0/],
@@ -88,7 +88,7 @@ test('what is no schema, or has no bound, is refused with the place', () => {
   assert.throws(() => new JsonSchema(' '.repeat(LIMITS.eventSchemaBytes + 1)), { message: /longer than/ });
 });
 
-/** Each level refers to the one below it twice. */
+/** Builds a schema in which each level references the level below twice. */
 function doubled(levels: number): unknown {
   const $defs: Record<string, unknown> = { d0: { type: 'string' } };
   for (let level = 1; level <= levels; level++) {
@@ -98,8 +98,8 @@ function doubled(levels: number): unknown {
   return { $defs, $ref: `#/$defs/d${levels}` };
 }
 
-/** Each would take longer than anybody waits, or more stack than there is, if nothing counted. */
-test('no value takes more steps than there are for one event', () => {
+/** Without the step and depth limits, each case would take far too long or overflow the stack. */
+test('validation stops at the per-event step or depth limit', () => {
   const text = `${'ab'.repeat(100_000)}!`;
   const nested = (depth: number): unknown => (depth === 0 ? 1 : { a: nested(depth - 1) });
   const many = Array.from({ length: 80_000 }, (_, n) => n);
@@ -118,7 +118,7 @@ test('no value takes more steps than there are for one event', () => {
   }
 });
 
-test('deep schemas and recursive ones report the full path', () => {
+test('deep and recursive schemas report the full path', () => {
   const levels = Array.from({ length: LIMITS.schemaDepth });
   const value = levels.reduce((inner) => [inner], 1);
   const written = levels.reduce((items) => ({ items }), { type: 'array' });

@@ -1,4 +1,6 @@
-/** The parts of validation that are not Ajv's. scripts/schema-suite.ts runs the complete public test suite. */
+/**
+ * Tests the parts of validation that Ajv does not provide. scripts/schema-suite.ts runs the complete public test suite.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { JsonSchema, loadingOnVersion3 } from '../../src/schema/index.js';
@@ -92,7 +94,7 @@ test('schemas that cluster version 3 cannot load are recognized', () => {
     assert.equal(loadsOnVersion3(text), false, text);
 });
 
-test('a stored schema loads even if it would now be refused', () => {
+test('a stored schema loads even if it would now be rejected', () => {
   const text = '{"$ref":"#/components/a","components":{"a":{"type":"string","minLength":-1}}}';
   assert.ok(loadsOnVersion3(text));
   assert.throws(() => new JsonSchema(text), /must be >= 0/);

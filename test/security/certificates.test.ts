@@ -9,7 +9,7 @@ const authority = new CertificateAuthority(key.authorityKey);
 const certificateOf = (hosts: readonly string[]): X509Certificate =>
   new X509Certificate(authority.identify('actor 1', hosts).certificate);
 
-test('whoever has the key of a cluster makes the authority that vouches for its nodes', () => {
+test('a CA derived from the same cluster key verifies a node certificate, and a CA from another key does not', () => {
   const same = new X509Certificate(new CertificateAuthority(ClusterKey.parse(key.text).authorityKey).certificate);
   const foreign = new X509Certificate(new CertificateAuthority(ClusterKey.generate().authorityKey).certificate);
   const node = certificateOf([]);
@@ -18,7 +18,7 @@ test('whoever has the key of a cluster makes the authority that vouches for its 
   assert.ok(same.ca && !node.ca);
 });
 
-test('a certificate names every host by which its node is dialled, and the one name that all nodes have', () => {
+test('a certificate lists all hosts of its node and the name shared by all nodes', () => {
   const node = certificateOf(['node1.example', '10.0.0.7', '::1']);
   for (const host of [NODE_NAME, 'node1.example']) assert.equal(node.checkHost(host), host);
   for (const address of ['10.0.0.7', '::1']) assert.ok(node.checkIP(address) !== undefined, address);
@@ -26,7 +26,7 @@ test('a certificate names every host by which its node is dialled, and the one n
   assert.equal(node.checkIP('10.0.0.8'), undefined);
 });
 
-test('a certificate is valid at once, also for a clock that is a day behind, and for two years', () => {
+test('a certificate is backdated to tolerate clock skew and is valid for two years', () => {
   const now = new Date('2026-12-01T12:00:00Z');
   const node = new X509Certificate(authority.identify('actor 1', [], now).certificate);
   assert.equal(new Date(node.validFrom).toISOString(), '2026-11-29T12:00:00.000Z');

@@ -4,10 +4,10 @@ import { test } from 'node:test';
 import { inspect } from 'node:util';
 import { ClusterKey } from '../../src/security/index.js';
 
-/** It must not change: a cluster whose nodes make other certificates of its key falls apart. */
+/** The CA key derived from this text must never change, or nodes of different versions would not trust each other. */
 const TEXT = 'flotilla-cluster-key-AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8';
 
-test('a key gives the same authority on every node and with every version', () => {
+test('a cluster key derives the same CA key on every node and in every version', () => {
   const { x, y } = createPublicKey(ClusterKey.parse(`${TEXT}\n`).authorityKey).export({ format: 'jwk' });
   assert.deepEqual(
     { x, y },
@@ -18,13 +18,13 @@ test('a key gives the same authority on every node and with every version', () =
   );
 });
 
-test('a new key is another one, and its text is read back', () => {
+test('generated keys are distinct and round-trip through their text form', () => {
   const [one, other] = [ClusterKey.generate(), ClusterKey.generate()];
   assert.notEqual(one.text, other.text);
   assert.equal(ClusterKey.parse(one.text).text, one.text);
 });
 
-test('what is no key is refused, and not repeated', () => {
+test('rejects an invalid key without echoing it', () => {
   for (const text of ['', 'secret', TEXT.slice(0, -1), `${TEXT}A`, `${TEXT} x`])
     assert.throws(() => ClusterKey.parse(text), {
       code: 'INVALID_ARGUMENT',
@@ -32,7 +32,7 @@ test('what is no key is refused, and not repeated', () => {
     });
 });
 
-test('no log shows a key', () => {
+test('inspect() and JSON.stringify() do not reveal a key', () => {
   const key = ClusterKey.parse(TEXT);
   assert.doesNotMatch(
     `${inspect(key, { showHidden: true, depth: 5 })} ${JSON.stringify({ key })}`,

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Passwords } from '../../src/security/index.js';
 
-test('a password is known again by its hash, however it is typed, and no other one is', async () => {
+test('a hash matches its password in any Unicode normalization form, and no other password', async () => {
   const passwords = new Passwords();
   const hash = await passwords.hash('Ein Fluß, ein Café');
   assert.match(hash, /^scrypt\$32768,8,3\$/);
@@ -10,7 +10,7 @@ test('a password is known again by its hash, however it is typed, and no other o
   assert.equal(await passwords.matches('ein Fluß, ein Café', hash), false);
 });
 
-test('to refuse a user that is not there takes as much CPU time as to refuse a wrong password', async () => {
+test('rejecting an unknown user takes about as much CPU time as rejecting a wrong password', async () => {
   const passwords = new Passwords();
   const hash = await passwords.hash('something');
   const timeOf = async (of: string | undefined): Promise<number> => {

@@ -6,7 +6,7 @@ import { ClusterKey, TokenKeys } from '../../src/security/index.js';
 const HOUR_MS = 3_600_000;
 const encoded = (value: unknown): string => Buffer.from(JSON.stringify(value)).toString('base64url');
 
-test('a token says what was signed, to every node with the key, until it expires', () => {
+test('any node with the cluster key can verify a token and read its claims until it expires', () => {
   const key = ClusterKey.generate();
   const token = new TokenKeys(key).sign({ name: 'ann' }, Date.now() + HOUR_MS);
   assert.equal(new TokenKeys(ClusterKey.parse(key.text)).verify<{ name: string }>(token).name, 'ann');
@@ -14,20 +14,20 @@ test('a token says what was signed, to every node with the key, until it expires
   assert.throws(() => new TokenKeys(key).verify(old), { code: 'UNAUTHENTICATED', message: /expired/ });
 });
 
-test('a token is a JSON Web Token, signed as RFC 7515 has it', () => {
+test('a token is a JSON Web Token signed according to RFC 7515', () => {
   const key = ClusterKey.generate();
   const content = `${encoded({ alg: 'HS256', typ: 'JWT' })}.${encoded({ name: 'ann', exp: 4_102_444_800 })}`;
   const signature = createHmac('sha256', key.tokenKey).update(content, 'ascii').digest('base64url');
   assert.equal(new TokenKeys(key).sign({ name: 'ann' }, Date.UTC(2100, 0)), `${content}.${signature}`);
 });
 
-test('a token that nobody with the key has signed is refused, whatever it says of itself', () => {
+test('rejects forged and malformed tokens regardless of the algorithm in their header', () => {
   const key = ClusterKey.generate();
   const keys = new TokenKeys(key);
   const token = keys.sign({ name: 'ann' }, Date.now() + HOUR_MS);
   const [header = '', payload = '', signature = ''] = token.split('.');
   const root = encoded({ ...JSON.parse(Buffer.from(payload, 'base64url').toString()), name: 'root' });
-  // Rightly signed, by an algorithm that the token has chosen.
+  // Signed with the correct key, but the header specifies a different algorithm.
   const other = `${encoded({ alg: 'HS512' })}.${root}`;
   const forged = [
     new TokenKeys(ClusterKey.generate()).sign({ name: 'root' }, Date.now() + HOUR_MS),
@@ -44,7 +44,7 @@ test('a token that nobody with the key has signed is refused, whatever it says o
   for (const each of forged) assert.throws(() => keys.verify(each), { code: 'UNAUTHENTICATED' }, each);
 });
 
-test('tokens of both keys are taken while one takes the place of the other', () => {
+test('accepts tokens signed with the old key during a key rotation', () => {
   const [old, next] = [ClusterKey.generate(), ClusterKey.generate()];
   const token = new TokenKeys(old).sign({}, Date.now() + HOUR_MS);
   new TokenKeys(next, old).verify(token);

@@ -11,7 +11,7 @@ import { mockedTime } from '../support/fakes/mocked-time.js';
 const directory = mkdtempSync(join(tmpdir(), 'flotilla-sink-'));
 after(() => rmSync(directory, { recursive: true, force: true }));
 
-/** A pipe whose reader reads only when told to. The writing end blocks, as a shell's does. */
+/** Creates a pipe that is read only on demand. The write end is blocking, like that of a shell pipe. */
 function pipe() {
   const path = join(directory, `pipe-${Math.random()}`);
   execFileSync('mkfifo', [path]);
@@ -35,7 +35,7 @@ function pipe() {
 const line = (index: number): string => `${String(index).padStart(1023, '.')}\n`;
 
 describe('log sink', () => {
-  it('a stalled reader holds up nobody: lines wait, beyond the bound they are dropped and counted', () => {
+  it('a stalled reader does not block writes, and lines beyond the buffer limit are dropped and counted', () => {
     const { writer, read } = pipe();
     let dropped = 0;
     const sink = new LogSink(writer, () => dropped++);
@@ -56,7 +56,7 @@ describe('log sink', () => {
     );
   });
 
-  it('lines that waited are written by themselves when the reader goes on', async () => {
+  it('writes buffered lines automatically when the reader resumes', async () => {
     const { writer, read } = pipe();
     const sink = new LogSink(writer);
     for (let index = 0; index < 200; index++) sink.write(line(index));
@@ -68,7 +68,7 @@ describe('log sink', () => {
     assert.equal(text.split('\n').at(-2), line(199).slice(0, -1));
   });
 
-  it('flush ends in time where the reader stays away', async (context) => {
+  it('flush times out if the reader stays stalled', async (context) => {
     const pass = mockedTime(context);
     const { writer } = pipe();
     const sink = new LogSink(writer);
@@ -81,7 +81,7 @@ describe('log sink', () => {
     assert.equal(performance.now(), LIMITS.logFlushMs);
   });
 
-  it('a FIFO is opened without its reader, who gets what was written before, and may be followed by another', () => {
+  it('opens a FIFO without a reader, and delivers earlier lines to each reader that connects', () => {
     const path = join(directory, 'fifo');
     execFileSync('mkfifo', [path]);
     const sink = new LogSink(path);
@@ -95,7 +95,7 @@ describe('log sink', () => {
     }
   });
 
-  it('a reader that has gone costs its lines and nothing else', () => {
+  it('drops lines without throwing after the reader has closed the pipe', () => {
     const { writer, closeReader } = pipe();
     let dropped = 0;
     const sink = new LogSink(writer, () => dropped++);

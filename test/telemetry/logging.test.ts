@@ -17,7 +17,7 @@ function toFile(levels: LogLevels = { default: 'info', modules: {} }) {
   return { path, logging, lines: () => linesOf(path) };
 }
 
-/** The keys that these tests look at one by one. */
+/** The log fields that these tests inspect individually. */
 interface Line {
   readonly time?: unknown;
   readonly level?: unknown;
@@ -38,7 +38,7 @@ function linesOf(path: string): Line[] {
 }
 
 describe('logging', () => {
-  it('a line is one JSON object with time, level, module, actor, fields and message, written at once', () => {
+  it('writes each line synchronously as a JSON object with time, level, module, actor, fields and message', () => {
     const { logging, lines } = toFile();
     logging.logger('raft').info({ term: 3, text: 'two\nlines' }, 'became leader');
     const [line, ...more] = lines();
@@ -50,7 +50,7 @@ describe('logging', () => {
     );
   });
 
-  it('a module has its own level, the others the default', () => {
+  it('a per-module level overrides the default level', () => {
     const { logging, lines } = toFile({ default: 'warn', modules: { raft: 'debug', api: 'silent' } });
     for (const module of LOG_MODULES) {
       logging.logger(module).debug({}, 'debug');
@@ -64,7 +64,7 @@ describe('logging', () => {
     assert.deepEqual(seen('api'), []);
   });
 
-  it('an error has its message, its cause and where it came from', () => {
+  it('logs an error with its message, code, cause and stack', () => {
     const { logging, lines } = toFile();
     logging
       .logger('storage')
@@ -76,13 +76,13 @@ describe('logging', () => {
     for (const part of ['record 5 is damaged', 'DATA_LOSS', 'checksum', 'stack']) assert.ok(text.includes(part), part);
   });
 
-  it('a fatal line is written even where the node module logs errors only', () => {
+  it('writes a fatal line if the log level is error', () => {
     const { logging, lines } = toFile({ default: 'error', modules: {} });
     logging.fatal({ reason: 'disk' }, 'the node stopped');
     assert.deepEqual([lines()[0]?.level, lines()[0]?.reason], ['fatal', 'disk']);
   });
 
-  it('a file is appended to, is not for everybody, and is opened anew on demand', () => {
+  it('appends to a log file, denies access to other users and reopens the file on request', () => {
     const { path, logging } = toFile();
     logging.logger('node').info({}, 'one');
     createLogging({ levels: { default: 'info', modules: {} }, actor: 8, destination: { kind: 'file', path } })
@@ -99,7 +99,7 @@ describe('logging', () => {
     );
   });
 
-  it('a file that cannot be opened is told at once', () => {
+  it('throws immediately if the log file cannot be opened', () => {
     assert.throws(
       () =>
         createLogging({
@@ -111,7 +111,7 @@ describe('logging', () => {
     );
   });
 
-  it('a full disk costs lines, which are counted, and nothing else', () => {
+  it('drops and counts lines without throwing if the disk is full', () => {
     let dropped = 0;
     const full = openSync('/dev/full', 'w');
     try {
@@ -130,7 +130,7 @@ describe('logging', () => {
     assert.equal(dropped, 2);
   });
 
-  it('is readable where people read it', () => {
+  it('formats lines as human-readable text in readable mode', () => {
     const path = join(directory, 'readable.log');
     const descriptor = openSync(path, 'w');
     const logging = createLogging({
@@ -164,14 +164,14 @@ describe('control characters', () => {
     return readFileSync(path, 'utf8');
   }
 
-  it('are escaped in JSON, which keeps its values', () => {
+  it('JSON output escapes control characters and preserves the values', () => {
     const line = logged(false);
     assert.doesNotMatch(line.trimEnd(), /[\p{Cc}\u202e]/u);
     const { msg, reason, error } = JSON.parse(line);
     assert.deepEqual([msg, reason, error.message], [mark, mark, mark]);
   });
 
-  it('are escaped in readable text, and cannot forge a line', () => {
+  it('readable output escapes control characters, so they cannot forge a line', () => {
     const text = logged(true).replace(/\S*WARN\S*/, '');
     assert.doesNotMatch(text, /[^\P{Cc}\n]|\u202e/u);
     assert.equal(text.match(/^\[/gm)?.length, 1);
