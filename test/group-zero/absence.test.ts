@@ -1,4 +1,4 @@
-/** Members that are gone for long, or are to lead nothing: what becomes of their replicas, and of what they lead. */
+/** What happens to the replicas and leaderships of members that are unreachable for a long time, or drained. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, groupId } from '../../src/base/index.js';
@@ -10,7 +10,7 @@ import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 const REPLACE_AFTER_MS = 20_000;
 const STREAMS = 4;
 
-/** Four members, and four streams on three of them each, with an event in each. Node 5 may join. */
+/** Starts four members with four streams, each with three replicas and one event. Node 5 is a spare. */
 async function begun(replaceAfterMs?: number): Promise<TestCluster> {
   const cluster = new TestCluster({
     founders: [1, 2, 3, 4],
@@ -30,7 +30,7 @@ async function begun(replaceAfterMs?: number): Promise<TestCluster> {
   return cluster;
 }
 
-/** Time passes only while somebody lets it. */
+/** Advances the simulated time until `work` settles, and asserts that it resolved. */
 async function done(cluster: TestCluster, work: Promise<unknown> | undefined): Promise<void> {
   const fate = trackPromise(work ?? assert.fail());
   await cluster.advanceUntil('it is done', 5000, () => fate.state !== 'pending');
@@ -50,7 +50,7 @@ const placedIn = (cluster: TestCluster): readonly CatalogueEntry[] =>
 const heldBy = (cluster: TestCluster, actor: number): number =>
   placedIn(cluster).filter(({ placement }) => placement?.replicas.includes(actorId(actor))).length;
 
-/** Waits until the running nodes have the replicas of the catalogue, and no others, and lead what they are to lead. */
+/** Waits until the running nodes' replicas, voters and leaders match the catalogue. */
 async function isInPlace(cluster: TestCluster): Promise<void> {
   await cluster.advanceUntil('all streams are in their place', 60_000, () =>
     placedIn(cluster).every(({ group, placement }) =>
@@ -64,7 +64,7 @@ async function isInPlace(cluster: TestCluster): Promise<void> {
   );
 }
 
-test('a member that is gone for long is replaced, and takes its share when it is back', async () => {
+test('replaces the replicas of a long-unreachable member, and rebalances when it returns', async () => {
   const cluster = await begun(REPLACE_AFTER_MS);
   const gone = [1, 2, 3, 4].find((actor) => actor !== leaderOf(cluster)?.group.self) ?? assert.fail();
   cluster.crash(gone, 'refused');
@@ -84,7 +84,7 @@ test('a member that is gone for long is replaced, and takes its share when it is
   for (const { fatal } of cluster.nodes.values()) assert.deepEqual(fatal, []);
 });
 
-test('a stream that has no majority stays where it is, and is copied when it has one again', async () => {
+test('a stream without a majority is not moved until it regains one', async () => {
   const cluster = new TestCluster({ founders: [1, 2, 3, 4, 5], reconciles: true, replaceAfterMs: REPLACE_AFTER_MS });
   await cluster.advanceUntil('group 0 is led', 20_000, () => leaderOf(cluster) !== undefined);
   const leader = leaderOf(cluster) ?? assert.fail();
@@ -104,7 +104,7 @@ test('a stream that has no majority stays where it is, and is copied when it has
   await isInPlace(cluster);
 });
 
-test('a member that joins while the streams have no majority takes its share when they have one again', async () => {
+test('a member that joins while streams lack a majority gets its replicas once they recover', async () => {
   const cluster = await begun();
   const leader = leaderOf(cluster) ?? assert.fail();
   const unreachable = leader.unreachableBy(() => false);
@@ -116,7 +116,7 @@ test('a member that joins while the streams have no majority takes its share whe
   await isInPlace(cluster);
 });
 
-test('a balancing that a member has held back is repeated once, when that member is back', async () => {
+test('a rebalance that an unreachable member blocked is repeated once when it returns', async () => {
   const cluster = await begun();
   const leader = leaderOf(cluster) ?? assert.fail();
   const unreachable = leader.unreachableBy(() => false).slice(0, 1);
@@ -135,7 +135,7 @@ test('a balancing that a member has held back is repeated once, when that member
   assert.equal(leader.group.state.machine.appliedIndex, appliedIndex + 1);
 });
 
-test('each leader counts anew for how long a member is gone', async () => {
+test('a new leader restarts the replacement timer for an unreachable member', async () => {
   const cluster = await begun(REPLACE_AFTER_MS);
   const leader = leaderOf(cluster) ?? assert.fail();
   const [gone = 0, next = 0] = [1, 2, 3, 4].filter((actor) => actor !== leader.group.self);
@@ -149,7 +149,7 @@ test('each leader counts anew for how long a member is gone', async () => {
   assert.equal(heldBy(cluster, gone), 0);
 });
 
-test('a member that was away and leads the cluster by now is there again', async () => {
+test('a member marked as away clears that mark if it is the leader of group 0', async () => {
   const cluster = await begun();
   const { group } = leaderOf(cluster) ?? assert.fail();
   const { instance } = memberOf(group.self);
@@ -161,7 +161,7 @@ test('a member that was away and leads the cluster by now is there again', async
   assert.ok(leaderOf(cluster)?.state.members.every(({ isAway }) => isAway !== true));
 });
 
-test('nobody is replaced where that is turned off', async () => {
+test('an unreachable member is not replaced if replacement is disabled', async () => {
   const cluster = await begun();
   const gone = [1, 2, 3, 4].find((actor) => actor !== leaderOf(cluster)?.group.self) ?? assert.fail();
   cluster.crash(gone, 'refused');
@@ -169,7 +169,7 @@ test('nobody is replaced where that is turned off', async () => {
   assert.equal(heldBy(cluster, gone), 3);
 });
 
-test('a drained member leads nothing, and hands over what it wins, until its drain is ended', async () => {
+test('a drained member transfers all leaderships, including new ones, until it is undrained', async () => {
   const cluster = await begun();
   const ledBy = (actor: number): number[] =>
     [...cluster.node(actor).groups.all].filter(({ role }) => role === 'leader').map(({ id }) => id);
@@ -180,7 +180,7 @@ test('a drained member leads nothing, and hands over what it wins, until its dra
   await cluster.advanceUntil('it leads nothing', 3000, () => ledBy(drained).length === 0);
   await isInPlace(cluster);
 
-  // It stands for election where the leader has died, and wins: the stream must not wait for another.
+  // The drained member can still win an election after the leader crashes, so that the stream stays available.
   const before = cluster.stream(drained).group.leader ?? assert.fail();
   cluster.crash(before, 'refused');
   await cluster.elect(drained);
@@ -193,7 +193,7 @@ test('a drained member leads nothing, and hands over what it wins, until its dra
   assert.equal(ledBy(drained).filter((group) => group > groupId(1)).length, 1, 'its share');
 });
 
-test('a drained leader of group 0 tries another member where the first does not hear it', async () => {
+test('a drained leader of group 0 tries another member if the first transfer fails', async () => {
   const cluster = await begun();
   const leader = leaderOf(cluster) ?? assert.fail();
   const drained = leader.group.self;
@@ -204,7 +204,7 @@ test('a drained leader of group 0 tries another member where the first does not 
 });
 
 for (const why of ['drained', 'leaving'])
-  test(`a member that is ${why} hands nothing to one that would hand it back for its low disk`, async () => {
+  test(`a ${why} member does not transfer leadership to members that are low on space`, async () => {
     const cluster = await begun();
     const leader = leaderOf(cluster) ?? assert.fail();
     const drained = leader.group.self;
@@ -217,7 +217,7 @@ for (const why of ['drained', 'leaving'])
       why === 'drained' ? leader.drain({ ...memberOf(drained), isDrained: true }) : leader.remove(memberOf(drained)),
     );
     await cluster.advance(8000);
-    // The leader may hand over once before it has heard of the disks.
+    // The leader may transfer leadership once before it learns of the disk pressure.
     assert.ok(leader.group.term <= term + 2, `${leader.group.term - term} elections`);
     const before = terms();
     await cluster.advance(8000);
@@ -227,7 +227,7 @@ for (const why of ['drained', 'leaving'])
     await cluster.advanceUntil('it leads nothing', 5000, () => !leads());
   });
 
-test('a member can be drained while all disks are low, as to give it a larger one', async () => {
+test('a member can be drained while all disks are low, so that its disk can be replaced', async () => {
   const cluster = await begun();
   for (const { groups } of cluster.nodes.values()) groups.diskPressureChanged('low');
   await cluster.advance(3000);

@@ -1,4 +1,4 @@
-/** Members, their addresses and versions in group 0, and how the configurations of all groups follow them. */
+/** Members, addresses and versions in group 0, and how all Raft configurations are reconciled with them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, groupId, type Member, present } from '../../src/base/index.js';
@@ -28,7 +28,7 @@ function groupOn(cluster: TestCluster, actor: number, group: typeof STREAM): Hos
   return present(cluster.node(actor).groups.group(group), 'it has that group');
 }
 
-/** The node that leads group 0, once there is one and the cluster is founded. */
+/** Waits until the cluster is founded and all Raft groups have a leader. Returns the leader of group 0. */
 async function led(cluster: TestCluster): Promise<number> {
   const leaders = (): number[] =>
     [...cluster.nodes.keys()].filter(
@@ -45,7 +45,7 @@ async function founded(spares: readonly number[] = []): Promise<TestCluster> {
   return cluster;
 }
 
-/** Voters, and instances of all that are named, by both groups on each node. */
+/** Returns the configurations of group 0 and of the stream on each given node. */
 function configurations(cluster: TestCluster, ...actors: number[]): unknown[] {
   return actors.flatMap((actor) =>
     [CLUSTER_GROUP, STREAM].map((group) => {
@@ -74,7 +74,7 @@ test('the first leader founds the cluster, and all nodes have the same state', a
   }
 });
 
-test('a node that is taken in votes in each group once it has caught up', async () => {
+test('an added node becomes a voter in every Raft group once it has caught up', async () => {
   const cluster = await founded([4]);
   const leader = await led(cluster);
   cluster.start(4);
@@ -87,7 +87,7 @@ test('a node that is taken in votes in each group once it has caught up', async 
   assert.deepEqual(stateOn(cluster, 4).members, all);
 });
 
-test('a member that is removed is in no configuration any more when that resolves', async () => {
+test('a removal resolves only once no Raft configuration lists the member', async () => {
   const cluster = await founded();
   const leader = await led(cluster);
   const [leaving = 0] = [1, 2, 3].filter((actor) => actor !== leader);
@@ -101,7 +101,7 @@ test('a member that is removed is in no configuration any more when that resolve
   for (const actor of others) assert.equal(stateOn(cluster, actor).members.length, 2);
 });
 
-test('a node that was removed refuses a confirmed read, and does not wait for records that never come', async () => {
+test('a removed node fails a confirmed read with NO_LEADER instead of hanging', async () => {
   const cluster = await founded();
   const leader = await led(cluster);
   const other = (leader % 3) + 1;
@@ -112,7 +112,7 @@ test('a node that was removed refuses a confirmed read, and does not wait for re
   assert.deepEqual([read.state, read.code], ['rejected', 'NO_LEADER']);
 });
 
-test('the node that leads group 0 takes itself out, and the next leader forgets it', async () => {
+test('the leader of group 0 can remove itself, and the next leader deletes its member record', async () => {
   const cluster = await founded();
   const leader = await led(cluster);
   const removed = trackPromise(clusterOn(cluster, leader).remove(memberOf(actorId(leader))));
@@ -127,7 +127,7 @@ test('the node that leads group 0 takes itself out, and the next leader forgets 
     assert.deepEqual(found, votersOnly(...others.map((actor) => memberOf(actorId(actor)))));
 });
 
-test('a node that takes the seat of the one that it was takes it in each group', async () => {
+test('a resynced node replaces its predecessor in every Raft group', async () => {
   const cluster = await founded();
   const leader = await led(cluster);
   const [lost = 0, ...rest] = [1, 2, 3].filter((actor) => actor !== leader);
@@ -145,7 +145,7 @@ test('a node that takes the seat of the one that it was takes it in each group',
   }
 });
 
-test('a leader of group 0 that leaves does not hand over to a node that has yet to take its seat', async () => {
+test('a leaving leader of group 0 does not transfer to a node that is still replacing another', async () => {
   const cluster = await founded([4]);
   const leader = await led(cluster);
   const fourth = memberOf(actorId(4));
@@ -160,7 +160,7 @@ test('a leader of group 0 that leaves does not hand over to a node that has yet 
   cluster.crash(lost, 'refused');
   cluster.emptyDisk(lost);
   cluster.start(lost, successor);
-  // Group 0 is left last, so it keeps the former seat while the stream decides nothing.
+  // Block the stream. Group 0 is reconfigured last, so it keeps the old instance in the meantime.
   cluster.loses = (letter) => letter.message !== undefined && letter.group === STREAM;
   void clusterOn(cluster, leader).takeIn(successor, voucherOf(successor), {
     predecessor: memberOf(actorId(lost)).instance,
@@ -172,7 +172,7 @@ test('a leader of group 0 that leaves does not hand over to a node that has yet 
   await cluster.advanceUntil('it is forgotten', 20_000, () => stateOn(cluster, 4).members.length === 3);
 });
 
-test('a leader that lags behind in group 0 takes out no member that it has not heard of', async () => {
+test('a stream leader that lags in group 0 does not remove a member that it does not know yet', async () => {
   const cluster = await founded([4]);
   const leader = await led(cluster);
   const ofStream = present(cluster.leaders()[0], 'the stream is led');
@@ -196,7 +196,7 @@ test('a leader that lags behind in group 0 takes out no member that it has not h
   assert.deepEqual([stateOn(cluster, lagging).members.length, group.membership.voters], [4, [1, 2, 3, 4]]);
 });
 
-test('a leader of group 0 that is not in a stream yet takes out nobody whom that stream needs', async () => {
+test('a leader of group 0 that has not joined a stream keeps members that the stream needs', async () => {
   const cluster = await founded([4]);
   const leader = await led(cluster);
   cluster.loses = (letter) => letter.message !== undefined && letter.group === STREAM && letter.to === 4;
@@ -208,7 +208,7 @@ test('a leader of group 0 that is not in a stream yet takes out nobody whom that
   );
   void clusterOn(cluster, leader).group.handOver(1000, member.actor);
   await cluster.advanceUntil('it leads group 0', 5000, () => clusterOn(cluster, 4).group.role === 'leader');
-  // The stream can decide nothing for a while.
+  // Block all of the stream's messages for a while.
   cluster.loses = (letter) => letter.message !== undefined && letter.group === STREAM;
   const removed = trackPromise(clusterOn(cluster, 4).remove(memberOf(actorId(leader))));
   await cluster.advance(4000);
@@ -219,12 +219,12 @@ test('a leader of group 0 that is not in a stream yet takes out nobody whom that
   assert.equal(removed.state, 'resolved', removed.code);
 });
 
-test('a node stays in group 0 while a stream has a configuration in its log that names it', async () => {
+test('a node stays in group 0 while an uncommitted configuration of a stream lists it', async () => {
   const cluster = await founded([4]);
   const leader = await led(cluster);
   void cluster.stream(present(cluster.leaders()[0], 'the stream is led'), STREAM).group.handOver(1000, actorId(leader));
   await cluster.advanceUntil('one node leads both', 5000, () => cluster.leaders()[0] === leader);
-  // The stream still has its leader, and commits nothing more.
+  // The stream keeps its leader but cannot commit anything.
   cluster.loses = (letter) =>
     letter.message !== undefined &&
     letter.group === STREAM &&
@@ -244,7 +244,7 @@ test('a node stays in group 0 while a stream has a configuration in its log that
   assert.deepEqual([removed.state, named(STREAM), named(CLUSTER_GROUP)], ['resolved', false, false]);
 });
 
-test('a node that a stream took in after group 0 had let it go does not go on leading that stream', async () => {
+test('a node added to a stream after its removal from group 0 does not stay its leader', async () => {
   const cluster = await founded([4]);
   const leader = await led(cluster);
   const lagging = (leader % 3) + 1;
@@ -260,7 +260,7 @@ test('a node that a stream took in after group 0 had let it go does not go on le
   cluster.holds = (letter) => letter.message !== undefined && letter.group === CLUSTER_GROUP && !votes();
   const removed = trackPromise(clusterOn(cluster, leader).remove(member));
   await cluster.advanceUntil('group 0 lets it go', 5000, () => !votes());
-  // What a leader does that has asked group 0 before the removal, and gets the answer only now.
+  // Simulate a stream leader that queried group 0 before the removal and gets the response only now.
   const { group } = cluster.stream(lagging, STREAM);
   await Promise.all([group.members.change([{ actor: member.actor, to: 'learner' }], [member]), cluster.settle()]);
   cluster.deliver();
@@ -274,7 +274,7 @@ test('a node that a stream took in after group 0 had let it go does not go on le
   assert.deepEqual([removed.state, group.membership.voters], ['resolved', [1, 2, 3]]);
 });
 
-test('the leader of a stream asks group 0 again where its answer never comes', async (context) => {
+test('a stream leader retries its read of group 0 if it gets no response', async (context) => {
   const cluster = await founded();
   const leader = await led(cluster);
   const asking = (leader % 3) + 1;
@@ -287,7 +287,7 @@ test('the leader of a stream asks group 0 again where its answer never comes', a
   assert.deepEqual([mock.callCount(), removed.state], [1, 'resolved']);
 });
 
-test('the last voter stays until the node that was taken in has caught up', async () => {
+test('the last voter is not removed until the added node has caught up', async () => {
   const cluster = new TestCluster({ founders: [1], spares: [4], reconciles: true, quiescence: true });
   await led(cluster);
   cluster.start(4);
@@ -300,7 +300,7 @@ test('the last voter stays until the node that was taken in has caught up', asyn
   for (const found of configurations(cluster, 4)) assert.deepEqual(found, votersOnly(member));
 });
 
-test('one of three voters stays until the node that was taken in for it votes', async () => {
+test('one of three voters is not removed until its replacement has become a voter', async () => {
   const cluster = await founded([4]);
   const leader = await led(cluster);
   const [leaving = 0] = [1, 2, 3].filter((actor) => actor !== leader);
@@ -317,7 +317,7 @@ test('one of three voters stays until the node that was taken in for it votes', 
   assert.equal(removed.state, 'resolved', removed.code);
 });
 
-test('where members are is put into the state by the leader', async () => {
+test("the leader records a member's new address and ignores those of non-members", async () => {
   const cluster = await founded();
   const leader = await led(cluster);
   const [second = 0, third = 0] = [1, 2, 3].filter((actor) => actor !== leader);

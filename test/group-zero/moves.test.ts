@@ -1,4 +1,4 @@
-/** Streams that move: orders of events that a search at random hardly meets. */
+/** Stream moves, with interleavings that a random search is unlikely to hit. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, FlotillaError, type GroupId, groupId, LIMITS, logIndex, present } from '../../src/base/index.js';
@@ -14,7 +14,7 @@ const WITHIN_MS = 20_000;
 
 const isOfStream = (letter: NodeMessage): boolean => 'group' in letter && letter.group === STREAM;
 
-/** Five nodes. Node 5 leads the cluster, and the stream begins on the nodes with the lowest actor ids. */
+/** Starts five nodes. Node 5 leads group 0, and the stream starts on the nodes with the lowest actor ids. */
 async function withStream(created: Partial<NewStream> = {}): Promise<TestCluster> {
   const cluster = new TestCluster({
     founders: [1, 2, 3, 4, 5],
@@ -42,13 +42,13 @@ async function untilVoters(cluster: TestCluster, voters: string): Promise<void> 
   });
 }
 
-/** The catalogue takes the replica of a member that runs. */
+/** Marks a running member as away, so that the catalogue moves its replica. */
 function moveAwayFrom(cluster: TestCluster, actor: number): void {
   const { group } = cluster.node(5).cluster;
   trackPromise(group.execute(clusterCommand('member-away', group.self, { ...memberOf(actorId(actor)), isAway: true })));
 }
 
-test('a replica that has come back empty does not elect a node that believes in the members of long ago', async () => {
+test('a recreated empty replica does not elect a node with an outdated configuration', async () => {
   const cluster = await withStream();
   await untilVoters(cluster, '1,2,3');
   cluster.crash(3, 'refused');
@@ -56,7 +56,7 @@ test('a replica that has come back empty does not elect a node that believes in 
   moveAwayFrom(cluster, 1);
   await cluster.advanceUntil('node 1 has deleted its replica', WITHIN_MS, () => !has(cluster, 1));
 
-  // Nodes 1 and 3 hear of the stream only from each other, and node 3 hears nothing of the catalogue.
+  // Nodes 1 and 3 exchange stream messages only with each other, and node 3 gets no catalogue updates.
   const isOld = (actor: number): boolean => actor === 1 || actor === 3;
   cluster.loses = (letter) => (isOfStream(letter) ? isOld(letter.from) !== isOld(letter.to) : letter.to === 3);
   moveAwayFrom(cluster, 4);
@@ -81,13 +81,13 @@ test('a learner that is removed before it has copied anything deletes its replic
   await cluster.advanceUntil('node 4 has deleted its replica', WITHIN_MS, () => !has(cluster, 4));
 });
 
-test('a stream gets its first settings although all its nodes crash before it has a leader', async () => {
+test('a stream gets its initial settings even if all its nodes crash before it has a leader', async () => {
   const cluster = await withStream({ initialSettings: { maxEvents: 5 } });
   for (const actor of [1, 2, 3]) {
     const disk = present(cluster.node(actor).storage.disks.get(CLUSTER_GROUP), 'every node has group 0');
     assert.equal(cluster.stream(actor, STREAM).state.settings, undefined);
     cluster.crash(actor, 'refused');
-    // The commit index reaches the disk with the next write.
+    // Lower the stored commit index, which is only persisted with the next write.
     disk.commitIndex = logIndex(disk.records.findIndex(({ kind }) => kind === 'stream'));
   }
   for (const actor of [1, 2, 3]) cluster.start(actor);
@@ -98,7 +98,7 @@ test('a stream gets its first settings although all its nodes crash before it ha
 const clusterLeader = ({ nodes }: TestCluster): Cluster | undefined =>
   [...nodes.values()].map(({ cluster }) => cluster).find(({ group }) => group.role === 'leader');
 
-/** Makes a stream on members that are not `away`, and resolves with its group once that has committed an event. */
+/** Creates a stream that avoids the `unreachable` members, commits one event, and returns its Raft group id. */
 async function create(cluster: TestCluster, name: string, replicas: number, unreachable: number[]): Promise<GroupId> {
   await cluster.advanceUntil('it is founded', WITHIN_MS, () => Boolean(clusterLeader(cluster)?.state.clusterId));
   const leader = present(clusterLeader(cluster), 'it is led');
@@ -112,7 +112,7 @@ async function create(cluster: TestCluster, name: string, replicas: number, unre
   return group;
 }
 
-test('a member stays in group 0 while a stream needs it that the leader of group 0 does not have', async () => {
+test('a member stays in group 0 while a stream that the group 0 leader lacks still needs it', async () => {
   const cluster = new TestCluster({ reconciles: true, segmentRecords: 100 });
   await create(cluster, 'on-2', 1, [1, 3]);
   const stream = await create(cluster, 'on-1', 1, [2, 3]);
@@ -129,7 +129,7 @@ test('a member stays in group 0 while a stream needs it that the leader of group
   assert.deepEqual(cluster.stream(3, stream).group.members.committed.voters, [3]);
 });
 
-test("a member stays in group 0 while that group's leader has yet to make a replica of its stream", async () => {
+test('a member stays in group 0 until the leader has created the replica that replaces its own', async () => {
   const cluster = new TestCluster({ founders: [1, 2], reconciles: true, segmentRecords: 100 });
   await create(cluster, 'on-2', 1, [1]);
   cluster.node(1).storage.createGroup = () => Promise.reject(new FlotillaError('DISK_NEARLY_FULL', 'not now'));
@@ -138,7 +138,7 @@ test("a member stays in group 0 while that group's leader has yet to make a repl
   assert.deepEqual(cluster.node(1).cluster.group.membership.voters, [1, 2]);
 });
 
-test('a member leaves while another is down, which has the fewest replicas and a stream of its own', async () => {
+test('a member can leave while the least loaded member, with a single-replica stream, is down', async () => {
   const cluster = new TestCluster({ founders: [1, 2, 3, 4, 5], reconciles: true, segmentRecords: 100 });
   await create(cluster, 'on-4', 1, [1, 2, 3, 5]);
   for (const name of ['a', 'b', 'c', 'd']) await create(cluster, name, 3, [4]);
@@ -152,7 +152,7 @@ test('a member leaves while another is down, which has the fewest replicas and a
   assert.equal(removed.state, 'resolved', removed.code);
 });
 
-test('a stream that has lost its majority with a node keeps its successor out of no other group', async () => {
+test('a stream that lost its majority does not block a resynced node in other Raft groups', async () => {
   const cluster = new TestCluster({ reconciles: true, segmentRecords: 100 });
   await create(cluster, 'lost', 2, [2]);
   const healthy = await create(cluster, 'healthy', 3, []);
@@ -170,7 +170,7 @@ test('a stream that has lost its majority with a node keeps its successor out of
   );
 });
 
-/** Each keeps node 2 from taking copies, and returns what ends that. */
+/** Each function prevents node 2 from copying replicas, and returns a function that undoes this. */
 const OBSTRUCTIONS: Record<string, (cluster: TestCluster) => () => void> = {
   'a full disk': (cluster) => {
     cluster.node(2).groups.diskPressureChanged('full');
@@ -185,7 +185,7 @@ const OBSTRUCTIONS: Record<string, (cluster: TestCluster) => () => void> = {
 };
 
 for (const [what, obstruct] of Object.entries(OBSTRUCTIONS))
-  test(`copies to ${what} hold up no copy to another member, and no more of them are begun`, async () => {
+  test(`copies blocked by ${what} are limited and do not delay other copies`, async () => {
     const cluster = new TestCluster({ founders: [1], spares: [2, 3], reconciles: true, segmentRecords: 100 });
     const streams: GroupId[] = [];
     for (let made = 0; made < 9; made++) streams.push(await create(cluster, `s${made}`, 1, []));
@@ -209,7 +209,7 @@ for (const [what, obstruct] of Object.entries(OBSTRUCTIONS))
     await cluster.advanceUntil('node 2 has its share', WITHIN_MS, () => votesOf(2) === 3);
   });
 
-test('a replica that could not be removed at first does not begin again, and goes later', async () => {
+test('a replica whose deletion fails is not restarted, and its deletion is retried', async () => {
   const cluster = await withStream();
   await untilVoters(cluster, '1,2,3');
   const { storage, streams } = cluster.node(1);
@@ -224,14 +224,14 @@ test('a replica that could not be removed at first does not begin again, and goe
   });
 });
 
-test('a replica that has come back is replaying while its log tells of its time as a voter', async () => {
+test('a re-added replica is marked as replaying while its log lists it as a former voter', async () => {
   const cluster = await withStream();
   await untilVoters(cluster, '1,2,3');
   const { group } = cluster.stream(2, STREAM);
   cluster.crash(3, 'refused');
   cluster.loses = (letter) => isOfStream(letter) && letter.to === 4;
   await cluster.advanceUntil('node 4 is a learner', WITHIN_MS, () => group.membership.learners.length === 1);
-  // More than one message holds, so that the copy can stop half-way.
+  // Append more than fits in one message, so that the copy can be stopped halfway.
   for (let made = 0; made < 3; made++) {
     trackPromise(cluster.stream(2, STREAM).submit(packBody([{ namespace: '/a', data: Buffer.alloc(700_000) }])));
     await cluster.advance(50);

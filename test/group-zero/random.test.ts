@@ -1,6 +1,6 @@
 /**
- * Nodes come, go, crash, are replaced and cut off at random. Afterwards all is quiet, and then the members, the
- * configuration of each group and the states of all nodes must agree.
+ * Randomly adds, removes, crashes, replaces and isolates nodes. After the faults stop, the member list, all Raft
+ * configurations and the states of all nodes must agree.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -28,7 +28,7 @@ class Run {
   readonly cluster: TestCluster;
   readonly counts = { takenIn: 0, removed: 0, replaced: 0, crashes: 0, cuts: 0 };
   private readonly random: () => number;
-  /** The node that each actor id belongs to now. */
+  /** The current instance of each actor id. */
   private readonly members = new Map<number, Member>(
     [1, 2, 3, ...SPARES].map((actor) => [actor, memberOf(actorId(actor))]),
   );
@@ -59,12 +59,12 @@ class Run {
     await this.cluster.advance(50 + Math.floor(this.random() * 800));
   }
 
-  /** Everything runs, and nothing is lost any more. */
+  /** Restarts all nodes, stops message loss and waits for the cluster to converge. */
   async settle(): Promise<void> {
     this.lossRate = 0;
     this.heal();
     const { cluster } = this;
-    // A node that waits to be taken in asks again and again.
+    // A joining node keeps retrying its request.
     for (let rounds = 0; this.disagreement !== undefined && rounds < 120; rounds++) {
       this.askAgain();
       await cluster.advance(1000);
@@ -81,7 +81,7 @@ class Run {
     }
   }
 
-  /** What is not yet as it should be in the end. */
+  /** Describes why the cluster has not converged yet, or is undefined if it has. */
   get disagreement(): string | undefined {
     const leader = this.leader;
     if (leader === undefined) return 'group 0 has no leader';
@@ -109,7 +109,7 @@ class Run {
     return this.cluster.node(actor).cluster;
   }
 
-  /** Of several that believe to lead, the one of the latest term. */
+  /** The leader of group 0 with the highest term. */
   private get leader(): ActorId | undefined {
     return [...this.cluster.nodes.keys()]
       .filter((actor) => this.clusterOn(actor).group.role === 'leader')
@@ -129,7 +129,7 @@ class Run {
     };
   }
 
-  /** It runs, with the data directory that it had as a member, where it is one. */
+  /** Whether the node is running and, if it is a member, still has that member's instance. */
   private isItself(actor: number): boolean {
     const running = this.cluster.nodes.get(actorId(actor))?.speaker;
     const leader = this.leader;
@@ -138,7 +138,7 @@ class Run {
     return running !== undefined && (known === undefined || known.instance === running.instance);
   }
 
-  /** All members are there, and vote in each group. */
+  /** Whether there are at least three members, and all are running and are voters in every Raft group. */
   private isWhole(leader: number): boolean {
     const { members } = this.clusterOn(leader).state;
     const groups = [...this.cluster.node(leader).groups.all].map(({ membership }) => membership);
@@ -149,7 +149,7 @@ class Run {
     );
   }
 
-  /** Whatever comes of it: the call may be refused, or its outcome unknown. */
+  /** Runs an operation on the leader and calls `done` on success. Rejections and unknown outcomes are ignored. */
   private attempt(run: (view: MembersView) => Promise<unknown>, done: () => void): void {
     const leader = this.leader;
     if (leader === undefined) return;
@@ -174,11 +174,11 @@ class Run {
     );
   }
 
-  /** Its data is gone: another node comes under its actor id, and asks for its seat where it has one. */
+  /** Wipes a node's disk and starts a new instance under its actor id, which requests to replace the old one. */
   private replace(actor: number): void {
     const before = present(this.members.get(actor), 'it was known');
     const leader = this.leader;
-    // More that lose their data than a majority can do without lose the cluster.
+    // Wiping a node of a degraded cluster could destroy the majority.
     if (leader === undefined || leader === actor || !this.isWhole(leader)) return;
     this.crash(actor);
     const member = { ...before, instance: String(++this.instances).padStart(32, 'f') };
@@ -213,7 +213,7 @@ class Run {
   }
 }
 
-test(`members, configurations and states agree in the end, over ${SEEDS} seeds`, async (t) => {
+test(`members, configurations and states converge after random faults (${SEEDS} seeds)`, async (t) => {
   const total = { takenIn: 0, removed: 0, replaced: 0, crashes: 0, cuts: 0 };
   const first = Number(process.env['GROUP_ZERO_FIRST'] ?? 1);
   for (let seed = first; seed < first + SEEDS; seed++) {
@@ -233,7 +233,7 @@ test(`members, configurations and states agree in the end, over ${SEEDS} seeds`,
     for (const [name, count] of Object.entries(run.counts)) total[name as keyof typeof total] += count;
   }
   t.diagnostic(JSON.stringify(total));
-  // A single seed need not meet all of them.
+  // A few seeds may not exercise every operation.
   if (SEEDS < 15) return;
   for (const [name, count] of Object.entries(total)) assert.ok(count > 0, `nothing was ${name}`);
 });

@@ -1,4 +1,4 @@
-/** What is to be done next, by what there is: without groups, clocks or nodes. */
+/** The reconcilers' decisions as pure functions of the state, without Raft groups, clocks or nodes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, groupId, type Member } from '../../src/base/index.js';
@@ -38,27 +38,27 @@ const ALL = [member(1), member(2), member(3)];
 const changes = (membership: Membership, state: ClusterState): string[] =>
   changesOf(membership, state, groupId(0)).map(({ seat, to }) => `${seat.actor} of ${seat.instance.slice(0, 4)} ${to}`);
 
-test('a configuration that names the members needs no change', () => {
+test('a configuration that matches the member list needs no change', () => {
   assert.deepEqual(changes(votersOf(...ALL), stateOf(...ALL)), []);
 });
 
-test('a node whose seat is given to another goes first, then one that leaves, and what comes is last', () => {
+test('removes replaced instances first, then leaving members, and adds new members last', () => {
   const state = stateOf(leaving(1), member(2), member(3, 'ffff'), member(4));
   assert.deepEqual(changes(votersOf(...ALL), state), ['3 of 3333 removed', '1 of 1111 removed', '4 of 4444 learner']);
 });
 
-test('another instance of an actor comes in when the one before is gone', () => {
+test('adds a new instance of an actor only after the old one is removed', () => {
   const state = stateOf(member(1), member(2, 'ffff'));
   assert.deepEqual(changes(votersOf(member(1), member(2)), state), ['2 of 2222 removed']);
   assert.deepEqual(changes(votersOf(member(1)), state), ['2 of ffff learner']);
 });
 
-test('nothing is changed before the cluster is founded, nor between two configurations', () => {
+test('makes no changes before the cluster is founded or during joint consensus', () => {
   assert.deepEqual(changes(votersOf(...ALL), { ...stateOf(), clusterId: '' }), []);
   assert.deepEqual(changes({ ...votersOf(member(1)), outgoing: [actorId(2)] }, stateOf(...ALL)), []);
 });
 
-test('no more learners than one group may have catch up at a time', () => {
+test('adds no learner once a Raft group has the maximum number of learners', () => {
   const learners = Array.from({ length: 16 }, (_, position) => actorId(position + 10));
   const crowded = { ...votersOf(member(1)), learners, members: [member(1), ...learners.map((actor) => member(actor))] };
   const members = crowded.members.map(({ actor }) => member(actor));
@@ -70,7 +70,7 @@ const commandFor = (state: ClusterState, said: readonly MemberReport[], committe
   return command === undefined ? undefined : [command.kind, command.content];
 };
 
-test('a member that no configuration names is forgotten, once it was to leave', () => {
+test('deletes a leaving member once no configuration lists it', () => {
   const state = stateOf(member(1), leaving(2));
   assert.equal(commandFor(state, []), undefined, 'the configuration still names it');
   const { actor, instance } = member(2);
@@ -78,14 +78,14 @@ test('a member that no configuration names is forgotten, once it was to leave', 
   assert.equal(commandFor(stateOf(...ALL), [], votersOf(member(1))), undefined, 'it is on its way in');
 });
 
-test('an address counts as the member says it, and that of nobody else', () => {
+test('accepts a new address only from the member itself', () => {
   const moved = { ...member(2), address: 'elsewhere:1' };
   assert.deepEqual(commandFor(stateOf(...ALL), [speaking(2, 1, 'elsewhere:1')]), ['member-address', moved]);
   const other = { ...speaking(2, 1, 'elsewhere:1'), instance: 'f'.repeat(32) };
   assert.equal(commandFor(stateOf(...ALL), [other, speaking(4, 1)]), undefined);
 });
 
-test('a version is active once every member speaks it, learners included, and each is there to say so', () => {
+test('activates a version once every member, including learners, is connected and supports it', () => {
   const state = stateOf(...ALL);
   const said = (...highest: number[]): MemberReport[] => highest.map((each, position) => speaking(position + 1, each));
   assert.equal(commandFor(state, said(2, 2)), undefined, 'one that is away may come back as an older one');

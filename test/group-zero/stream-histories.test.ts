@@ -1,4 +1,4 @@
-/** Placement, moves and the life cycle of streams in simulated clusters, and the bugs that this has to find. */
+/** Placement, moves and the life cycle of streams in simulated clusters, and planted bugs that the checks must find. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { type ActorId, LIMITS } from '../../src/base/index.js';
@@ -13,7 +13,7 @@ import { StreamHistory, smallHistory } from './stream-history.js';
 const SEEDS = Number(process.env['GROUP_ZERO_SEEDS'] ?? scaled(8, 60));
 const SEEDS_FOR_A_BUG = 100;
 
-test(`${SEEDS} histories of streams that come, move and go among faults keep their invariants`, async (context) => {
+test(`${SEEDS} histories of stream creation, moves and deletion keep their invariants`, async (context) => {
   const total = { created: 0, deleted: 0, appended: 0, faults: 0 };
   for (let seed = 1; seed <= SEEDS; seed++) {
     const counts = await smallHistory(seed).catch((cause) => Promise.reject(new Error(`seed ${seed}`, { cause })));
@@ -41,7 +41,7 @@ function requireEvenShares({ members, streams }: ClusterState): void {
   }
 }
 
-test('streams spread over nine nodes among faults, and over the rest when one leaves and one is lost', async () => {
+test('streams are balanced over nine nodes despite faults, and after two nodes are gone', async () => {
   const history = new StreamHistory(1, { nodes: 9, streams: scaled(90, 300) });
   await history.begin();
   for (let actor = 4; actor <= 9; actor++) await history.join(actor);
@@ -56,7 +56,7 @@ test('streams spread over nine nodes among faults, and over the rest when one le
 });
 
 interface Planted {
-  /** Methods that are replaced, private ones too. */
+  /** The methods to replace, which may be private. */
   readonly mistakes: readonly (readonly [prototype: object, method: string, instead: () => unknown])[];
   readonly showsAs: RegExp;
 }

@@ -9,21 +9,21 @@ import { REPLICAS, StreamInvariants } from './stream-invariants.js';
 const CHECKED_EVERY_MS = 20;
 const ACTS_EVERY_MS = 100;
 const APPENDS_AT_ONCE = 6;
-/** Some faults last longer, so that replicas move for them as well. */
+/** Shorter than some faults, so that they also trigger replica moves. */
 const REPLACE_AFTER_MS = 1500;
 const FAULT_MS = 4000;
 const AGREED_WITHIN_MS = 120_000;
 
 export interface HistoryShape {
-  /** Three of them found the cluster, and the others may join. */
+  /** The number of nodes. Three found the cluster, and the others may join. */
   readonly nodes: number;
   readonly streams: number;
 }
 
 /**
- * A simulated cluster in which streams are made, written, moved and deleted, while nodes lose their power, are cut off,
- * run out of disk space, or hear nothing of the catalogue. The seed decides everything, and {@link StreamInvariants}
- * are checked throughout.
+ * A simulated cluster in which streams are created, written, moved and deleted while nodes lose power, are isolated,
+ * run out of disk space or miss catalogue updates. It is deterministic for a given seed, and checks {@link
+ * StreamInvariants} throughout.
  */
 export class StreamHistory {
   readonly counts = { created: 0, deleted: 0, appended: 0, faults: 0 };
@@ -75,13 +75,13 @@ export class StreamHistory {
     this.lose(actor);
   }
 
-  /** The node never comes back. */
+  /** Crashes a node permanently. */
   lose(actor: number): void {
     this.endFault();
     this.cluster.crash(actor, 'refused');
   }
 
-  /** Clients work for so long, and one node at a time has a fault. */
+  /** Runs the client workload for `ms`, with a fault on at most one node at a time. */
   async work(ms: number): Promise<void> {
     for (let passed = 0; passed < ms; passed += ACTS_EVERY_MS) {
       this.append();
@@ -92,7 +92,7 @@ export class StreamHistory {
     }
   }
 
-  /** The faults end. Resolves when all nodes have what the catalogue says, with all that was acknowledged. */
+  /** Ends the faults and waits until all nodes match the catalogue and have all acknowledged events. */
   async agree(): Promise<void> {
     this.endFault();
     for (let ms = 0; this.disagreement !== undefined && ms < AGREED_WITHIN_MS; ms += 500) await this.pass(500);
@@ -107,7 +107,7 @@ export class StreamHistory {
     return this.invariants.disagreementWith(state);
   }
 
-  /** Calls the leader until `call` has nothing more to ask. */
+  /** Retries `call` on the current leader until it returns undefined. */
   private async insist(what: string, call: (leader: Cluster) => Promise<unknown> | undefined): Promise<void> {
     for (let ms = 0; ms < AGREED_WITHIN_MS; ms += 1000) {
       const { leader } = this;
@@ -130,12 +130,12 @@ export class StreamHistory {
     if (this.fault.leftMs <= 0) this.endFault();
   }
 
-  // What clients do
+  // Client workload
 
   private createOrDelete(name: string): void {
     const entry = this.leader?.streamNamed(name);
     if (entry !== undefined) this.leader?.deleteStream(entry.group).then(() => this.counts.deleted++, mayBeRefused);
-    // Two clients want the name at the same time.
+    // Two clients try to create the same stream concurrently.
     for (const _ of [1, 2]) this.create(name);
   }
 
@@ -160,7 +160,7 @@ export class StreamHistory {
 
   // Faults
 
-  /** Returns what ends the fault. */
+  /** Injects a random fault and returns a function that ends it. */
   private beginFault(): () => void {
     const { cluster } = this;
     const node = this.anyOf([...cluster.nodes.values()]);
@@ -168,7 +168,7 @@ export class StreamHistory {
     this.counts.faults++;
     if (kind === 'power') {
       cluster.crash(node.actor, 'refused');
-      // The commit index is not written at once, so the node comes back with an older catalogue than it has acted on.
+      // The commit index is persisted lazily, so the node restarts with an older catalogue than it had acted on.
       const disk = present(node.storage.disks.get(CLUSTER_GROUP), 'every node has group 0');
       disk.commitIndex = logIndex(Math.max(0, disk.commitIndex - Math.floor(this.random() * 8)));
       return () => cluster.start(node.actor);
@@ -203,7 +203,7 @@ export class StreamHistory {
   }
 }
 
-/** Five nodes and six streams: two nodes join, and a founder leaves. */
+/** Runs a history with five nodes and six streams, in which two nodes join and a founder leaves. */
 export async function smallHistory(seed: number): Promise<StreamHistory['counts']> {
   const history = new StreamHistory(seed, { nodes: 5, streams: 6 });
   await history.begin();

@@ -5,16 +5,16 @@ import { GROUP, type TestCluster, type TestNode } from '../support/fakes/test-cl
 
 export const REPLICAS = 3;
 
-/** What must hold of the streams of a cluster at every moment. Each check throws an error that names its invariant. */
+/** Invariants that a cluster's streams must always satisfy. Each check throws an error that names its invariant. */
 export class StreamInvariants {
   private readonly cluster: TestCluster;
-  /** The counter of the last event that was acknowledged. */
+  /** The counter of each stream's last acknowledged event. */
   private readonly acknowledged = new Map<GroupId, number>();
-  /** By group and term. */
+  /** The leader of each Raft group and term. */
   private readonly leaders = new Map<string, ActorId>();
   /** The latest configuration that any node has committed. */
   private readonly committed = new Map<GroupId, { readonly index: number; readonly voters: readonly ActorId[] }>();
-  /** What each node had on its disk at the last check, and the deleted streams that it has removed from there. */
+  /** Each node's replicas at the last check, and the deleted streams whose replicas it has removed. */
   private readonly disks = new Map<ActorId, { stored: readonly GroupId[]; readonly deleted: Set<GroupId> }>();
   private readonly checked = new WeakSet<ClusterState>();
 
@@ -35,7 +35,7 @@ export class StreamInvariants {
     for (const node of this.cluster.nodes.values()) this.checkDisk(node);
   }
 
-  /** What is not yet as this state of the cluster says; undefined once everything is. */
+  /** Describes the first difference between the nodes and `state`, or returns undefined if there is none. */
   disagreementWith(state: ClusterState): string | undefined {
     for (const { actor } of state.members) {
       const node = this.cluster.nodes.get(actor);

@@ -1,6 +1,6 @@
 /**
- * Streams are made and deleted while nodes crash and are cut off, at any moment. Afterwards each node has the groups of
- * the catalogue, and no others, and every stream has a leader.
+ * Creates and deletes streams while nodes crash and are isolated at random times. Afterwards, each node must have
+ * exactly the Raft groups in the catalogue, and every stream must have a leader.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -37,7 +37,7 @@ class Run {
     else if (choice < 0.8) for (const each of ACTORS) this.crash(each);
     else if (choice < 0.85) cluster.cut(actor);
     else this.heal();
-    // Often in the midst of what was begun.
+    // Short steps often interrupt an operation in progress.
     await cluster.advance(Math.floor(this.random() * (this.random() < 0.5 ? 5 : 800)));
   }
 
@@ -98,7 +98,7 @@ class Run {
   }
 }
 
-test(`${SEEDS} histories of streams that come and go among crashes end as the catalogue says`, async (context) => {
+test(`${SEEDS} histories of stream creation, deletion and crashes match the catalogue`, async (context) => {
   const total = { made: 0, deleted: 0, crashes: 0 };
   for (let seed = 1; seed <= SEEDS; seed++) {
     const run = new Run(seed);
@@ -115,7 +115,7 @@ test(`${SEEDS} histories of streams that come and go among crashes end as the ca
   assert.ok(total.made > 5 * SEEDS && total.deleted > 2 * SEEDS && total.crashes > 5 * SEEDS, JSON.stringify(total));
 });
 
-test('a stream that is made for one writer takes events of nobody else, from its first moment on', async () => {
+test('a stream created with a writer never accepts events from others, even during startup', async () => {
   const cluster = new TestCluster({ reconciles: true });
   const { cluster: leader, streams } = cluster.node(1);
   await cluster.advanceUntil('it leads the cluster', 5000, () => leader.group.role === 'leader', 1);
@@ -136,7 +136,7 @@ test('a stream that is made for one writer takes events of nobody else, from its
       const stream = node.streams.get(group);
       if (stream !== undefined) fates.push(trackPromise(stream.submit(batch)));
     }
-    // Messages take their time, so that something comes in between any two of them.
+    // Delay messages, so that a batch is submitted between any two of them.
     cluster.holds = () => true;
     await cluster.advance(1);
     cluster.deliver();

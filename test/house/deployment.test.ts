@@ -29,7 +29,7 @@ const compose = v.parse(
 );
 const nodes = Object.entries(compose.services).filter(([, { command }]) => command !== undefined);
 
-/** What `flotilla serve` is told, flag by flag. */
+/** Parses the arguments of `flotilla serve` into a map from each flag to its values. */
 function flags(command: readonly string[]): Map<string, string[]> {
   assert.equal(command[0], 'serve');
   const found = new Map<string, string[]>();
@@ -52,7 +52,7 @@ function lastStage(): string {
   );
 }
 
-test('compose: three nodes, each the peer of the two others by the name it advertises', () => {
+test('compose: each of the three nodes lists the other two by their advertised addresses', () => {
   assert.equal(nodes.length, 3);
   for (const [name, { command }] of nodes) {
     const given = flags(command ?? []);
@@ -75,14 +75,14 @@ test('compose: three nodes, each the peer of the two others by the name it adver
   );
 });
 
-test('compose: ports are published on 127.0.0.1 only, and once each', () => {
+test('compose: each port is published once, on 127.0.0.1 only', () => {
   const published = Object.values(compose.services).flatMap(({ ports }) => ports);
   for (const port of published) assert.match(port, /^127\.0\.0\.1:\d+:\d+$/);
   const outside = published.map((port) => port.split(':')[1]);
   assert.deepEqual(outside, ['3000', '4000', '3001', '4001', '3002', '4002', '9090', '3300']);
 });
 
-test('compose: every network and named volume is declared, and each node has a volume of its own', () => {
+test('compose: every network and named volume is declared, and each node has its own volume', () => {
   for (const { networks, volumes } of Object.values(compose.services)) {
     for (const network of networks) assert.ok(Object.hasOwn(compose.networks, network), network);
     for (const volume of volumes) {
@@ -111,7 +111,7 @@ test('prometheus scrapes the HTTP port of every node', () => {
   );
 });
 
-test('Dockerfile: what it copies exists and is let through by .dockerignore', () => {
+test('Dockerfile: every copied path exists and is allowed by .dockerignore', () => {
   const allowed = read('.dockerignore').split('\n');
   assert.equal(allowed[0], '*');
   const copied = [...read('Dockerfile').matchAll(/^COPY (?!--from)(.+) \S+$/gm)].flatMap(([, paths = '']) =>
@@ -127,7 +127,7 @@ test('Dockerfile: what it copies exists and is let through by .dockerignore', ()
   }
 });
 
-test('Dockerfile: what is copied into the image is enough to run the command', async (t) => {
+test('Dockerfile: the files copied into the image are enough to run the CLI', async (t) => {
   const image = mkdtempSync(join(tmpdir(), 'flotilla-image-'));
   t.after(() => rmSync(image, { recursive: true }));
   for (const [, from, paths = '', to = ''] of lastStage().matchAll(/^COPY (?:--from=(\S+) )?(.+) (\S+)$/gm)) {
@@ -146,13 +146,13 @@ test('Dockerfile: what is copied into the image is enough to run the command', a
   assert.match(stdout, /^\d+\.\d+\.\d+\n$/);
 });
 
-test('Dockerfile: runs as another user than root, with production packages only, and tells whether it lives', () => {
+test('Dockerfile: uses a non-root user, only production dependencies and a health check', () => {
   const last = lastStage();
   assert.match(last, /^USER node$/m);
   assert.match(last, /^HEALTHCHECK [\s\S]*\/livez/m);
   assert.match(last, /COPY --from=packages/);
   assert.match(read('Dockerfile'), /npm ci --omit=dev --ignore-scripts/);
-  // A node needs what `USER` may not create: the folder of the volume belongs to it before.
+  // The non-root user cannot create /data, so it must own the directory before the volume is declared.
   assert.ok(last.indexOf('chown node:node /data') < last.indexOf('VOLUME /data'));
 });
 

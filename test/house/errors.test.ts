@@ -26,22 +26,22 @@ const GRPC_STATUSES = new Set([
   ],
 ]);
 
-test('docs/reference/errors.md says what the error table says (npm run fix writes it)', () => {
+test('docs/reference/errors.md matches the error table (regenerate it with npm run fix)', () => {
   assert.equal(readFileSync(ERROR_DOCS, 'utf8'), errorDocs());
 });
 
 for (const [code, row] of Object.entries(ERRORS)) {
-  test(`${code} maps to a gRPC status, an HTTP status and an exit code that exist`, () => {
+  test(`${code} maps to a valid gRPC status, HTTP status and exit code`, () => {
     assert.ok(GRPC_STATUSES.has(row.grpc), row.grpc);
     assert.ok(row.http >= 400 && row.http < 600, String(row.http));
-    // 2 is the command line's own, 130 an interrupted produce's.
+    // Exit code 2 is reserved for usage errors, and 130 for an interrupted produce.
     assert.ok([1, 3, 4, 5].includes(row.exit), String(row.exit));
     assert.match(row.meaning, /^[A-Z].*\.$/);
     assert.ok(!row.meaning.includes('|'), 'a | would break the table');
   });
 }
 
-test('an unknown outcome is not called retryable', () => {
+test('errors with an unknown outcome are not retryable', () => {
   assert.equal(ERRORS.OUTCOME_UNKNOWN.retryable, false);
   assert.equal(ERRORS.DEADLINE_EXCEEDED.retryable, false);
   assert.equal(ERRORS.OUTCOME_UNKNOWN.exit, 4);

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 const ROOT = resolve(fileURLToPath(new URL('../..', import.meta.url)));
 const SETTINGS = ['package.json', 'tsconfig.json', 'tsconfig.pure.json', 'biome.json', '.dependency-cruiser.cjs'];
 
-/** A house in good order. */
+/** A minimal source tree that passes all checks. */
 const CLEAN: Readonly<Record<string, string>> = {
   'src/base/index.ts': "export * from './limits.js';\n",
   'src/base/limits.ts': 'export const LIMITS = { queueLength: 10 };\n',
@@ -30,14 +30,14 @@ const CLEAN: Readonly<Record<string, string>> = {
 };
 
 export interface PlantedTree {
-  /** The folder of the house itself. */
+  /** The repository root. */
   readonly root: string;
   readonly tree: string;
   readonly plant: (path: string, content: string) => void;
   readonly remove: (path: string) => void;
 }
 
-/** A small tree under the house's own settings, for the tests of one file to plant violations in. */
+/** Creates a small source tree with the repository's configuration, in which a test file can plant violations. */
 export function plantedTree(): PlantedTree {
   const tree = mkdtempSync(join(tmpdir(), 'flotilla-violations-'));
   const plant = (path: string, content: string): void => {
