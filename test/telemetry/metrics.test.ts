@@ -18,7 +18,7 @@ async function text(metrics: Metrics): Promise<string> {
   return body;
 }
 
-/** What an exposition says of itself, as a scraper reads it. */
+/** Parses the metric families from a Prometheus exposition, as a scraper would. */
 function familiesOf(body: string): Family[] {
   const lines = body.split('\n');
   return lines.flatMap((line) => {
@@ -48,7 +48,7 @@ async function withMetrics(body: (metrics: Metrics) => Promise<void>): Promise<v
   }
 }
 
-/** Gives each metric a series that has none from the start. */
+/** Adds a series to each metric that starts without one. */
 function giveSeries(metrics: Metrics): void {
   metrics.clockSkew.set({ peer: 2 }, 1);
   metrics.peerLinks.set({ peer: 2 }, 'open');
@@ -78,7 +78,7 @@ function documented(): string[][] {
 }
 
 describe('metrics', () => {
-  it('each has help, a known prefix, base units and the suffix of its kind', () =>
+  it('every metric has help text, a known prefix, base units and the suffix for its type', () =>
     withMetrics(async (metrics) => {
       const families = familiesOf(await text(metrics));
       assert.ok(families.length > 40);
@@ -92,7 +92,7 @@ describe('metrics', () => {
       }
     }));
 
-  it('each is in docs/reference/metrics.md with its kind, labels and help text, and nothing else is', () =>
+  it('docs/reference/metrics.md lists exactly the exported metrics, with their types, labels and help text', () =>
     withMetrics(async (metrics) => {
       giveSeries(metrics);
       const ours = familiesOf(await text(metrics)).filter(({ name }) => name.startsWith('flotilla_'));
@@ -105,7 +105,7 @@ describe('metrics', () => {
       assert.deepEqual(documented().toSorted(), expected.toSorted());
     }));
 
-  it('no label but closed sets, peers, streams and their groups', () =>
+  it('labels are limited to enumerations, peers, streams and consumer groups', () =>
     withMetrics(async (metrics) => {
       giveSeries(metrics);
       const labels = new Set(
@@ -128,7 +128,7 @@ describe('metrics', () => {
       ]);
     }));
 
-  it('counters of closed sets stand at 0 from the start, so that the first increase is seen', () =>
+  it('counters with enumerated labels start at 0, so that the first increase is visible', () =>
     withMetrics(async (metrics) => {
       const body = await text(metrics);
       for (const code of Object.keys(ERRORS))
@@ -136,7 +136,7 @@ describe('metrics', () => {
       assert.ok(body.includes('flotilla_peer_messages_sent_total{type="read-index-response"} 0'));
     }));
 
-  it('count what they are told', () =>
+  it('counters, histograms and gauges export the recorded values', () =>
     withMetrics(async (metrics) => {
       metrics.eventsIn.inc(5);
       metrics.eventsIn.inc();
@@ -160,7 +160,7 @@ describe('metrics', () => {
       }
     }));
 
-  it('streams are counted by role, and each role is there from the start', () =>
+  it('streams are counted by role, and every role has a series from the start', () =>
     withMetrics(async (metrics) => {
       metrics.streams.set('leader', 3);
       const lines = (await text(metrics)).split('\n').filter((line) => line.startsWith('flotilla_streams{'));
@@ -170,7 +170,7 @@ describe('metrics', () => {
       );
     }));
 
-  it('a peer that is forgotten leaves no series behind', () =>
+  it('resetting a gauge removes its per-peer series', () =>
     withMetrics(async (metrics) => {
       metrics.replicationLag.set({ stream: 'a', peer: 2 }, 7);
       assert.match(await text(metrics), /replication_lag_entries\{stream="a",peer="2"\} 7/);
@@ -178,7 +178,7 @@ describe('metrics', () => {
       assert.doesNotMatch(await text(metrics), /peer="2"/);
     }));
 
-  it('mirrors run at each scrape, before anything is read', () =>
+  it('onCollect callbacks run on each scrape, before the values are read', () =>
     withMetrics(async (metrics) => {
       let term = 0;
       metrics.onCollect(() => metrics.raftGroups.set(++term));
@@ -186,7 +186,7 @@ describe('metrics', () => {
       assert.match(await text(metrics), /^flotilla_raft_groups 2$/m);
     }));
 
-  it('two nodes of one process count apart', () =>
+  it('two nodes in one process have separate metrics', () =>
     withMetrics((one) =>
       withMetrics(async (other) => {
         one.eventsIn.inc(5);
@@ -196,11 +196,11 @@ describe('metrics', () => {
 });
 
 describe('event-loop delay', () => {
-  it('shows a stall, and not the interval of its own samples', async (context) => {
+  it('reports a stall and excludes the sampling interval from the delay', async (context) => {
     const pass = mockedTime(context);
     const monitor = new EventLoopMonitor();
     try {
-      // Some quiet samples first: the median is that of a node that is not stalled.
+      // Collect idle samples first, so that the stall does not affect the median.
       for (let step = 0; step < 50; step++) await pass(100);
       await pass(1200);
       // The next sample was due 100 to 500 ms into the stall.

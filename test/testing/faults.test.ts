@@ -84,7 +84,7 @@ test('closing rejects appends that cannot commit, and all later calls', async ()
   assert.throws(() => cluster.connect(), { code: 'STORE_CLOSED' });
 });
 
-test('invalid arguments are rejected by name', async () => {
+test('the error for an invalid argument names the argument', async () => {
   const invalid = (call: Promise<unknown>, message: RegExp) =>
     assert.rejects(call, { code: 'INVALID_ARGUMENT', message });
   for (const nodes of [0, 1.5, 10, '3', null]) await invalid(createTestCluster({ nodes } as never), /^nodes: /);

@@ -16,7 +16,7 @@ function work(group: ConsumerGroup, handler: (delivery: Delivery) => unknown): v
 }
 
 for (const nodes of [1, 3]) {
-  test(`a schedule of a year is delivered on time, without an election (${nodes} nodes)`, async () => {
+  test(`an event delayed by a year is delivered on time, without an election (${nodes} nodes)`, async () => {
     await using cluster = await createTestCluster({ nodes });
     const { client } = cluster;
     const terms = async () => (await client.status()).map(({ term }) => term);
@@ -33,7 +33,7 @@ for (const nodes of [1, 3]) {
     assert.equal(Math.round((timestampMs - Date.now()) / HOUR), 365 * 24);
   });
 
-  test(`one advance runs a chain of retries until the event is parked (${nodes} nodes)`, async () => {
+  test(`one advanceTime() runs all retries until the event is parked (${nodes} nodes)`, async () => {
     await using cluster = await createTestCluster({ nodes });
     await cluster.client.createStream('jobs');
     const client = cluster.connect({ stream: 'jobs' });
@@ -76,7 +76,7 @@ test('a handler that hangs loses its delivery, and one that waits briefly keeps 
   assert.equal((await group.info()).acknowledged, 1);
 });
 
-test('advancing retries a failed webhook', async (context) => {
+test('advancing time retries a failed webhook', async (context) => {
   await using cluster = await createTestCluster({ flags: { 'webhook-allow': '127.0.0.1' } });
   const receiver = await Receiver.start((_, count) => (count < 3 ? 500 : 204));
   context.after(() => receiver.stop());
@@ -99,7 +99,7 @@ test('clients continue after their producers have expired', async () => {
   assert.equal((await textsOf(cluster.client.read({ glob: '/idle' }))).join(), 'early,early,late,late,late');
 });
 
-test('an advance ends while the application produces continuously', async () => {
+test('advanceTime() completes while the application produces continuously', async () => {
   await using cluster = await createTestCluster();
   const startMs = cluster.now();
   const advancing = cluster.advanceTime(DAY);

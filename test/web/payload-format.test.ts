@@ -5,7 +5,7 @@ import { fc } from '../support/fast-check.js';
 
 const textOf = (tokens: Iterable<Token>): string => [...tokens].map(({ text }) => text).join('');
 
-test('JSON is indented like JSON.stringify does it', () => {
+test('JSON is indented the same way as by JSON.stringify', () => {
   fc.assert(
     fc.property(fc.jsonValue({ maxDepth: 5 }), fc.constantFrom('', '\t'), (value, indent) => {
       assert.equal(textOf(formatJson(JSON.stringify(value, null, indent))), JSON.stringify(value, null, 2));
@@ -27,7 +27,7 @@ test('a hex dump shows offsets and printable characters', () => {
   );
 });
 
-test('parts are bounded, lose nothing and split no character', () => {
+test('pagination limits the page size, loses no text and splits no character', () => {
   fc.assert(
     fc.property(
       fc.jsonValue({ stringUnit: fc.constantFrom('a', '"', '😀'), maxDepth: 3 }),

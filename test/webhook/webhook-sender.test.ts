@@ -1,4 +1,4 @@
-/** What a webhook's request is, where it may go, and what of an answer counts. */
+/** Tests the format of webhook requests, the allowed destinations and the handling of responses. */
 import assert from 'node:assert/strict';
 import type { lookup } from 'node:dns';
 import { afterEach, describe, it } from 'node:test';
@@ -53,7 +53,7 @@ function guardOf(...networks: string[]): AddressGuard {
 }
 
 describe('webhook: request', () => {
-  it('is signed with every secret that has not ended, and has the event in our JSON form', async () => {
+  it('sends the event as Flotilla JSON, signed with every unexpired secret', async () => {
     const receiver = await receiverOf();
     const [older, ended] = [newSecret(), newSecret()];
     const secrets = [
@@ -75,7 +75,7 @@ describe('webhook: request', () => {
     assert.equal(request.id, EVENT.id);
   });
 
-  it('has a CloudEvent where that is asked for, with JSON as it was written', async () => {
+  it('sends a CloudEvent if configured, with the JSON data unchanged', async () => {
     const receiver = await receiverOf();
     await send(receiver.url, { format: 'cloudevents' });
     const [request] = receiver.requests;
@@ -90,14 +90,14 @@ describe('webhook: request', () => {
 });
 
 describe('webhook: connection', () => {
-  it('is kept for the next request, and made anew where the target has closed it meanwhile', async () => {
+  it('reuses a connection, and reconnects if the target has closed it', async () => {
     const receiver = await receiverOf(() => 200);
     const guard = guardOf('127.0.0.1');
     const sender = new WebhookSender({ guard, userAgent: 'flotilla/test' });
     const sendOne = async () => assert.equal((await send(receiver.url, {}, guard, sender)).status, 200);
     for (let sent = 0; sent < 5; sent++) await sendOne();
     assert.equal(receiver.connections, 1);
-    // Nothing has told the sender of it when it sends the next one.
+    // The sender does not yet know that the connection is closed when it sends this request.
     const closing = sendOne();
     receiver.closeConnections();
     await closing;
@@ -106,8 +106,8 @@ describe('webhook: connection', () => {
   });
 });
 
-describe('webhook: requests', () => {
-  it('are under way so many at a time, and the time of those that wait has not begun', async () => {
+describe('webhook: concurrency', () => {
+  it('limits the number of in-flight requests and queues the rest', async () => {
     const held: (() => void)[] = [];
     const receiver = await receiverOf(() => new Promise<number>((resolve) => held.push(() => resolve(204))));
     const guard = guardOf('127.0.0.1');
@@ -123,8 +123,8 @@ describe('webhook: requests', () => {
   });
 });
 
-describe('webhook: answer', () => {
-  it('is its status and its first KiB, however much comes, or how slowly', async () => {
+describe('webhook: response', () => {
+  it('returns the status and at most the first KiB of the body, even if the body never ends', async () => {
     const endless = await receiverOf(() => (response) => {
       response.writeHead(500);
       const fill = (): void => {
@@ -144,7 +144,7 @@ describe('webhook: answer', () => {
     assert.deepEqual([half.status, half.answer, half.error], [200, 'half of', '']);
   });
 
-  it('is missing where the target is silent, closes the connection, or is not there', async () => {
+  it('reports status 0 if the target times out, closes the connection or is unreachable', async () => {
     const silent = await receiverOf(() => () => undefined);
     assert.deepEqual(await send(silent.url, { timeoutMs: 50 }), {
       status: 0,
@@ -158,7 +158,7 @@ describe('webhook: answer', () => {
     assert.match((await send(url)).error, /^connect ECONNREFUSED 127\.0\.0\.1:/);
   });
 
-  it('may ask for a pause, in seconds or by a date', async () => {
+  it('parses Retry-After as seconds or as a date', async () => {
     const busy = (value: string) => () => (response: import('node:http').ServerResponse) =>
       response.writeHead(429, { 'retry-after': value }).end();
     assert.equal((await send((await receiverOf(busy('7'))).url)).retryAfterMs, 7000);
@@ -169,8 +169,8 @@ describe('webhook: answer', () => {
   });
 });
 
-describe('webhook: where it may go', () => {
-  it('public addresses, and those of networks that are allowed', () => {
+describe('webhook: allowed destinations', () => {
+  it('allows only public addresses and allowlisted networks', () => {
     const guard = guardOf('10.1.0.0/16', 'fd00::/8');
     const allowed = ['8.8.8.8', '172.32.0.1', '2a00:1450:4001::1', '10.1.2.3', 'fd12::1', '::ffff:10.1.2.3'];
     const refused =
@@ -182,7 +182,7 @@ describe('webhook: where it may go', () => {
       assert.match(guard.refusalOf(address) ?? '', /not a public address/, address);
   });
 
-  it('an address, however it is spelled, and a name that leads to one, are refused without a connection', async () => {
+  it('rejects a private address in any notation, or a name that resolves to one, without connecting', async () => {
     const receiver = await receiverOf();
     const guard = guardOf();
     for (const host of ['127.0.0.1', '2130706433', '0x7f.1', '[::ffff:127.0.0.1]', 'localhost']) {
@@ -192,9 +192,9 @@ describe('webhook: where it may go', () => {
     assert.equal(receiver.requests.length, 0);
   });
 
-  it('a name is looked up once for each connection, and what was looked at is what is connected to', async () => {
+  it('resolves a name once per connection and connects to the address that was checked', async () => {
     const receiver = await receiverOf();
-    // The second time it leads to an address that is not allowed, as with DNS rebinding.
+    // The second lookup returns a forbidden address, as in DNS rebinding.
     const answers = ['127.0.0.1', '127.0.0.2'];
     const resolve = ((_: string, __: unknown, onResult: (error: null, found: unknown) => void) =>
       onResult(null, [{ address: answers.shift(), family: 4 }])) as unknown as typeof lookup;
@@ -205,7 +205,7 @@ describe('webhook: where it may go', () => {
     assert.equal(receiver.requests.length, 1);
   });
 
-  it('redirects are not followed, or only so many, and each is held against the same rules', async () => {
+  it('follows at most maxRedirects redirects and applies the same checks to each destination', async () => {
     const target = await receiverOf();
     const leadingTo = (location: string, status = 307) =>
       receiverOf(() => (response) => response.writeHead(status, { location }).end());
@@ -230,7 +230,7 @@ describe('webhook: where it may go', () => {
 describe('webhook: custom headers', () => {
   const headers = { Authorization: 'Bearer top-secret', 'User-Agent': 'shop' };
 
-  it('follows a redirect with them only within the origin', async () => {
+  it('sends custom headers after a redirect only within the same origin', async () => {
     const other = await receiverOf();
     const first = await receiverOf(
       (_, count) => (response) => response.writeHead(307, { location: count === 1 ? '/moved' : other.url }).end(),
@@ -242,13 +242,13 @@ describe('webhook: custom headers', () => {
     );
   });
 
-  it('masks their values in a response, including one that is cut off', async () => {
+  it('masks custom header values in a response, even if truncated', async () => {
     const start = 'got Bearer top-secret, unknown token top-secret'.padEnd(LIMITS.webhookAnswerBytes - 8);
     const receiver = await receiverOf(() => (response) => response.writeHead(401).end(`${start}top-secret`));
     assert.match((await send(receiver.url, { headers })).answer, /^got \*{3}, unknown token \*{3} +\*{3}$/);
   });
 
-  it('rejects invalid ones without quoting a value', () => {
+  it('rejects invalid custom headers without quoting their values', () => {
     const many = Object.fromEntries(Array.from({ length: 33 }, (_, at) => [`x-${at}`, 'hidden']));
     const cases: [Record<string, string>, RegExp][] = [
       [{ a: 'hidden\r\nb: c' }, /printable ASCII/],

@@ -22,7 +22,7 @@ function readAll(reader: BodyReader): NewEvent[] {
 const plain = (namespace: string, data: string): NewEvent => ({ namespace, data: Buffer.from(data) });
 
 describe('batch body', () => {
-  test('gives back what was packed, whatever the events', () => {
+  test('any events round-trip through a packed body', () => {
     fc.assert(
       fc.property(anyBatch, (events) => {
         const packed = packBody(events);
@@ -39,7 +39,7 @@ describe('batch body', () => {
     );
   });
 
-  test('is one MessagePack array of ten columns', () => {
+  test('encodes a batch as one MessagePack array of ten columns', () => {
     const { body } = packBody([
       {
         ...plain('/a', 'x'),
@@ -65,7 +65,7 @@ describe('batch body', () => {
     ]);
   });
 
-  test('is small where events are alike', () => {
+  test('uses a compact encoding for columns with uniform values', () => {
     assert.deepEqual(unpack(packBody([plain('/a', 'xx'), plain('/a', 'yy')]).body), [
       1,
       2,
@@ -92,7 +92,7 @@ describe('batch body', () => {
     ]);
   });
 
-  test('has the same bytes for the same events, however they came', () => {
+  test('equivalent events produce identical bytes', () => {
     const metadata = [
       ['b', '1'],
       ['a', '2'],
@@ -108,7 +108,7 @@ describe('batch body', () => {
   });
 
   for (const distinct of [1, 2, 255, 256, 257, 65536]) {
-    test(`tells ${distinct} namespaces apart`, () => {
+    test(`distinguishes ${distinct} namespaces`, () => {
       const events = Array.from({ length: Math.max(distinct, 300) }, (_, at) =>
         plain(`/n/${at % distinct}`, String(at)),
       );
@@ -123,7 +123,7 @@ describe('batch body', () => {
   }
 
   for (const bytes of [0, 127, 128, 255, 256, 65535, 65536, 100_000]) {
-    test(`holds data of ${bytes} bytes`, () => {
+    test(`round-trips ${bytes} bytes of data`, () => {
       const data = Buffer.alloc(bytes, 7);
       const reader = openBody(packBody([plain('/a', 'first'), { namespace: '/a', data }]).body);
       assert.deepEqual(Buffer.from(reader.dataOf(1)), data);
@@ -131,14 +131,14 @@ describe('batch body', () => {
     });
   }
 
-  test('stands alone: packing the next one changes nothing', () => {
+  test('packing another batch does not modify an earlier body', () => {
     const first = packBody([plain('/first', 'x'), plain('/x', 'yy')]);
     const copy = Buffer.from(first.body);
     for (let round = 0; round < 50; round++) packBody([plain(`/other/${round}`, 'z'.repeat(round))]);
     assert.deepEqual(Buffer.from(first.body), copy);
   });
 
-  test('is opened at any place in a larger buffer, without a copy of its data', () => {
+  test('opens a body at any offset in a larger buffer without copying its data', () => {
     const { body } = packBody([plain('/a', 'x'), plain('/b', 'yy')]);
     const larger = new Uint8Array(body.byteLength + 20);
     larger.set(body, 13);
@@ -147,14 +147,14 @@ describe('batch body', () => {
     assert.equal(reader.dataOf(1).buffer, larger.buffer);
   });
 
-  test('of no events, or of more than a batch may have, is a mistake of ours', () => {
+  test('packing no events or too many events fails an assertion', () => {
     assert.throws(() => packBody([]), AssertionFailure);
     assert.throws(() => packBody(Array.from({ length: 65537 }, () => plain('/a', ''))), AssertionFailure);
   });
 });
 
-describe('a body of any bytes', () => {
-  /** Opens and reads everything: afterwards either all of it was possible or the body was refused at once. */
+describe('malformed batch bodies', () => {
+  /** Asserts that a body is either rejected when opened or fully readable. */
   function open(bytes: Uint8Array): void {
     let reader: BodyReader;
     try {
@@ -168,11 +168,11 @@ describe('a body of any bytes', () => {
     readAll(reader);
   }
 
-  test('is read or refused: random bytes', () => {
+  test('random bytes are either readable or rejected', () => {
     fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), open), { numRuns: 1000 });
   });
 
-  test('is read or refused: bodies with bytes changed, cut out and put in', () => {
+  test('a body with changed, removed or inserted bytes is either readable or rejected', () => {
     const change = fc.record({ at: fc.nat(), remove: fc.nat(3), insert: fc.uint8Array({ maxLength: 3 }) });
     fc.assert(
       fc.property(anyBatch, fc.array(change, { minLength: 1, maxLength: 4 }), (events, changes) => {
@@ -187,7 +187,7 @@ describe('a body of any bytes', () => {
     );
   });
 
-  test('is refused when cut anywhere, and when anything follows', () => {
+  test('rejects a truncated body and a body with trailing bytes', () => {
     const { body } = packBody([
       {
         ...plain('/a', 'x'),
@@ -207,13 +207,13 @@ describe('a body of any bytes', () => {
     });
   });
 
-  /** A body of one event of namespace `/a` and data `x`, with some of its columns put in as they stand. */
+  /** Builds a body with one event (namespace `/a`, data `x`). `columns` overrides columns with raw hex bytes. */
   function bodyWith(columns: Readonly<Record<number, string>>): Buffer {
     const standard = ['01', '01', '91a22f61', 'c0', '01', 'c40178', 'c0', 'c0', 'c0', 'c0'];
     return Buffer.from(`9a${standard.map((column, at) => columns[at] ?? column).join('')}`, 'hex');
   }
 
-  test('the standard one of these tests is a body', () => {
+  test('the base fixture is a valid body', () => {
     assert.deepEqual(bodyWith({}), packBody([plain('/a', 'x')]).body);
   });
 
@@ -263,12 +263,12 @@ describe('a body of any bytes', () => {
     ['arrays in arrays without end', { 2: '91'.repeat(100_000) }],
   ];
   for (const [what, columns] of wrong) {
-    test(`is refused with ${what}`, () => {
+    test(`rejects a body with ${what}`, () => {
       assert.throws(() => openBody(bodyWith(columns)), { name: 'FlotillaError', code: 'INVALID_ARGUMENT' });
     });
   }
 
-  test('lengths that add up only modulo 2^32 are refused', () => {
+  test('rejects lengths that match the data size only modulo 2^32', () => {
     const body = bodyWith({ 1: '02', 4: 'c408ffffffff02000000', 5: 'c40178' });
     assert.throws(() => openBody(body), { code: 'INVALID_ARGUMENT', message: /4294967297/ });
   });

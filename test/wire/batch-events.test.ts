@@ -14,7 +14,7 @@ const batch = storedBatch(packBody(['/a', '/b', '/a', '/$s', '/c/d'].map(event))
 });
 
 describe('events of a stored batch', () => {
-  test('have consecutive ids of the actor and the time of the batch', () => {
+  test('events have consecutive ids, and the actor and timestamp of their batch', () => {
     const events = eventsOf(batch);
     assert.deepEqual(
       events.map(({ id }) => formatEventId(id)),
@@ -23,7 +23,7 @@ describe('events of a stored batch', () => {
     assert.ok(events.every(({ timestampMs }) => timestampMs === 1234));
   });
 
-  test('are those that were packed', () => {
+  test('returns the events that were packed', () => {
     fc.assert(
       fc.property(anyBatch, (events) =>
         assert.deepEqual(eventsOf(storedBatch(packBody(events))).map(normalised), events.map(normalised)),
@@ -32,7 +32,7 @@ describe('events of a stored batch', () => {
     );
   });
 
-  test('are selected by glob and position', () => {
+  test('selects events by glob and position', () => {
     const cases: readonly (readonly [glob: string, after: number, expected: unknown])[] = [
       ['/a', 0, [0, 2]],
       ['/a', 10, [2]],
@@ -53,14 +53,14 @@ describe('events of a stored batch', () => {
       );
   });
 
-  test('are all selected only where every event is', () => {
+  test('returns "all" only if every event is selected', () => {
     const plain = storedBatch(packBody(['/a', '/b'].map(event)), { baseCounter: 10 });
     assert.equal(selectEvents(plain, { namespaces: compileGlob('/**/*') }, 0), 'all');
     assert.equal(selectEvents(plain, { namespaces: compileGlob('/*') }, 9), 'all');
     assert.deepEqual(selectEvents(plain, { namespaces: compileGlob('/*') }, 10), [1]);
   });
 
-  test('the selection is the log filtered, for any batch, glob and position', () => {
+  test('selection equals filtering the decoded events, for any batch, glob and position', () => {
     const glob = fc.constantFrom('/**/*', '/*', '/a', '**', '/c/**', '/é*');
     fc.assert(
       fc.property(anyBatch, glob, fc.integer({ min: -1, max: 14 }), (events, pattern, after) => {
@@ -73,14 +73,14 @@ describe('events of a stored batch', () => {
     );
   });
 
-  test('the glob is asked once per distinct namespace', () => {
+  test('evaluates the glob once per distinct namespace', () => {
     const asked: string[] = [];
     const glob = { ...compileGlob('/a'), matches: (namespace: string) => asked.push(namespace) > 0 };
     selectEvents(batch, { namespaces: glob }, 0);
     assert.deepEqual(asked, ['/a', '/b', '/$s', '/c/d']);
   });
 
-  test('a batch that no leader stamped is damage', () => {
+  test('reports a batch with an invalid header or body as DATA_LOSS', () => {
     const packed = packBody([event('/a')]);
     assert.throws(() => eventsOf(storedBatch(packed, { count: 2 })), {
       code: 'DATA_LOSS',
@@ -96,7 +96,7 @@ describe('events of a stored batch', () => {
     );
   });
 
-  test('a batch with unknown flags asks for a newer version', () => {
+  test('a batch with unknown flags requires a newer version', () => {
     assert.throws(() => eventsOf(storedBatch(packBody([event('/a')]), { flags: 1 })), {
       code: 'FOREIGN_NODE',
       message: /newer/,
@@ -104,7 +104,7 @@ describe('events of a stored batch', () => {
   });
 });
 
-test('work that may be interrupted comes to the same, and says so often where a batch has many long names', () => {
+test('interruptible selection gives the same result, and yields often for batches with many long strings', () => {
   fc.assert(
     fc.property(
       anyBatch,

@@ -16,7 +16,7 @@ import {
 const QUESTION: ClockMessage = { type: 'clock-request', requestId: 1_700_000_000_001 };
 const ANSWER: ClockMessage = { type: 'clock-answer', requestId: 7, utcMs: 1_700_000_000_000 };
 
-test('questions and answers about clocks survive the wire', () => {
+test('clock requests and responses round-trip through protobuf', () => {
   for (const message of [QUESTION, ANSWER]) {
     const bytes = proto.DeliverRequest.encode(clockMessageToProto(message)).finish();
     assert.deepEqual(clockMessageFromProto(decodeMessage(proto.DeliverRequest, bytes)), message);
@@ -24,7 +24,7 @@ test('questions and answers about clocks survive the wire', () => {
   assert.equal(clockMessageFromProto(nodeHeartbeat()), undefined);
 });
 
-test('what is no time is refused, and what is of no group is no message of one', () => {
+test('rejects an out-of-range time, and a clock message decoded as a Raft message', () => {
   const refused = (run: () => unknown): void =>
     assert.throws(run, (error: unknown) => error instanceof FlotillaError && error.code === 'INVALID_ARGUMENT');
   refused(() => clockMessageFromProto(clockMessageToProto({ ...ANSWER, utcMs: 8_640_000_000_000_001 })));
@@ -32,7 +32,7 @@ test('what is no time is refused, and what is of no group is no message of one',
   refused(() => peerMessageFromProto(clockMessageToProto(ANSWER)));
 });
 
-test('a frame is about clocks only where all in it is', () => {
+test('isAllClocks is true only if every message in the frame is a clock message', () => {
   const [question, answer] = [clockMessageToProto(QUESTION), clockMessageToProto(ANSWER)];
   assert.equal(isAllClocks(frameOf([question, answer])), true);
   assert.equal(isAllClocks(frameOf([question, nodeHeartbeat()])), false);

@@ -26,13 +26,13 @@ const stored = (event: NewEvent): Event => ({
 const give = (event: NewEvent): string => cloudEventToJson(eventToJson(stored(event)), SOURCE);
 
 describe('CloudEvents', () => {
-  test('the subject is the namespace, or the source where there is none', () => {
+  test('the namespace is the subject, or the source if there is no subject', () => {
     assert.equal(take({ subject: '/orders/7' }).namespace, '/orders/7');
     assert.equal(take({}).namespace, 'https://shop.example');
     assert.equal(take({ subject: null }).namespace, 'https://shop.example');
   });
 
-  test('one that comes goes out as it was, with its id in the stream', () => {
+  test('a CloudEvent keeps its attributes and gains its event id as flotillaid', () => {
     const attributes = {
       ...{ subject: '/orders/7', time: '2026-01-31T12:00:00.5+01:00', dataschema: 'https://shop.example/placed' },
       ...{ datacontenttype: 'application/vnd.shop+json', traceparent: '00-1-2-01', parentid: '3.1' },
@@ -70,7 +70,7 @@ describe('CloudEvents', () => {
     );
   });
 
-  test('numbers keep the digits that they were written with', () => {
+  test('numbers keep their original digits', () => {
     const data = '{"data":1.0,"account":12345678901234567890}';
     const attributes = JSON.stringify({ list: 'no', ...REQUIRED }).slice(1, -1);
     const text = `{${attributes}, "d\\u0061ta" : ${data} , "subject":"/a"}`;
@@ -80,18 +80,18 @@ describe('CloudEvents', () => {
     assert.ok(give(event).endsWith(`,"data":${data}}`));
   });
 
-  test('data that is no JSON is the text, or the bytes', () => {
+  test('non-JSON data is stored as text or as bytes', () => {
     assert.equal(textOf(take({ datacontenttype: 'text/plain', data: 'a "b"' })), 'a "b"');
     assert.equal(textOf(take({ data: 'a' })), '"a"');
     assert.deepEqual([...take({ data_base64: '/w==' }).data], [0xff]);
     const binary: NewEvent = { namespace: '/a', data: Uint8Array.of(0xff) };
     assert.equal(JSON.parse(give(binary)).data_base64, '/w==');
-    // A reader takes it for a JSON text, which it is not: only bytes say what it is.
+    // The content type is JSON but the data is not, so it can be represented only as Base64.
     const broken: NewEvent = { namespace: '/a', data: Buffer.from('{'), contentType: 'application/json' };
     assert.equal(JSON.parse(give(broken)).data_base64, 'ew==');
   });
 
-  test('in binary mode headers are the attributes, with percent signs for what is not ASCII', () => {
+  test('in binary mode, attributes come from headers, with non-ASCII characters percent-encoded', () => {
     const headers = {
       ...{ host: 'x', 'content-type': 'text/csv', 'ce-specversion': '1.0', 'ce-id': 'a1', 'ce-type': 't' },
       ...{ 'ce-source': '/s', 'ce-subject': '/caf%C3%A9', 'ce-tenant': '100%25' },
@@ -125,11 +125,11 @@ describe('CloudEvents', () => {
     [{ data_base64: '*' }, /data_base64: .*Base64/],
     [{ datacontenttype: 'text/plain', data: 1 }, /events\[0\]\.data: must be a string/],
   ] as const)
-    test(`${JSON.stringify(attributes)} is refused with its place`, () => {
+    test(`rejects ${JSON.stringify(attributes)} and names the attribute`, () => {
       assert.throws(() => take(attributes), message);
     });
 
-  test('what any event holds comes back from the CloudEvent that it becomes', () => {
+  test('namespace, type and data round-trip through a CloudEvent', () => {
     const anyText = fc.string({ unit: 'binary', minLength: 1 });
     const anyEvent = fc.record({
       namespace: anyText,

@@ -86,7 +86,7 @@ test('a reader decompresses only the block that it needs', () => {
   assert.throws(() => reader.dataOf(0), { code: 'DATA_LOSS' });
 });
 
-test('a malformed compressed body is refused with its cause', () => {
+test('rejects a malformed compressed body and reports the cause', () => {
   check(withBlocks(FIRST, SECOND));
   const cases: [PackedBody, RegExp][] = [
     [withBlocks(FIRST, SECOND.subarray(0, -3)), /block 1 is corrupt/],
@@ -112,7 +112,7 @@ test('size limits apply to the decompressed batch and events', () => {
   assert.throws(() => check(large), { code, message: /--max-event-bytes/ });
 });
 
-test('a changed bit is refused unless the events stay the same', () => {
+test('a flipped bit is rejected unless the events stay the same', () => {
   const valid = compressBody(PLAIN).body;
   for (let bit = 0; bit < 8 * valid.length; bit += 3) {
     const body = Buffer.from(valid);

@@ -10,7 +10,7 @@ import {
 import type { PackedBody } from '../../src/wire/index.js';
 import { fc } from '../support/fast-check.js';
 
-/** Any code point that is text by itself. (fast-check's own unit takes a second to set up.) */
+/** Any code point except a surrogate. The equivalent unit in fast-check takes a second to initialize. */
 const character = fc
   .integer({ min: 0, max: 0x10ffff })
   .filter((codePoint) => codePoint < 0xd800 || codePoint > 0xdfff)
@@ -62,7 +62,7 @@ export const anyNewEvent: fc.Arbitrary<NewEvent> = fc.record(
   { noNullPrototype: true },
 );
 
-/** A batch of either kind: events that have little in common, or that share all but their data. */
+/** A batch of either unrelated events or copies of one event. */
 export const anyBatch: fc.Arbitrary<readonly NewEvent[]> = fc.oneof(
   fc.array(anyNewEvent, { minLength: 1, maxLength: 12 }),
   fc
@@ -70,7 +70,7 @@ export const anyBatch: fc.Arbitrary<readonly NewEvent[]> = fc.oneof(
     .map(([event, count]) => Array.from({ length: count }, () => event)),
 );
 
-/** The batch as a leader would have stamped it. */
+/** Wraps a packed body in a batch header, as a leader would. */
 export function storedBatch(
   packed: PackedBody,
   header: { baseCounter?: number; actor?: number; timestampMs?: number; flags?: number; count?: number } = {},
@@ -94,7 +94,10 @@ export function storedBatch(
   return batch;
 }
 
-/** An event without what means the same: empty texts and maps are none, data are bytes, keys are sorted. */
+/**
+ * Normalizes an event for comparison. Empty strings and maps become undefined, data becomes an array, and metadata is
+ * sorted by key.
+ */
 export function normalised(event: NewEvent): unknown {
   const pairs = [...(event.metadata ?? [])].sort(([left], [right]) => (left < right ? -1 : 1));
   return {

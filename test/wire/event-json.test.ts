@@ -26,7 +26,7 @@ const bare: Event = {
 };
 
 describe('event as JSON', () => {
-  test('has the keys of the contract in its order', () => {
+  test('writes the specified keys in the specified order', () => {
     assert.equal(
       JSON.stringify(eventToJson(event)),
       '{"id":"0000000000000000000200003","parentId":"0000000000000000000100003","namespace":"/a",' +
@@ -35,14 +35,14 @@ describe('event as JSON', () => {
     );
   });
 
-  test('leaves out what there is not', () => {
+  test('omits absent fields', () => {
     assert.equal(
       JSON.stringify(eventToJson(bare)),
       '{"id":"0000000000000000000200003","namespace":"/a","timestamp":"2024-02-29T12:30:15.007Z"}',
     );
   });
 
-  test('writes data as text where it is UTF-8, and else as Base64', () => {
+  test('writes data as text if it is UTF-8, and otherwise as Base64', () => {
     const dataKeys = (data: Uint8Array) => {
       const { data: text, dataBase64 } = eventToJson({ ...bare, data });
       return [text, dataBase64];
@@ -53,7 +53,7 @@ describe('event as JSON', () => {
     assert.deepEqual(dataKeys(Buffer.from([0xc3])), [undefined, 'ww==']);
   });
 
-  test('writes much text of control characters as Base64, and none of quotes or letters', () => {
+  test('uses Base64 for large data with many control characters, but not for quotes or letters', () => {
     const sizeOf = (data: Buffer): number => JSON.stringify(eventToJson({ ...bare, data })).length / data.length;
     const bytes = 2 ** 20;
     assert.ok(sizeOf(Buffer.alloc(bytes)) < 1.4);
@@ -70,7 +70,7 @@ describe('event as JSON', () => {
     assert.deepEqual(newEventFromJson(line, 'line 1').metadata, new Map([['__proto__', 'x']]));
   });
 
-  test('an exported line is taken in again as it was, but for its id and time', () => {
+  test('an exported line imports as the same event, except for its id and timestamp', () => {
     fc.assert(
       fc.property(anyBatch, (events) => {
         for (const each of eventsOf(storedBatch(packBody(events.slice(0, 5))))) {
@@ -81,12 +81,12 @@ describe('event as JSON', () => {
     );
   });
 
-  test('a line without a namespace takes the one that is given, its own comes first', () => {
+  test('uses the default namespace only if the line has none', () => {
     assert.equal(newEventFromJson('{}', 'line 1', '/given').namespace, '/given');
     assert.equal(newEventFromJson('{"namespace":"/own"}', 'line 1', '/given').namespace, '/own');
   });
 
-  test('keys of different objects, values, and JSON in data may be the same', () => {
+  test('does not mistake repeats in other objects, in values or in data for duplicate keys', () => {
     const data = '{"k":1,"k":2}';
     const line = JSON.stringify({ namespace: 'namespace', type: 'type', metadata: { type: 'type', k: 'k' }, data });
     assert.equal(Buffer.from(newEventFromJson(line, 'line 1').data).toString(), data);
@@ -115,7 +115,7 @@ describe('event as JSON', () => {
     ['{"namespace":"/a","dataBase64":"YR=="}', /^line 3\.dataBase64: is not valid padded Base64/],
     ['{"namespace":"/a","dataBase64":"YQ== "}', /^line 3\.dataBase64: is not valid padded Base64/],
     ['['.repeat(100_000), /^line 3: not JSON/],
-    // Only one of them could count, and the other would be lost without a word.
+    // Duplicate keys are rejected because one of the values would be lost silently.
     ['{"namespace":"/a","data":"x","data":"y"}', /^line 3: duplicate key "data"/],
     ['{"namespace":"/a","data":"x","d\\u0061ta" : "y"}', /^line 3: duplicate key "data"/],
     ['{"namespace":"/a","metadata":{"k":"1","j":"2","k":"3"}}', /^line 3: duplicate key "k"/],
@@ -123,7 +123,7 @@ describe('event as JSON', () => {
     ['{"namespace":"/a","type":"\\\\\\"","type":"t"}', /^line 3: duplicate key "type"/],
   ];
   for (const [line, message] of refused) {
-    test(`refuses ${JSON.stringify(line.slice(0, 60))}`, () => {
+    test(`rejects ${JSON.stringify(line.slice(0, 60))}`, () => {
       assert.throws(() => newEventFromJson(line, 'line 3'), { code: 'INVALID_ARGUMENT', message });
     });
   }

@@ -16,7 +16,7 @@ const message: proto.NewEvent = {
 };
 
 describe('event mapping', () => {
-  test('empty fields of a message are absent', () => {
+  test('maps empty protobuf fields to undefined', () => {
     assert.deepEqual(newEventFromProto(message, 'events[0]'), {
       namespace: '/a',
       data: new Uint8Array([1]),
@@ -27,7 +27,7 @@ describe('event mapping', () => {
     });
   });
 
-  test('a parent id is taken in both forms, and refused by the name of its field', () => {
+  test('accepts a parent id in both forms, and names the field if it is invalid', () => {
     assert.deepEqual(newEventFromProto({ ...message, parentId: '5.7' }, 'events[0]').parentId, {
       counter: 5,
       actor: 7,
@@ -42,7 +42,7 @@ describe('event mapping', () => {
     });
   });
 
-  test('an event comes back from its message the same', () => {
+  test('an event round-trips through protobuf', () => {
     fc.assert(
       fc.property(anyBatch, (events) => {
         for (const event of eventsOf(storedBatch(packBody(events.slice(0, 5)), { baseCounter: 77, actor: 65535 }))) {
@@ -55,7 +55,7 @@ describe('event mapping', () => {
     );
   });
 
-  test('an event that no node would send is refused', () => {
+  test('rejects an event with an invalid id, parent id or timestamp', () => {
     const event = eventToProto(
       eventsOf(storedBatch(packBody([{ namespace: '/a', data: new Uint8Array() }])))[0] ?? assert.fail(),
     );

@@ -25,7 +25,7 @@ function selects(terms: FilterTerms, event: Event = EVENT): boolean {
   return namespaces.matches(event.namespace) && (condition === undefined || finish(condition(event)));
 }
 
-test('a term holds as its operator says, and never of a field that the event lacks', () => {
+test('a term matches according to its operator, and never matches a missing field', () => {
   const cases: readonly (readonly [term: string, holds: boolean])[] = [
     ['type = placed', true],
     ['type != placed', false],
@@ -60,7 +60,7 @@ test('a term holds as its operator says, and never of a field that the event lac
   assert.equal(selects({ where: ['data.total != 1'] }, noJson), false);
 });
 
-test('all parts of a filter have to hold, of each list one, of "where" and "exclude" all', () => {
+test('a filter requires one of its globs, one of its types, every "where" term and no "exclude" match', () => {
   assert.ok(selects({}));
   assert.ok(selects({ globs: ['/none', '/orders/**'], types: ['none', 'placed'], exclude: ['/orders/8/*'] }));
   assert.ok(!selects({ globs: ['/none'], types: ['placed'] }));
@@ -70,13 +70,13 @@ test('all parts of a filter have to hold, of each list one, of "where" and "excl
   assert.ok(!selects({ types: [''] }) && selects({ types: [''] }, { ...EVENT, type: undefined }));
 });
 
-test('without regard to case namespaces match by their lower-case forms', () => {
+test('ignoreCase matches namespaces case-insensitively', () => {
   assert.ok(selects({ globs: ['/ORDERS/**'], ignoreCase: true }));
   assert.ok(!selects({ exclude: ['/Orders/[0-9]/P*'], ignoreCase: true }));
   assert.ok(!selects({ globs: ['/ORDERS/**'] }));
 });
 
-test('what a filter begins with holds of every namespace that it matches', () => {
+test('every namespace that a filter matches starts with one of its prefixes', () => {
   const part = fc.constantFrom('/a', '/A', '/b', '/ab', '/*', '/**', '/a/b');
   const glob = fc.array(part, { minLength: 1, maxLength: 3 }).map((parts) => parts.join(''));
   const terms = fc.record({ globs: fc.array(glob, { maxLength: 3 }), ignoreCase: fc.boolean() });
@@ -92,7 +92,7 @@ test('what a filter begins with holds of every namespace that it matches', () =>
   assert.deepEqual(compileNamespaces({ globs: ['/a/b/*', '/a/**', '/c', '/c'] }).prefixes, ['/a/', '/c\0']);
 });
 
-test('a wrong term is refused, and named', () => {
+test('rejects an invalid term and names it in the error', () => {
   const refused: readonly (readonly [terms: FilterTerms, message: RegExp])[] = [
     [{ where: ['type = a', 'total'] }, /^where\[1\]: "total" is not FIELD OP VALUE/],
     [{ where: ['total = 1'] }, /^where\[0\]: the field "total" is unknown/],
@@ -108,7 +108,7 @@ test('a wrong term is refused, and named', () => {
     assert.throws(() => compileFilter(terms), { code: 'INVALID_ARGUMENT', message });
 });
 
-test('"like" matches as a regular expression does', () => {
+test('"like" agrees with the equivalent regular expression', () => {
   const character = fc.constantFrom('a', 'b', '%', '_', '\\', '😀', '.');
   const text = fc.array(character, { maxLength: 10 }).map((characters) => characters.join(''));
   fc.assert(
@@ -116,7 +116,7 @@ test('"like" matches as a regular expression does', () => {
       const source = pattern.replace(/\\?[\s\S]/gu, (unit) => {
         if (unit === '%') return '[^]*';
         if (unit === '_') return '[^]';
-        // The characters that mean something to either, taken literally.
+        // Match any other character literally, escaping it if it is special in a regular expression.
         return [...unit].at(-1)?.replace(/[\\.]/u, '\\$&') ?? '';
       });
       assert.equal(finish(matchesLike(value, parseLike(pattern))), new RegExp(`^${source}$`, 'u').test(value), source);

@@ -39,7 +39,7 @@ const anyEvents: fc.Arbitrary<Event[]> = fc
 const comparable = (events: readonly Event[]): unknown[] =>
   events.map((event) => [event.id, event.timestampMs, normalised(event)]);
 
-test('gathered events are what was packed', () => {
+test('gathered events round-trip through packing', () => {
   fc.assert(
     fc.property(anyEvents, anyEvents, (first, second) => {
       const bytes = Buffer.concat([packGathered(first), packGathered(second)]);
@@ -55,7 +55,7 @@ test('gathered events are what was packed', () => {
   );
 });
 
-test('any byte of gathered events that is changed or missing is found', () => {
+test('detects any changed or missing byte in gathered events', () => {
   const event = {
     namespace: '/a',
     timestampMs: 7,

@@ -9,7 +9,7 @@ function valueAt(text: string, ...path: string[]): unknown {
   return scalar === undefined ? undefined : JSON.parse(scalar);
 }
 
-/** What JSON.parse finds there. */
+/** Reference implementation that uses JSON.parse. */
 function referenceValueAt(text: string, path: readonly string[]): unknown {
   let value: unknown;
   try {
@@ -35,7 +35,7 @@ const json = fc.letrec((tie) => ({
   ),
 }));
 
-test('a value is found where JSON.parse finds it, whatever stands around it', () => {
+test('finds the same value as JSON.parse, regardless of the surrounding JSON', () => {
   const path = fc.array(fc.constantFrom(...KEYS), { minLength: 1, maxLength: 3 });
   fc.assert(
     fc.property(json.value, path, fc.constantFrom(undefined, 1, '\t'), (value, keys, indent) => {
@@ -46,7 +46,7 @@ test('a value is found where JSON.parse finds it, whatever stands around it', ()
   );
 });
 
-test('a text that is no JSON has no value, wherever it is wrong', () => {
+test('returns undefined for invalid JSON, wherever the syntax error is', () => {
   fc.assert(
     fc.property(
       json.value,
@@ -77,12 +77,12 @@ test('a text that is no JSON has no value, wherever it is wrong', () => {
     assert.equal(valueAt(text, 'a'), undefined, text);
 });
 
-test('of a key that comes twice the last counts', () => {
+test('the last value wins for a duplicate key', () => {
   assert.equal(valueAt('{"a":1,"a":2}', 'a'), 2);
   assert.equal(valueAt('{"a":{"b":1},"a":{"c":2}}', 'a', 'b'), undefined);
 });
 
-test('a large text is gone through with interruptions', () => {
+test('yields periodically while scanning a large text', () => {
   const text = `{"many":[${new Array(200_000).fill('{}').join(',')}],"last":7}`;
   const work = jsonScalarAt(text, ['last']);
   let interruptions = 0;
@@ -92,6 +92,6 @@ test('a large text is gone through with interruptions', () => {
   assert.ok(interruptions >= 8, `${interruptions} interruptions in ${text.length} characters`);
 });
 
-test('a text nested without end is no JSON', () => {
+test('treats excessively nested JSON as invalid', () => {
   assert.equal(valueAt(`{"a":1,"b":${'['.repeat(100_000)}${']'.repeat(100_000)}}`, 'a'), undefined);
 });

@@ -8,7 +8,7 @@ const batches = (...sizes: readonly number[]): proto.BatchList => ({
 });
 const alone = (list: proto.BatchList): Buffer => Buffer.from(proto.BatchList.encode(list, new BinaryWriter()).finish());
 
-it('messages one after the other are encoded as by a writer of their own, each in its own memory', () => {
+it('consecutive messages encode as with a fresh writer and do not share memory', () => {
   const lists = [
     batches(70_000, 70_000),
     batches(1),
@@ -26,7 +26,7 @@ it('messages one after the other are encoded as by a writer of their own, each i
   }
 });
 
-it('a message that can not be encoded leaves nothing behind in the next one', () => {
+it('a failed encoding does not affect the next message', () => {
   const broken = { batches: [Buffer.alloc(10), undefined as unknown as Uint8Array] };
   assert.throws(() => encodeMessage(proto.BatchList, broken), TypeError);
   const list = batches(3, 4);

@@ -15,7 +15,7 @@ function packedOf(body: Uint8Array, count: number): PackedBody {
   return { body, count, checksum: crc32(body) };
 }
 
-/** Two events, `/a` with `x` and `/b` with `yz`, with other columns where given. */
+/** Builds a body with two events, `/a` with `x` and `/b` with `yz`. `columns` overrides individual columns. */
 function twoEvents(columns: Readonly<Record<number, unknown>>): PackedBody {
   const standard = [
     1,
@@ -32,8 +32,8 @@ function twoEvents(columns: Readonly<Record<number, unknown>>): PackedBody {
   return packedOf(packr.pack(standard.map((column, at) => (at in columns ? columns[at] : column))), 2);
 }
 
-describe('a packed body that enters', () => {
-  test('passes where its events do', () => {
+describe('validation of an incoming packed body', () => {
+  test('accepts a body of valid events', () => {
     fc.assert(
       fc.property(anyBatch, (events) => checkPackedBody(packBody(events), limits)),
       { numRuns: 100 },
@@ -41,7 +41,7 @@ describe('a packed body that enters', () => {
     checkPackedBody(twoEvents({}), limits);
   });
 
-  test('passes only where packing its events gives the same bytes, and each of them would pass', () => {
+  test('accepts a body only if its events are valid and repacking them gives the same bytes', () => {
     const change = fc.record({ at: fc.nat(), value: fc.integer({ min: 0, max: 255 }), insert: fc.boolean() });
     let passed = 0;
     fc.assert(
@@ -126,7 +126,7 @@ describe('a packed body that enters', () => {
     ['nothing', packedOf(new Uint8Array(), 1), /^packed\.body: /],
   ];
   for (const [what, packed, message, code] of refused) {
-    test(`is refused with ${what}`, () => {
+    test(`rejects a body with ${what}`, () => {
       assert.throws(() => checkPackedBody(packed, limits), {
         name: 'FlotillaError',
         code: code ?? 'INVALID_ARGUMENT',
@@ -135,7 +135,7 @@ describe('a packed body that enters', () => {
     });
   }
 
-  test('a pair of attributes that was fine once does not excuse another', () => {
+  test('checks the combined size of type and content type even if each passed in an earlier event', () => {
     const data = new Uint8Array();
     const long = 'a'.repeat(8000);
     const packed = packBody([

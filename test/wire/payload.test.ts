@@ -1,11 +1,11 @@
-/** Values become the data of events by their MIME type, and come back the same. */
+/** Tests encoding values as event data by MIME type, and decoding them again. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { decodePayload, encodePayload } from '../../src/wire/index.js';
 
 const VALUE = { id: 7, tags: ['a', 'ü'], none: null, nested: { pi: 3.14, yes: true } };
 
-test('JSON and MessagePack keep values, text types keep text, and the others bytes', () => {
+test('JSON and MessagePack round-trip values, text types round-trip strings, and other types round-trip bytes', () => {
   const bytes = Uint8Array.of(1, 2, 0xff);
   const cases: (readonly [string, unknown])[] = [
     ['application/json', VALUE],
@@ -21,7 +21,7 @@ test('JSON and MessagePack keep values, text types keep text, and the others byt
   assert.ok(encodePayload(VALUE, 'application/msgpack').byteLength < JSON.stringify(VALUE).length);
 });
 
-test('a value that its type would lose is refused, and so is data that is not what its type says', () => {
+test('rejects a value that the content type cannot represent, and data that does not match the content type', () => {
   for (const value of [new Map([[1, 2]]), new ArrayBuffer(8), Promise.resolve(1), () => 1, Symbol('1'), 1n])
     assert.throws(
       () => encodePayload(value, 'application/json'),

@@ -95,12 +95,12 @@ const messages: readonly Message[] = [
 ];
 
 for (const message of messages) {
-  test(`a message of type ${message.type} comes back as it was`, () => {
+  test(`a message of type ${message.type} round-trips through protobuf`, () => {
     assert.deepEqual(overTheWire(message), { group: GROUP, message, records: [] });
   });
 }
 
-test('replica ids survive the wire, and an original replica has none', () => {
+test('replica ids round-trip through protobuf, and an original replica has none', () => {
   const ids = [undefined, 1, 2 ** 48 - 1];
   for (const message of [...messages, append([])])
     for (const fromReplica of ids)
@@ -117,7 +117,7 @@ test('a replica notice distinguishes no rejection from the rejection of an origi
   }
 });
 
-test('an append comes back with its records opened', () => {
+test('an append round-trips with its records decoded', () => {
   const records = chain([1, 1, 4]);
   const arrived = overTheWire(append(records), records);
   assert.deepEqual(arrived.message, append(records));
@@ -127,7 +127,7 @@ test('an append comes back with its records opened', () => {
   );
 });
 
-test('a configuration record in an append brings its configuration', () => {
+test('decoding an append extracts the configuration from a configuration record', () => {
   const one = actorId(1);
   const payload = encodeMembership({ voters: [one], outgoing: [], learners: [], members: [] });
   const record = sealRecord(
@@ -140,7 +140,7 @@ test('a configuration record in an append brings its configuration', () => {
   assert.deepEqual(message.entries[0]?.configuration?.voters, [one]);
 });
 
-test('a configuration record that holds none is refused by our own error', () => {
+test('rejects a malformed configuration record with INVALID_ARGUMENT', () => {
   const record = sealRecord(
     EMPTY_LOG_TAIL,
     { kind: 'configuration', term: term(1), eventCount: 0, payloadBytes: 3 },
@@ -170,7 +170,7 @@ const refused: readonly [
 ];
 
 for (const [what, records, previousIndex, previousTerm, inTerm] of refused) {
-  test(`an append is refused: ${what}`, () => {
+  test(`rejects an append: ${what}`, () => {
     const request = peerMessageToProto({
       group: GROUP,
       message: append([], previousIndex, previousTerm, inTerm),
@@ -180,7 +180,7 @@ for (const [what, records, previousIndex, previousTerm, inTerm] of refused) {
   });
 }
 
-test('every flipped bit of a record in an append is refused by our own error', () => {
+test('rejects any flipped bit in an appended record with a FlotillaError', () => {
   const [record] = chain([1]);
   assert.ok(record !== undefined);
   for (let bit = 0; bit < record.bytes.byteLength * 8; bit++) {
@@ -191,10 +191,10 @@ test('every flipped bit of a record in an append is refused by our own error', (
   }
 });
 
-test('nonsense with a right checksum in an append is refused by our own error', () => {
+test('rejects an invalid record with INVALID_ARGUMENT even if its checksum is correct', () => {
   const [record] = chain([1]);
   assert.ok(record !== undefined);
-  // Index 2^64 - 1, with a checksum that says that this was meant.
+  // Set the index to 2^64 - 1 and recompute the checksum.
   const bytes = Buffer.from(record.bytes);
   bytes.fill(0xff, 8, 16);
   bytes.writeUInt32LE(crc32(bytes.subarray(52), crc32(bytes.subarray(0, 48))), 48);
@@ -203,13 +203,13 @@ test('nonsense with a right checksum in an append is refused by our own error', 
   assert.throws(() => peerMessageFromProto(request), { code: 'INVALID_ARGUMENT' });
 });
 
-test('an unknown kind of message is refused', () => {
+test('rejects an unknown message type', () => {
   assert.throws(() => peerMessageFromProto({ group: 1, message: undefined, more: [], replicas: undefined }), {
     code: 'INVALID_ARGUMENT',
   });
 });
 
-test("a frame carries several requests, in their order, without the node's heartbeats", () => {
+test('unpacking a frame returns its requests in order and skips node heartbeats', () => {
   const requests = messages.map((message) => peerMessageToProto({ group: GROUP, message, records: [] }));
   const bytes = proto.DeliverRequest.encode(frameOf([nodeHeartbeat(), ...requests])).finish();
   const arrived = requestsOf(decodeMessage(proto.DeliverRequest, bytes)).map(peerMessageFromProto);
@@ -219,7 +219,7 @@ test("a frame carries several requests, in their order, without the node's heart
   );
 });
 
-test('a frame of one request is that request', () => {
+test('a frame with a single request encodes the same as that request', () => {
   const request = peerMessageToProto({ group: GROUP, message: { type: 'timeout-now', term: term(7) }, records: [] });
   assert.deepEqual(
     proto.DeliverRequest.encode(frameOf([request])).finish(),
@@ -227,11 +227,11 @@ test('a frame of one request is that request', () => {
   );
 });
 
-test('a frame within a frame is refused', () => {
+test('rejects a nested frame', () => {
   const request = peerMessageToProto({ group: GROUP, message: { type: 'timeout-now', term: term(7) }, records: [] });
   assert.throws(() => requestsOf(frameOf([request, frameOf([request, request])])), { code: 'INVALID_ARGUMENT' });
 });
 
-test('a node heartbeat is no message of a group', () => {
+test('rejects a node heartbeat decoded as a Raft message', () => {
   assert.throws(() => peerMessageFromProto(nodeHeartbeat()), { code: 'INVALID_ARGUMENT' });
 });

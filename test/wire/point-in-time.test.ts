@@ -4,7 +4,7 @@ import { parsePointInTime } from '../../src/wire/index.js';
 
 const NOW_MS = Date.UTC(2026, 2, 1, 12);
 
-test('a duration counts back from now, a number is UTC milliseconds, else ISO 8601, in UTC without a zone', () => {
+test('parses a duration before now, Unix milliseconds or a date, which defaults to UTC', () => {
   const read: Readonly<Record<string, number>> = {
     '250ms': NOW_MS - 250,
     '90s': NOW_MS - 90_000,
@@ -31,14 +31,14 @@ test('a duration counts back from now, a number is UTC milliseconds, else ISO 86
     '2026-02-28T13:14:15.016Z': Date.UTC(2026, 1, 28, 13, 14, 15, 16),
     '2026-02-28t13:14:15z': Date.UTC(2026, 1, 28, 13, 14, 15),
     '2026-02-28T13:14+02:00': Date.UTC(2026, 1, 28, 11, 14),
-    // Later than now: nothing is there yet, but a tail may wait for it.
+    // Future times are valid because a tail may wait for them.
     '2027-01-01': Date.UTC(2027, 0, 1),
     '9999-12-31': Date.UTC(9999, 11, 31),
   };
   for (const [text, expected] of Object.entries(read)) assert.equal(parsePointInTime(text, NOW_MS), expected, text);
 });
 
-test('what is no time is refused, in the words that were typed', () => {
+test('rejects an invalid time and quotes the input', () => {
   const wrong = [
     '',
     ' ',
@@ -73,7 +73,7 @@ test('what is no time is refused, in the words that were typed', () => {
   }
 });
 
-test('a number that is no plausible time in milliseconds is refused, with what to write instead', () => {
+test('rejects a number that is implausible as Unix milliseconds and suggests a correction', () => {
   const advice: Readonly<Record<string, RegExp>> = {
     '2020': /^"2020" looks like a year; use 2020-01-01$/,
     '1795856605': /^"1795856605" looks like seconds; use milliseconds: 1795856605000$/,

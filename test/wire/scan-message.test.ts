@@ -65,8 +65,8 @@ const appendRequest: fc.Arbitrary<proto.AppendRequest> = fc.record({
 });
 
 /**
- * The grammar of protobuf once more, by another way than the scan: recursive, and
- * each level on a slice of its own, so that nothing can reach beyond its end.
+ * An independent check of the protobuf wire format. Unlike the scanner, it is recursive and gives each nested message a
+ * separate slice, so no field can extend past the end of its message.
  */
 function wellFormed(bytes: Uint8Array, schema: MessageSchema): boolean {
   try {
@@ -76,7 +76,7 @@ function wellFormed(bytes: Uint8Array, schema: MessageSchema): boolean {
   }
 }
 
-/** Up to the end of the group, or for group 0 of the bytes. */
+/** Reads to the end of the protobuf group, or to the end of the input if `group` is 0. */
 function walk(reader: BinaryReader, schema: MessageSchema | undefined, group: number): boolean {
   while (reader.pos < reader.len) {
     const start = reader.pos;
@@ -99,14 +99,14 @@ function walk(reader: BinaryReader, schema: MessageSchema | undefined, group: nu
   return group === 0;
 }
 
-/** Whether a tag or a length says more than 32 bits, of which the reader takes the lower ones. */
+/** Whether a tag or length is wider than 32 bits, which the reader would silently truncate. */
 function tooWide(reader: BinaryReader, start: number, end = reader.pos): boolean {
   const bytes: unknown = Reflect.get(reader, 'buf');
   assert.ok(bytes instanceof Uint8Array);
   return end - start > 5 || (end - start === 5 && (bytes[end - 1] ?? 0) > 0x0f);
 }
 
-test('whatever is encoded passes, and is the same afterwards', () => {
+test('any encoded request passes the scan and round-trips', () => {
   fc.assert(
     fc.property(appendRequest, (request) => {
       const bytes = encodeMessage(proto.AppendRequest, request);
@@ -117,7 +117,7 @@ test('whatever is encoded passes, and is the same afterwards', () => {
   );
 });
 
-test('a message with some bytes changed, put in or cut off is refused exactly where it is no longer one', () => {
+test('a mutated message is rejected as malformed if and only if it is invalid protobuf', () => {
   let refused = 0;
   const change = fc.record({ at: fc.nat(), remove: fc.nat({ max: 2 }), put: fc.uint8Array({ maxLength: 3 }) });
   fc.assert(
@@ -131,7 +131,7 @@ test('a message with some bytes changed, put in or cut off is refused exactly wh
         assert.equal(passes, true, `${bytes} passes`);
       } catch (error) {
         if (!(error instanceof FlotillaError)) throw error;
-        // Values that are refused stand in messages that are well-formed.
+        // A well-formed message may still be rejected for its values, but not as malformed.
         assert.equal(passes && /well-formed/.test(error.message), false, `${bytes}: ${error.message}`);
       }
     }),
@@ -161,10 +161,10 @@ const BROKEN: Readonly<Record<string, readonly number[]>> = {
 };
 
 for (const [what, bytes] of Object.entries(BROKEN)) {
-  test(`refused: ${what}`, () => malformed(bytes));
+  test(`rejects ${what}`, () => malformed(bytes));
 }
 
-test('fields that are not known are skipped, of every wire type and within groups', () => {
+test('skips unknown fields of every wire type, including inside protobuf groups', () => {
   const unknown = [
     0x50, 0x80, 0x01, 0x59, 1, 2, 3, 4, 5, 6, 7, 8, 0x52, 2, 0xff, 0xff, 0x55, 1, 2, 3, 4, 0x5b, 0x08, 0x01, 0x63, 0x64,
     0x5c,
@@ -178,7 +178,7 @@ test('fields that are not known are skipped, of every wire type and within group
   );
 });
 
-test('events and pairs of metadata are counted, wherever they stand, before anything is made of them', () => {
+test('enforces the limits on events and metadata pairs before decoding', () => {
   const many = (pair: readonly number[], count: number): Uint8Array =>
     Buffer.alloc(pair.length * count, Uint8Array.from(pair));
   const scanAll = (bytes: Uint8Array): number | undefined => scanMessage(APPEND, bytes, LIMITS.batchRequestFields);
@@ -188,20 +188,20 @@ test('events and pairs of metadata are counted, wherever they stand, before anyt
     message: /^events: exceeds the limit of 65536 events per batch$/,
   };
   assert.throws(() => scanAll(many([0x12, 0x00], LIMITS.eventsPerBatch + 1)), tooMany);
-  // Four empty pairs an event are as many as there may be; five are not.
+  // Four empty pairs per event reach the limit exactly, and five exceed it.
   const event = (pairs: number): number[] => [0x12, 2 * pairs, ...new Array<number[]>(pairs).fill([0x32, 0x00]).flat()];
   assert.notEqual(scanAll(many(event(4), LIMITS.metadataPairsPerBatch / 4)), undefined);
   const pairs = { code: 'INVALID_ARGUMENT', message: /^events: exceeds the limit of 262144 metadata pairs / };
   assert.throws(() => scanAll(many(event(5), LIMITS.metadataPairsPerBatch / 4)), pairs);
 });
 
-test('with more fields than asked for the scan stops', () => {
+test('the scan stops if the message exceeds the field limit', () => {
   const bytes = Buffer.alloc(20_000, Uint8Array.from([0x0a, 0x00]));
   assert.equal(scan(bytes, APPEND, 10_000), 10_000);
   assert.equal(scan(bytes, APPEND, 9_999), undefined);
 });
 
-test('a number above 2^53 - 1 is refused by its name, and as a limit means none', () => {
+test('rejects a number above 2^53 - 1 and names the field, but treats such a limit as unlimited', () => {
   const wide = (tag: number, value: bigint): number[] => [...new BinaryWriter().uint32(tag).uint64(value).finish()];
   const stamp = wide(0x08, 2n ** 53n);
   assert.throws(() => scan([0x22, stamp.length, ...stamp]), {
@@ -222,18 +222,18 @@ test('a number above 2^53 - 1 is refused by its name, and as a limit means none'
   assert.equal(read(wide(0x20, BigInt.asUintN(64, -5n))).limit, -5);
 });
 
-test('every request has a schema; one with a repeated number would have none: as one field it would be many', () => {
+test('schemas load for all requests, which would fail if one had a repeated numeric field', () => {
   assert.ok(schemas.size > 15);
 });
 
-/** Of an event of an Append, whose fields these are. */
+/** Scans and decodes an Append request with one event of the given bytes, and returns its namespaces. */
 function namespacesOf(...event: readonly number[]): string[] {
   const bytes = Uint8Array.from([0x12, event.length, ...event]);
   scan(bytes);
   return decodeScanned<proto.AppendRequest>(proto.AppendRequest, bytes).events.map(({ namespace }) => namespace);
 }
 
-test('text that is not UTF-8 is refused in every field, and in both halves of metadata', () => {
+test('rejects invalid UTF-8 in every string field, including metadata keys and values', () => {
   const refused = { code: 'INVALID_ARGUMENT', message: /well-formed/ };
   for (const bytes of [[0xff], [0xc0, 0x80], [0xed, 0xa0, 0x80]]) {
     for (const field of [0x0a, 0x12, 0x22, 0x2a])
@@ -243,7 +243,7 @@ test('text that is not UTF-8 is refused in every field, and in both halves of me
   }
 });
 
-test('of a field that stands there twice the last one counts, and one of another wire type is unknown', () => {
+test('the last value wins for a duplicate field, and a field with the wrong wire type is skipped', () => {
   assert.deepEqual(namespacesOf(0x0a, 1, 0x61, 0x0a, 1, 0x62), ['b']);
   assert.deepEqual(namespacesOf(0x0a, 1, 0x61, 0x08, 1), ['a']);
 });

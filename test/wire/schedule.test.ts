@@ -8,7 +8,7 @@ const TIME = Date.UTC(2040, 0, 31, 12);
 const EVENT = { namespace: '/a', data: Buffer.from('x') };
 const LIMITS = { eventDataBytes: 10 };
 
-test('a body keeps times and delays, and equals a plain body without them', () => {
+test('a body stores delivery times and delays, and removing them gives the plain body', () => {
   const { body } = packBody([{ ...EVENT, deliverAt: TIME }, EVENT, { ...EVENT, delayMs: 5 }]);
   assert.deepEqual([...dueTimesIn(body, 3, 1000)], [TIME, 0, 1005]);
   assert.deepEqual(

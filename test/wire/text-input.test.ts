@@ -51,7 +51,7 @@ test('the CLI and HTTP find the same NDJSON lines in any encoding, line ending a
   );
 });
 
-test('text in another form is refused with the cause', () => {
+test('rejects an unsupported encoding or layout and reports the cause', () => {
   assert.throws(() => decodeText(Buffer.from('a\ncafé', 'latin1'), 'file'), /not UTF-8 in line 2/);
   assert.throws(() => decodeText(Buffer.from('one\r\n', 'utf16le'), 'file'), /UTF-16 without a byte order mark/);
   assert.throws(() => decodeText(Buffer.from('fffe000061000000', 'hex'), 'file'), /UTF-32/);

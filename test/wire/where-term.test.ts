@@ -16,7 +16,7 @@ function holds(term: string, json: string, compile = compileFilter): boolean {
   );
 }
 
-test('terms in the spelling of SQL or JavaScript mean what they say', () => {
+test('supports terms in SQL and JavaScript syntax', () => {
   const cases = [
     ['data.x == 42', '42', '7'],
     ['data.x!==42', '7', '42'],
@@ -34,7 +34,7 @@ test('terms in the spelling of SQL or JavaScript mean what they say', () => {
   assert.ok(holds("timestamp = '2026-03-01 01:00 +0100'", '1'));
 });
 
-test('a term without one plain meaning is refused', () => {
+test('rejects an ambiguous term', () => {
   const ends = ['=> 1', '=~ a', '> = 1', '=', '= "a', '= a"', '= “a”', '> 1,000', '> $5', '= [1]', 'like a*'];
   const combined = ['> 1 and data.y < 2', '= "a" AND type = "b"', '= a or b', '= 1&&2', '= a,type=b', "= 'a','b'"];
   for (const term of [
@@ -81,7 +81,7 @@ test('a quoted value matches exactly that text', () => {
   );
 });
 
-test('any term is refused, or keeps its meaning when it is respelled', () => {
+test('any term is either rejected or keeps its meaning in its portable form', () => {
   fc.assert(
     fc.property(fc.constantFrom('=', '== ', '<>', ' LIKE '), TEXT, (operator, text) => {
       const term = `data.x${operator}${text}`;
