@@ -1,3 +1,5 @@
+/** Implements the transport-independent operations of the API, including authorization, validation and routing. */
+
 export { type Caller, unrestricted } from '../base/index.js';
 export type { AccessUseCases } from './auth/access.js';
 export { authenticate } from './auth/authenticate.js';

@@ -17,7 +17,7 @@ export interface ProjectionStatus extends Omit<Projection, 'owner' | 'limitedTo'
   readonly endCounter: number;
 }
 
-/** One call on the stream's leader. */
+/** The context of one call on the stream's leader. */
 interface Call {
   readonly stream: Stream;
   readonly caller: Caller;
@@ -145,7 +145,7 @@ async function show(call: Call, request: proto.GetProjectionRequest): Promise<Pr
   return statusFor(call, findProjection(stream, found.name, scope));
 }
 
-/** Resolves when the checkpoint has reached an id, or after a short time. */
+/** Resolves when the checkpoint reaches `id`, or after a short timeout. */
 function checkpointAt({ projections }: Stream, name: string, id: string): Promise<void> {
   return new Promise((resolve) => {
     const finish = (): void => {
@@ -177,7 +177,7 @@ async function reset({ stream, scope, view }: Call, request: proto.ResetProjecti
   const { epoch, filter, limitedTo }: Pick<Projection, 'epoch' | 'filter' | 'limitedTo'> = isNew
     ? { epoch: 0, filter: wanted }
     : findProjection(stream, name, scope);
-  // A restricted caller that repeats the stored filter does not narrow it.
+  // A restricted caller that resubmits the stored filter does not count as choosing it.
   const choosesFilter =
     isNew || (wanted !== undefined && (scope === undefined || canonical(wanted) !== canonical(filter)));
   const id = startAfter === '' ? undefined : parseEventId(startAfter, 'start_after');
@@ -205,7 +205,7 @@ async function remove({ stream, scope }: Call, { name }: proto.DeleteProjectionR
   if ((stream.projections.get(name)?.generation ?? index) < index) throw changedConcurrently(name);
 }
 
-/** Proposes a new generation, and returns the number that it has if it took effect. */
+/** Proposes a new generation. Returns its log index, which is the generation number if the change took effect. */
 async function begin(
   stream: Stream,
   start: Pick<Projection, 'name' | 'epoch' | 'filter' | 'pending' | 'checkpoint' | 'limitedTo'>,
@@ -222,7 +222,7 @@ function requireRoom({ projections, state }: Stream, name: string): void {
   throw new FlotillaError('LIMIT_REACHED', message);
 }
 
-/** If the response goes to the lease holder, the lease starts again, so that a slow commit does not use it up. */
+/** Builds the status. If the recipient holds the lease, also renews it so that a slow commit does not use it up. */
 function statusFor({ stream, leases }: Call, projection: Projection, recipient?: string): ProjectionStatus {
   const { owner: _, limitedTo: __, ...shown } = projection;
   const status = { endCounter: stream.state.nextCounter - 1, ...shown };

@@ -7,7 +7,7 @@ import { isCoveredBy, isPermitted, namespacesFor, type Scope, uncounted } from '
 import { requireCluster } from '../cluster/members.js';
 import type { VersionView } from '../routing/version-gate.js';
 
-/** Names a snapshot as a client does. */
+/** Identifies a snapshot in a client's request. */
 export interface SnapshotName {
   readonly stream: string;
   readonly snapshotKey: string;
@@ -50,7 +50,7 @@ function hasWriter(stream: Stream): boolean {
   return stream.state.validation?.writer !== undefined;
 }
 
-/** A snapshot decides the state that others load, so saving one needs the right to write its events. */
+/** A snapshot determines the state that other clients load, so saving one requires permission to append its events. */
 function mayAppendToAll(caller: Caller, { stream, globs }: SnapshotName): boolean {
   if (!isPermitted(caller, 'append', stream)) return false;
   const scope = namespacesFor(uncounted(caller), 'append', stream);

@@ -8,19 +8,19 @@ import type { NodeReport, NodeResponse, Survey } from './survey.js';
 const STALLED_AFTER_MS = 60_000;
 const FINDINGS_PER_CHECK = 100;
 
-/** Where the reports of nodes come from. */
+/** Fetches diagnostic reports from this node and from its peers. */
 export interface NodeReports {
   readonly local: (stalledAfterMs: number) => Promise<NodeReport>;
   readonly remote: (address: string, stalledAfterMs: number) => Promise<NodeResponse>;
 }
 
 export interface DiagnosticsRequest {
-  /** How long an event may wait for a consumer group. Absent or 0: one minute. */
+  /** How long an event may wait before its consumer group counts as stalled. Absent or 0 means one minute. */
   readonly stalledAfterMs?: number | undefined;
 }
 
 export interface Diagnostics {
-  /** Failures first. */
+  /** Sorted with failures first. */
   readonly findings: readonly Finding[];
   readonly checkedNodes: readonly Member[];
 }
@@ -36,7 +36,7 @@ export class DiagnosticsUseCases {
   }
 
   async report(caller: Caller, { stalledAfterMs }: DiagnosticsRequest = {}): Promise<NodeReport> {
-    // The node that collects the reports has counted the call.
+    // The node that collects the reports has already metered the call.
     authorize(caller.account === undefined ? uncounted(caller) : caller, 'monitor');
     const report = await this.reports.local(stalledAfterMs || STALLED_AFTER_MS);
     return { ...report, findings: shortened(report.findings) };
@@ -72,7 +72,7 @@ function identified(response: NodeResponse, { actor }: Member, ownClusterId: str
   return actorId === actor ? response : { kind: 'foreign', reason: `node ${actorId} responds there` };
 }
 
-/** Keeps the first findings of each check and severity. The last one kept says how many were left out. */
+/** Truncates the findings of each check and severity. The last one kept reports how many were omitted. */
 function shortened(findings: readonly Finding[]): Finding[] {
   const kindOf = ({ check, severity }: Finding): string => `${check} ${severity}`;
   return [...new Set(findings.map(kindOf))].flatMap((kind) => {

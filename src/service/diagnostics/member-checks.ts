@@ -1,7 +1,7 @@
 import { type Finding, type Member, shellCommand } from '../../base/index.js';
 import { isRunning, type NodeReport, type Survey } from './survey.js';
 
-/** Well below the skew at which the cluster stops trusting a clock, and well above the error of a reading. */
+/** Well below the skew at which the cluster stops trusting a clock, and well above the measurement error. */
 const CLOCK_SKEW_MS = 2000;
 
 const LOOPBACK = /^(localhost|127\.\d+\.\d+\.\d+|\[::1\]):/i;
@@ -57,7 +57,7 @@ function* checkVersions({ members, reports }: Survey): Generator<Finding> {
   }
 }
 
-/** Blames a node only if it disagrees with most of its peers. Of two nodes that disagree, both are reported. */
+/** Reports a node only if its clock disagrees with most of its peers. In a two-node cluster, both are reported. */
 function* checkClocks({ reports }: Survey): Generator<Finding> {
   for (const { actorId: node, clocks } of reports) {
     const skewed = clocks.filter(({ skewMs }) => Math.abs(skewMs) > CLOCK_SKEW_MS);

@@ -7,7 +7,7 @@ interface Replica extends proto.ReplicaReport {
   readonly node: NodeReport;
 }
 
-/** Judges each Raft group by its replicas' reports. A read index round would be exact, but wakes every idle stream. */
+/** Checks each Raft group's quorum from replica reports. ReadIndex would be exact, but would wake every idle stream. */
 export function* checkQuorums(survey: Survey): Generator<Finding> {
   const byGroup = new Map<number, Replica[]>();
   for (const node of survey.reports)

@@ -7,7 +7,9 @@ export interface NodeReport extends Omit<proto.GetNodeReportResponse, 'findings'
   readonly findings: readonly Finding[];
 }
 
-/** The result of calling a member at its advertised address. `outdated`: its release has no reports. */
+/**
+ * The result of calling a member at its advertised address. `outdated` means that its release does not support reports.
+ */
 export type NodeResponse =
   | { readonly kind: 'report'; readonly report: NodeReport }
   | { readonly kind: 'outdated' }
@@ -21,7 +23,7 @@ export interface Survey {
   readonly streams: readonly CatalogueEntry[];
 }
 
-/** Whether a member responded, or has a link from one that did. */
+/** Whether a member responded, or a responding member has a link to it. */
 export function isRunning({ members, reports }: Survey, actor: number): boolean {
   return (
     reports.some(({ actorId, linkedActorIds }) => actorId === actor || linkedActorIds.includes(actor)) ||

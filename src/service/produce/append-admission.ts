@@ -21,15 +21,14 @@ import { namespacesFor, requireWithin } from '../auth/authorize.js';
 import { requireIncarnation } from '../streams/streams.js';
 import { AppendWindow } from './append-window.js';
 
-/** The events of a batch, in the form in which they came in. */
+/** The events of a batch, in the form in which they were received. */
 export type BatchContent =
   | { readonly kind: 'events'; readonly events: readonly NewEvent[] }
-  /** Encoded by its producer. */
+  /** Encoded by the producer. */
   | { readonly kind: 'packed'; readonly packed: PackedBody }
-  /** What {@link checkBatch} made of it, away from the event loop. */
+  /** Already validated by {@link checkBatch} on a worker thread. */
   | { readonly kind: 'checked'; readonly body: PackedBody };
 
-/** A batch to append. */
 export interface NewBatch {
   /** Empty for the default stream. */
   readonly stream: string;
@@ -44,26 +43,28 @@ export interface NewBatch {
   readonly conditions?: readonly ConditionTerms[];
 }
 
-/** Events that are not to be stored. */
+/** A request to publish events without storing them. */
 export type NonDurableRequest = Pick<NewBatch, 'stream' | 'content'>;
 
-/** A batch on its way to another node, which has other clocks: it is told how old the batch is. */
+/** A batch being relayed to another node. It carries an age instead of a timestamp because the nodes' clocks differ. */
 export interface RelayedBatch extends Omit<NewBatch, 'content' | 'firstSentAfterMs'> {
   readonly content: Extract<BatchContent, { readonly kind: 'packed' }>;
   readonly firstSentMsAgo: number | undefined;
 }
 
-/** A batch that another node has passed on. */
+/** Converts a batch relayed by another node to a `NewBatch`. */
 export function arrivedBatch({ firstSentMsAgo, ...batch }: RelayedBatch, arrival: Arrival): NewBatch {
   return { ...batch, firstSentAfterMs: firstSentMsAgo && firstSentAfter(firstSentMsAgo, arrival) };
 }
 
-/** When a call's messages were sent; see `CallContext`. */
+/** A lower bound on when a call's messages were sent. See `CallContext`. */
 export interface Arrival {
   readonly sentAfterMs: number;
 }
 
-/** By the age that the sender gives a batch. Its clock may be slower than this node's, but not by that much. */
+/**
+ * Converts the age reported by a batch's sender to a local lower bound on its first attempt, allowing for clock drift.
+ */
 export function firstSentAfter(firstSentMsAgo: number, { sentAfterMs }: Arrival): number {
   return sentAfterMs - firstSentMsAgo * CLOCK_RATES_APART;
 }
@@ -78,15 +79,15 @@ export interface Receipt {
   readonly term: number;
   readonly logIndex: number;
   readonly incarnation: string;
-  /** Positions of the events that are kept as dead letters. */
+  /** The positions within the batch of the events that were stored as dead letters. */
   readonly deadLetters: readonly number[];
   /** The number of replicas that had fsynced the batch at its commit. Absent if a 0.1.0 node issued the receipt. */
   readonly replicas?: number;
 }
 
 /**
- * The encoded body of a batch, checked in full: past this point no code looks into it again before a consumer. Throws
- * INVALID_ARGUMENT or MESSAGE_TOO_LARGE.
+ * Fully validates a batch and returns its encoded body, which is not validated again before it reaches a consumer.
+ * Throws INVALID_ARGUMENT or MESSAGE_TOO_LARGE.
  */
 export function checkBatch(content: BatchContent, limits: EventLimits): PackedBody {
   if (content.kind === 'checked') return content.body;
@@ -129,12 +130,12 @@ interface Stoppable {
   stop(error: FlotillaError): void;
 }
 
-/** What a node takes in of its producers: nothing new once it stops, and it ends when all that was is answered. */
+/** Validates and admits appends. At shutdown, rejects new ones and waits for those in flight. */
 export class AppendAdmission {
   readonly window = new AppendWindow(() => this.metrics.budgetRefusals.inc({ budget: 'append_bytes' }));
   private readonly limits: EventLimits;
   private readonly metrics: Metrics;
-  /** Calls that may have something in the log and not yet answered. */
+  /** In-flight calls that may have written to the log but have not responded yet. */
   private readonly running = new Set<Promise<unknown>>();
   private readonly sessions = new Set<Stoppable>();
   private stopping: FlotillaError | undefined;
@@ -145,9 +146,9 @@ export class AppendAdmission {
   }
 
   /**
-   * The sequence of every client append: admit, rate limit, validate, propose, receipt. A rejection before the proposal
-   * is thrown synchronously, so that a session can reject the batches behind it. Admission comes first because a batch
-   * that the node has no room for must not use up the caller's rate limit.
+   * Runs the steps of every client append: admit, rate limit, validate, propose and build the receipt. A rejection
+   * before the proposal is thrown synchronously, so that a session can reject the batches that follow. Admission comes
+   * first because a batch rejected for overload must not use up the caller's rate limit.
    *
    * @param propose Replaces the plain proposal, for a batch that commits together with something else.
    * @internal
@@ -170,8 +171,8 @@ export class AppendAdmission {
   }
 
   /**
-   * Checks a batch as {@link checkBatch} does, and whether the caller may append it. Throws PERMISSION_DENIED, and
-   * POSITION_MISMATCH where its stamp is for another incarnation.
+   * Validates a batch with {@link checkBatch} and authorizes it. Throws PERMISSION_DENIED, or POSITION_MISMATCH if its
+   * producer stamp is for another incarnation.
    */
   take(caller: Caller, batch: NewBatch, stream: Stream): SubmittedBatch {
     const scope = namespacesFor(caller, 'append', batch.stream);
@@ -180,7 +181,7 @@ export class AppendAdmission {
     const body = checkBatch(content, this.limits);
     const conditions = compileConditions(batch.conditions ?? []);
     if (scope !== undefined) requireWithin(scope, namespacesIn(body.body), conditions);
-    // Another node that took the batch in has looked it up there.
+    // If the batch was forwarded, the receiving node has already set `bornAfter`.
     if (!isFirstOfUnnamed(stamp) || stamp.bornAfter !== undefined) return { stamp, body, conditions };
     return { stamp: { ...stamp, bornAfter: stream.indexAt(firstSentAfterMs) }, body, conditions };
   }
@@ -192,14 +193,14 @@ export class AppendAdmission {
       this.window.requireRoom(stream);
   }
 
-  /** Appends a batch here. One that another node has forwarded keeps that node's id, and is not forwarded again. */
+  /** Proposes a batch. A forwarded batch keeps the receiving node's actor id and is not forwarded again. */
   propose({ via }: Caller, stream: Stream, batch: SubmittedBatch): Promise<Proposed> {
     const { body } = batch;
     const proposal = via === undefined ? stream.submit(body, batch) : stream.proposeFor(via, body, batch);
     return this.window.track(stream, plainLengthOf(body.body), proposal);
   }
 
-  /** Checks events that are not to be stored, and whether the caller may append them. */
+  /** Validates and authorizes non-durable events. */
   takeNonDurable(caller: Caller, { stream, content }: NonDurableRequest): PackedBody {
     const scope = namespacesFor(caller, 'append', stream);
     const body = checkBatch(content, this.limits);
@@ -215,7 +216,7 @@ export class AppendAdmission {
     return body;
   }
 
-  /** Checks a batch that another node is to settle. */
+  /** Validates and encodes a batch for relaying to another node. */
   passOn({ content, firstSentAfterMs, ...batch }: NewBatch): RelayedBatch {
     const packed = checkBatch(content, this.limits);
     const firstSentMsAgo = firstSentAfterMs && performance.now() - firstSentAfterMs;
@@ -252,7 +253,7 @@ export class AppendAdmission {
     if (this.stopping !== undefined) throw this.stopping;
   }
 
-  /** The node waits for the call before it ends. */
+  /** Registers a call that shutdown must wait for. */
   async track<Result>(call: Promise<Result>): Promise<Result> {
     this.running.add(call);
     try {
@@ -262,7 +263,7 @@ export class AppendAdmission {
     }
   }
 
-  /** The same, of a session, which is told when the node is stopping. */
+  /** Like {@link track}, for a session, which is also notified when shutdown begins. */
   async trackSession(session: Stoppable & { run(): Promise<void> }): Promise<void> {
     this.sessions.add(session);
     try {
@@ -272,14 +273,14 @@ export class AppendAdmission {
     }
   }
 
-  /** Takes nothing in from now on. Resolves when everything that was taken in is answered. */
+  /** Stops admitting appends. Resolves once all admitted ones have completed. */
   async drain(error: FlotillaError): Promise<void> {
     this.stopping = error;
     for (const session of this.sessions) session.stop(error);
     await this.settled();
   }
 
-  /** Resolves when every call that is under way now has ended. */
+  /** Resolves once all calls that are currently in flight have ended. */
   async settled(): Promise<void> {
     await Promise.allSettled([...this.running]);
   }

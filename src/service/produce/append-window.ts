@@ -1,6 +1,6 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
 
-/** The cost of handling a batch of any size, expressed in bytes. */
+/** The fixed cost of handling a batch, expressed in bytes. */
 const BATCH_OVERHEAD_BYTES = 2048;
 
 /**
@@ -21,7 +21,7 @@ export class AppendWindow {
 
   /** Throws TOO_MANY_REQUESTS if a batch for this stream must not be proposed now. */
   requireRoom(stream: unknown): void {
-    // Busy streams cannot lock out the others.
+    // Allow extra room for a stream below its fair share, so that busy streams cannot starve it.
     const isBelowShare = (this.bytesByStream.get(stream) ?? 0) < this.limit / (2 * this.bytesByStream.size);
     const limit = isBelowShare ? Math.min(4 * this.limit, 2 * LIMITS.appendWindowBytes) : this.limit;
     if (this.used < limit) return;
@@ -34,7 +34,7 @@ export class AppendWindow {
     );
   }
 
-  /** Counts a batch until it is settled, and adjusts the limit by how long that took. */
+  /** Counts a batch against the window until it completes, and adjusts the limit based on its latency. */
   async track<Result>(stream: unknown, bodyBytes: number, proposal: Promise<Result>): Promise<Result> {
     const bytes = bodyBytes + BATCH_OVERHEAD_BYTES;
     this.count(stream, bytes);

@@ -1,31 +1,31 @@
 import { LIMITS } from '../../base/index.js';
 
 /**
- * Tells when a producer has waited for a while without any answer. The producer can't tell a busy leader from a silent
- * one: it would send its batches again by way of another node, and so add to the load that delays them.
+ * Fires when a producer has waited too long for a response. Without a busy notice, the producer could not distinguish a
+ * busy leader from a dead one, and would resend its batches through another node, adding to the load.
  */
 export class BusyNoticeTimer {
   private readonly onOverdue: () => Promise<void>;
-  /** Monotonic; undefined while nothing is owed. */
+  /** When the wait began, on the monotonic clock. Undefined while no response is pending. */
   private sinceMs: number | undefined;
-  /** It outlasts the answers: a timer for each batch would cost more than one that finds nothing to do. */
+  /** Left running after a response, because an occasional idle check is cheaper than a timer per batch. */
   private timer: NodeJS.Timeout | undefined;
 
   /**
-   * `onOverdue` is called after each `LIMITS.busyNoticeMs` without an answer, and must not reject. It is awaited: a
-   * producer that reads nothing must not have notices pile up.
+   * `onOverdue` is called after each `LIMITS.busyNoticeMs` without a response, and must not reject. It is awaited so
+   * that notices do not pile up for a producer that is not reading.
    */
   constructor(onOverdue: () => Promise<void>) {
     this.onOverdue = onOverdue;
   }
 
-  /** A batch was taken in. */
+  /** Records that a batch was accepted. */
   begin(): void {
     this.sinceMs ??= performance.now();
     this.timer ??= this.checkAfter(LIMITS.busyNoticeMs);
   }
 
-  /** A batch was answered, and so many are still open. */
+  /** Records a response. `open` is the number of batches still pending. */
   answered(open: number): void {
     this.sinceMs = open > 0 ? performance.now() : undefined;
   }

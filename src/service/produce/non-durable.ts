@@ -5,20 +5,20 @@ import type { LeaderCall } from '../routing/leader-calls.js';
 import { knownStream, NoLocalReplicaError, type Streams } from '../streams/streams.js';
 import { type AppendAdmission, countEvents, type NonDurableRequest } from './append-admission.js';
 
-/** Between nodes. */
+/** The name of the relayed call between nodes. */
 const HAND = 'events.hand';
 
-/** Events for those who listen to a stream at a node. */
+/** A batch for a stream's listeners on one node. */
 interface Handed extends NonDurableBatch {
   readonly stream: string;
 }
 
-/** What a batch takes in a message beside its body, about. */
+/** The approximate size of a batch in a message, excluding its body. */
 const BATCH_OVERHEAD_BYTES = 256;
 
 /**
- * Events that are not stored go to the stream's leader, which hands them to those who listen at any node with the
- * stream. So those of one producer keep their order, as long as the leader stays and one is answered before the next.
+ * Routes non-durable events through the stream's leader, which fans them out to the listeners on every replica. A
+ * producer's events stay in order if the leader does not change and the producer awaits each publish.
  */
 export class NonDurableEvents {
   private readonly options: NonDurableEventsOptions;
@@ -40,7 +40,7 @@ export class NonDurableEvents {
     });
   }
 
-  /** Resolves with the number of nodes at which somebody listens that wanted one of the events. */
+  /** Resolves with the number of nodes that had a listener for at least one of the events. */
   async publish(caller: Caller, request: NonDurableRequest): Promise<number> {
     const { intake } = this.options;
     intake.requireOpen();
@@ -52,7 +52,7 @@ export class NonDurableEvents {
   private async handToAll(stream: Stream, name: string, body: NonDurableBatch['body']): Promise<number> {
     const { self, membership } = stream.group;
     const batch = await stream.checkNonDurable(body);
-    // Here it may be refused: nobody has heard of it then.
+    // Deliver locally first, so that a rejection happens before any listener has received the batch.
     const isTakenHere = await stream.listeners.hand(batch);
     const others = membership.members.filter(({ actor }) => actor !== self);
     const taken = await Promise.all(
@@ -61,7 +61,7 @@ export class NonDurableEvents {
     return [isTakenHere, ...taken].filter(Boolean).length;
   }
 
-  /** Batches of several streams come in one call: a replica that does not serve yet must not fail the others. */
+  /** One call carries batches for several streams, so a replica that is not serving yet must not fail the others. */
   private async handHere({ stream, ...batch }: Handed): Promise<boolean> {
     try {
       return (await knownStream(this.options.streams, stream)?.listeners.hand(batch)) === true;
@@ -95,7 +95,9 @@ interface Waiting {
   readonly settle: (isTaken: boolean) => void;
 }
 
-/** The way to those who listen at another node. While some batches are on it others wait, and go together then. */
+/**
+ * Sends batches to one peer's listeners. Batches that arrive while a call is in flight are combined into the next call.
+ */
 class OtherNode {
   private readonly ask: (batches: readonly Handed[]) => Promise<readonly boolean[]>;
   private readonly waiting = new DroppingQueue<Waiting>(LIMITS.unheardBytes);
@@ -105,7 +107,7 @@ class OtherNode {
     this.ask = ask;
   }
 
-  /** Resolves with whether the node took it for somebody; not one that can't be reached, or is too slow. */
+  /** Resolves with whether a listener on the peer received the batch. False if the peer is unreachable or too slow. */
   hand(batch: Handed): Promise<boolean> {
     return new Promise((resolve, reject) => {
       const bytes = batch.body.body.byteLength + BATCH_OVERHEAD_BYTES;

@@ -1,31 +1,31 @@
 import type { ActorId, FlotillaError } from '../../base/index.js';
 import type { NewBatch, Receipt } from './append-admission.js';
 
-/** A batch, and the number by which its producer knows the answer. */
+/** A batch with the id that the producer uses to match its response. */
 export interface NumberedBatch {
-  /** A number from 1 on, as text, because it may have all 64 bits. */
+  /** A positive 64-bit integer, as a string to avoid losing precision. */
   readonly requestId: string;
-  /** Or why it is none. */
+  /** The batch, or the error that makes it invalid. */
   readonly batch: NewBatch | FlotillaError;
 }
 
 export type ProduceAnswer =
   | { readonly kind: 'receipt'; readonly requestId: string; readonly receipt: Receipt }
   | { readonly kind: 'failure'; readonly requestId: string; readonly failure: FlotillaError }
-  /** Where the stream's leader is, and which other nodes could take batches: HOST:PORT. */
+  /** A leader hint, with the other nodes that can accept batches. Addresses are HOST:PORT. */
   | {
       readonly kind: 'leader';
       readonly actor: ActorId;
       readonly address: string;
       readonly members: readonly string[];
-      /** The producer is connected to the leader itself. */
+      /** Whether the producer is connected directly to the leader. */
       readonly isThisNode: boolean;
     };
 
-/** A producer, as it sends and hears. */
+/** The bidirectional call between a producer and this node. */
 export interface ProducerStream {
-  /** Calls `onBatch` for each batch in turn, waiting for the promise that it may return. Resolves behind the last. */
+  /** Calls `onBatch` for one batch at a time, awaiting any promise it returns. Resolves after the last batch. */
   receive(onBatch: (batch: NumberedBatch) => Promise<void> | undefined): Promise<void>;
-  /** A promise where the producer's pace has to be waited for; rejects with CANCELLED when it is gone. */
+  /** Returns a promise if there is backpressure. It rejects with CANCELLED if the producer disconnects. */
   answer(answer: ProduceAnswer): Promise<void> | undefined;
 }

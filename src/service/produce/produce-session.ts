@@ -20,42 +20,42 @@ export interface ProduceSessionOptions {
   readonly onBatchFailed?: OnBatchFailed | undefined;
 }
 
-/** A producer's call goes on after a batch was refused. */
+/** Reports a rejected batch. The producer's call itself stays open. */
 export type OnBatchFailed = (caller: Caller, failure: FlotillaError) => void;
 
-/** The route of batches that are passed on. */
+/** The route of batches that are relayed because this node has no replica. */
 const ELSEWHERE = 'elsewhere';
 
 /**
- * One producer's stream: takes batches in as they come, answers each when it is settled, and keeps at most so many open
- * at a time.
+ * Handles one producer's call. Accepts batches as they arrive, responds to each when it completes, and limits the
+ * number in flight.
  *
- * Batches keep their order. So once one was refused that might have gone in later, those behind it are refused as well:
- * the producer opens a new stream and sends them all again. It is told so by the end of this one, as soon as every
- * batch is answered and a leader is known that would take them.
+ * To preserve order, once a batch fails with a retryable error or an unknown outcome, all later batches are rejected
+ * too. The call ends when every batch has a response and a leader is known. The producer then opens a new call and
+ * resends them.
  */
 export class ProduceSession {
   private readonly options: ProduceSessionOptions;
   private openBatches = 0;
   private openBytes = 0;
   private readonly owed = new BusyNoticeTimer(() => this.repeatLeader());
-  /** Each is told when one more batch is settled. */
+  /** Callbacks to run when the next batch completes. */
   private readonly waiting: (() => void)[] = [];
   private refusal: FlotillaError | undefined;
-  /** The session at another node has refused a batch: it ends this one when it knows of a leader. */
+  /** Set when a remote session has rejected a batch. That session ends this one once it knows a leader. */
   private endsElsewhere = false;
   private stream: Stream | undefined;
-  /** What it sends to streams that only other nodes have. */
+  /** Relays for the streams that have no replica on this node. */
   private readonly passedOn = new Map<GroupId, RelayedProducer>();
-  /** The leader and its term, or {@link ELSEWHERE}: on another route a batch might overtake those that are open. */
+  /** The current term and leader, or {@link ELSEWHERE}. A batch on a different route could overtake those in flight. */
   private route = '';
-  /** What the producer was told last of the leader and the members. */
+  /** The last leader hint sent to the producer. */
   private told: { readonly leader: ActorId; readonly news: string } | undefined;
-  /** Aborted when the producer turns to another stream, and at the end. */
+  /** Aborted when the producer switches to another stream or the session ends. */
   private announcing = new AbortController();
   private readonly ending = new AbortController();
   private endWith: (error: unknown) => void = () => undefined;
-  /** Rejects when the stream is to end, and never resolves. */
+  /** Rejects when the call must end. Never resolves. */
   private readonly over = new Promise<never>((_, reject) => {
     this.endWith = reject;
   });
@@ -64,13 +64,13 @@ export class ProduceSession {
     this.options = options;
   }
 
-  /** Ends when the producer has sent its last and every batch is answered, or after {@link stop}. */
+  /** Runs until the producer has finished sending and every batch has a response, or until {@link stop}. */
   async run(): Promise<void> {
     try {
       await Promise.race([this.options.call.receive((batch) => this.onBatch(batch)), this.over]);
       await this.allSettled();
     } catch (error) {
-      // A message that is refused with the whole stream says nothing of the batches before it: they are answered first.
+      // An error that ends the whole call does not apply to earlier batches, so send their responses first.
       if (!isCancelled(error)) await this.allSettled();
       throw error;
     } finally {
@@ -79,7 +79,9 @@ export class ProduceSession {
     }
   }
 
-  /** The node stops: what was taken in is answered, then the stream ends with `error`; nothing else was proposed. */
+  /**
+   * Called at shutdown. Responds to the accepted batches, then ends the call with `error`. No other batch is proposed.
+   */
   stop(error: FlotillaError): void {
     this.refusal ??= error;
     this.allSettled().then(() => this.endWith(error), this.endWith);
@@ -95,7 +97,7 @@ export class ProduceSession {
       if (batch instanceof FlotillaError) throw batch;
       if (requestId === '0') throw invalidArgument('request_id: must be 1 or greater');
       if (this.refusal !== undefined) throw this.refusal;
-      // Before the stream is looked for: a caller must not learn whether another one exists.
+      // Authorize before the lookup, so that a caller cannot learn whether other streams exist.
       authorize(this.options.caller, 'append', batch.stream);
       const stream = knownStream(this.options.streams, batch.stream);
       if (stream === undefined) return this.seek(numbered, batch.stream);
@@ -108,7 +110,7 @@ export class ProduceSession {
     return this.isFull() ? this.settled() : undefined;
   }
 
-  /** False where batches are open on another one. */
+  /** Switches to the route. Returns false if batches are still in flight on a different one. */
   private takeRoute(route: string): boolean {
     if (route !== this.route && this.openBatches > 0) return false;
     this.route = route;
@@ -120,7 +122,7 @@ export class ProduceSession {
     await this.onBatch(numbered);
   }
 
-  /** The batches behind it wait as long, and keep their order. */
+  /** Looks up an unknown stream. Later batches wait for the lookup, which preserves their order. */
   private async seek(numbered: NumberedBatch, name: string): Promise<void> {
     try {
       await this.options.streams.seek(name);
@@ -173,7 +175,7 @@ export class ProduceSession {
     try {
       await this.send({ kind: 'receipt', requestId, receipt: await receipt });
     } catch (error) {
-      // The batch may hold many calls, which our client now sends again in smaller ones: it counts as one event.
+      // Charge only one event, because the batch may combine many calls that the client will resend in smaller batches.
       if (error instanceof FlotillaError && error.code === 'CONDITION_FAILED')
         this.options.caller.meter?.events(1 - body.count);
       await this.fail(requestId, withLeader(error, this.options.streams, stream));
@@ -194,7 +196,7 @@ export class ProduceSession {
     return this.openBatches >= LIMITS.produceStreamInFlight || this.openBytes >= LIMITS.produceStreamInFlightBytes;
   }
 
-  /** Resolves when one more batch is settled. */
+  /** Resolves when the next batch completes. */
   private settled(): Promise<void> {
     return new Promise((resolve) => this.waiting.push(resolve));
   }
@@ -210,8 +212,8 @@ export class ProduceSession {
   }
 
   /**
-   * Nothing more can come of this stream, and the producer can open another: it knows of a leader, or has to ask again
-   * because this node does not take part in its cluster yet.
+   * Ends the call after a rejection, once no batch is in flight and the producer can reconnect. That is the case if it
+   * has a leader hint, or if this node cannot provide one because it is not participating in its cluster yet.
    */
   private endBehindRefusal(): void {
     const { refusal, stream } = this;
@@ -219,7 +221,7 @@ export class ProduceSession {
     if (stream === undefined || !this.owesNewsOf(stream)) this.endWith(refusal);
   }
 
-  /** The producer is yet to be told of a leader, and this node will be able to. */
+  /** Whether the producer still needs a leader hint that this node will be able to send. */
   private owesNewsOf(stream: Stream): boolean {
     const { leader, members } = stream.group;
     if (members.isOut) return false;
@@ -228,21 +230,21 @@ export class ProduceSession {
   }
 
   /**
-   * Tells where the stream's leader is, and which other nodes could take batches, now and whenever that changes: also
-   * when batches were refused because there was none.
+   * Sends a leader hint now and whenever the leader or the members change, including after batches were rejected for
+   * lack of a leader.
    */
   private announceLeaderOf(stream: Stream): void {
     if (this.stream === stream) return;
     this.stream = stream;
     this.announcing.abort();
     this.announcing = new AbortController();
-    // It rejects with NOT_READY once this node is removed from the cluster.
+    // Rejects with NOT_READY once this node is removed from the cluster.
     this.announceLeaders(stream, this.announcing.signal).catch(this.endWith);
   }
 
   private async announceLeaders(stream: Stream, signal: AbortSignal): Promise<void> {
     while (!signal.aborted && !this.ending.signal.aborted) {
-      // Before anything is awaited: a change meanwhile must not be missed.
+      // Subscribe before the first await, so that no change is missed.
       const changed = stream.group.roleChanged(signal);
       await this.announceLeader(stream);
       this.endBehindRefusal();
@@ -250,7 +252,10 @@ export class ProduceSession {
     }
   }
 
-  /** Only the leader that has the open batches can say that no other node would be quicker. */
+  /**
+   * Repeats the leader hint as a busy notice. Only the leader with the pending batches knows that no node would be
+   * faster.
+   */
   private async repeatLeader(): Promise<void> {
     const { stream } = this;
     if (stream?.group.role !== 'leader' || this.route !== routeTo(stream)) return;
@@ -268,7 +273,7 @@ export class ProduceSession {
     await this.send({ kind: 'leader', actor: leader, address, members, isThisNode });
   }
 
-  /** A producer that is gone needs no answer: its stream has ended by itself. */
+  /** Ignores a disconnected producer, whose call has already ended. */
   private async send(answer: ProduceAnswer): Promise<void> {
     const { caller, onBatchFailed } = this.options;
     if (answer.kind === 'failure' && caller.via === undefined) onBatchFailed?.(caller, answer.failure);
@@ -294,7 +299,7 @@ function mightGoInLater({ retryable, code }: FlotillaError): boolean {
   return retryable || code === 'OUTCOME_UNKNOWN';
 }
 
-/** What the batches behind a failed one are told: they were not proposed. */
+/** Returns the error for the batches that follow a failed one. It indicates that they were not proposed. */
 function behind(error: FlotillaError): FlotillaError {
   if (error.retryable) return error;
   return new FlotillaError(

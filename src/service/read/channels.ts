@@ -17,7 +17,7 @@ import { findStream, type Streams, withLeaderHint } from '../streams/streams.js'
 import { committedEnd } from './read-position.js';
 import { storedFilter } from './stored-filter.js';
 
-/** A channel of a stream, of which an empty name is the default one's. */
+/** Identifies a channel. An empty `stream` means the default stream. */
 export interface ChannelName {
   readonly stream: string;
   readonly name: string;
@@ -27,17 +27,17 @@ export interface NewChannel extends ChannelName {
   readonly filter?: FilterTerms | undefined;
 }
 
-/** Channels: filters that have a name on a stream. `EventUseCases.read` reads by them. */
+/** Manages channels, which are named filters on a stream that `EventUseCases.read` can use. */
 export class ChannelUseCases {
   /**
-   * Resolves with the channel that there is then. Rejects with ALREADY_EXISTS where it has another filter, and with
-   * LIMIT_REACHED.
+   * Creates the channel unless it exists, and returns it. Rejects with ALREADY_EXISTS if it has a different filter, and
+   * with LIMIT_REACHED if the stream has too many channels.
    */
   readonly create: LeaderCall<NewChannel, Channel>;
-  /** Reads by the channel end with NOT_FOUND, on every node. */
+  /** Active reads of the channel end with NOT_FOUND on every node. */
   readonly delete: LeaderCall<ChannelName, void>;
   readonly show: Answering<ChannelName, Channel>;
-  /** By name. */
+  /** Sorted by name. */
   readonly list: Answering<Pick<ChannelName, 'stream'>, readonly Channel[]>;
   private readonly streams: Streams;
 
@@ -72,7 +72,7 @@ async function create(stream: Stream, { name, filter = {} }: NewChannel): Promis
   if (known !== undefined) return known;
   await change(stream, { action: 'create', name, filter: wanted });
   const made = knownChannel(stream, name, wanted);
-  // Another client has deleted it at once.
+  // Another client deleted it concurrently.
   if (made === undefined) throw unknownChannel(name);
   return made;
 }
@@ -83,12 +83,12 @@ async function remove(stream: Stream, { name }: ChannelName): Promise<void> {
   await change(stream, { action: 'delete', name });
 }
 
-/** Resolves when it is in force here, on the leader. */
+/** Resolves once the leader has applied the change. */
 async function change({ group }: Stream, channelChange: ChannelChange): Promise<void> {
   await group.execute(channelCommand(group.self, channelChange));
 }
 
-/** Undefined where there is none of that name, and there may be one. */
+/** Returns the channel if it exists with this filter, or undefined if it can be created. Throws otherwise. */
 function knownChannel({ state: { channels } }: Stream, name: string, wanted: StoredFilter): Channel | undefined {
   const known = channelNamed(channels, name);
   if (known === undefined && channels.length < LIMITS.channels) return undefined;
@@ -105,8 +105,8 @@ function knownChannel({ state: { channels } }: Stream, name: string, wanted: Sto
 }
 
 /**
- * The channel as of now, also where this node was behind; `isLocal`: as this node knows it. That there is none is
- * final, so it is said only where a majority has confirmed it.
+ * Returns the up-to-date channel, even if this node lags, or the local copy if `isLocal` is set. Clients do not retry
+ * NOT_FOUND, so it is reported only after a majority confirms that this replica is current.
  */
 export async function findChannel(stream: Stream, name: string, isLocal = false): Promise<Channel> {
   const { confirmed } = isLocal ? { confirmed: false } : await committedEnd(stream);

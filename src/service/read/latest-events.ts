@@ -17,7 +17,7 @@ export class LatestEvents {
   private readonly range: ReadRange;
   private readonly reader: Reader;
   private readonly backwards: boolean;
-  /** A backward read ends at removed events, and a tail receives every event that replaced one. */
+  /** Whether removed events may be skipped. A backward read ends at them, and a tail receives their replacements. */
   private readonly maySkip: boolean;
   private hasStarted = false;
   /** The counters to read next, in reverse order. */
@@ -25,7 +25,7 @@ export class LatestEvents {
   /** The counters that no listing has covered yet. */
   private unlisted: CounterBounds | undefined;
 
-  /** `bounds` only drops results; `range` decides which event of a namespace is the newest. */
+  /** `range` determines which event of a namespace is the newest. `bounds` only filters the results. */
   constructor(
     stream: Stream,
     range: ReadRange,
@@ -40,11 +40,13 @@ export class LatestEvents {
     this.unlisted = order.bounds;
   }
 
-  /** Call before each {@link take}, while the reader holds no memory: it may wait for other listings. */
+  /**
+   * Must be called before each {@link take}, while the reader holds no memory, because it may wait for other listings.
+   */
   async hasMore(): Promise<boolean> {
     const { unlisted } = this;
     if (this.counters.length === 0 && unlisted !== undefined) {
-      // A short listing from the index does not wait for one of the node's slots.
+      // A short listing from the index does not need one of the node's listing slots.
       const isShort = this.stream.index.isUsable && (await this.list(unlisted, LIMITS.listedNamespaces));
       if (!isShort) await this.reader.withListing(async () => void (await this.list(unlisted)));
       if (unlisted.afterCounter + 1 < this.stream.first.firstCounter) await this.refuseGap();
@@ -66,7 +68,7 @@ export class LatestEvents {
       if (event === undefined) await this.refuseGap();
       else this.hasStarted = true;
       if (event === undefined || (condition !== undefined && !(await runSliced(reader, condition(event))))) continue;
-      // The data may be a view of a whole record.
+      // Copy the data, which may be a view that keeps a whole record in memory.
       events.push({ ...event, data: Buffer.from(event.data) });
       bytes += EVENT_OBJECT_BYTES + sizeOf(event);
     }
@@ -78,7 +80,9 @@ export class LatestEvents {
     this.counters.push(...counters.toReversed());
   }
 
-  /** Retention has removed events. After the first result, skipping them would leave a silent gap. */
+  /**
+   * Handles events removed by retention. Throws after the first result, because skipping them would leave a silent gap.
+   */
   private async refuseGap(): Promise<void> {
     if (this.hasStarted && !this.maySkip) throw await removed(this.stream, 'the next event');
   }

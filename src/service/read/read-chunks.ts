@@ -13,38 +13,42 @@ import {
 } from '../../wire/index.js';
 import type { ReadPlan, ReadSink } from './read-request.js';
 
-/** So many events are decoded between two looks at the time. */
+/** The number of events to decode between time slice checks. */
 const EVENTS_AT_ONCE = 16;
 
-/** The reader takes nothing now: the sender gives up its records, awaits `taken`, and goes on behind `lastCounter`. */
+/**
+ * Thrown when a reader stops accepting data. The sender releases its records, awaits `taken` and resumes after
+ * `lastCounter`.
+ */
 export class ReaderStalled {
   readonly taken: Promise<void>;
 
   constructor(taken: Promise<void>) {
     this.taken = taken;
-    // The sender may have another reason to end before it looks at this one.
+    // Avoid an unhandled rejection if the sender ends for another reason before awaiting it.
     taken.catch(() => undefined);
   }
 }
 
 /**
- * Collects what a reader gets into messages of a fair size. A batch that is wanted whole goes out as it is stored,
- * where the reader takes it so; a very large one, and what a filter or a limit cuts out of one, go out as plain events.
- * While the reader's pace is waited for, what adds rejects with {@link ReaderStalled}.
+ * Collects a read's results into reasonably sized messages. A fully selected batch is sent in its stored encoding if
+ * the reader supports that. Very large batches, and those cut by a filter or a limit, are sent as plain events.
+ *
+ * The `add` methods reject with {@link ReaderStalled} if backpressure lasts too long.
  */
 export class ReadChunks {
   private readonly plan: Pick<ReadPlan, 'packed' | 'backwards'>;
   private readonly sink: ReadSink;
   private readonly turns: TimeSlices;
   private readonly onSent: (events: number, bytes: number) => void;
-  /** The number of events until the read's limit. */
+  /** The number of events left before the read reaches its limit. */
   remaining: number;
   private collected = nothing();
-  /** That of the event that was added last; undefined before the first. */
+  /** The counter of the last event added, or undefined before the first. */
   lastCounter: number | undefined;
   private sentCounter: number | undefined;
 
-  /** Batches come in the order of the plan, and so are their events to go out. */
+  /** Batches must be added in the plan's direction, and their events are sent in that same order. */
   constructor(plan: ReadPlan, sink: ReadSink, turns: TimeSlices, onSent: (events: number, bytes: number) => void) {
     this.plan = plan;
     this.remaining = plan.limit;
@@ -86,7 +90,7 @@ export class ReadChunks {
     return sink.send({ kind: 'events', events: this.plan.backwards ? events.reverse() : events });
   }
 
-  /** Adds what was selected of a batch. A promise where the reader's pace must be waited for. */
+  /** Adds the selected events of a batch. Returns a promise if the caller must wait, for example for backpressure. */
   add(batch: StoredBatch, selection: Selection): Promise<void> | undefined {
     if (selection === 'none') return undefined;
     const whole = selection === 'all' && batch.header.count <= this.remaining;
@@ -104,7 +108,7 @@ export class ReadChunks {
     return this.isFull ? this.deliver() : undefined;
   }
 
-  /** Adds events that are all wanted, in the order of the read. */
+  /** Adds events that are already filtered and in read order. */
   async addSingly(events: Iterable<Event>, mayPack = false): Promise<void> {
     if (this.collected.events.length === 0) await this.deliver();
     let taken = 0;
@@ -138,14 +142,14 @@ export class ReadChunks {
     return this.collected.messageBytes >= LIMITS.readResponseBytes;
   }
 
-  /** Sends what has been collected; a promise where the reader's pace must be waited for. */
+  /** Sends the collected events. Returns a promise if there is backpressure. */
   flush(): Promise<void> | undefined {
     const { batches, encoded, mayPack, events, bytes, count } = this.collected;
     if (count === 0) return undefined;
     this.collected = nothing();
     this.sentCounter = this.lastCounter;
     this.onSent(count, bytes);
-    // A part has one kind of content.
+    // Each message holds only one kind of content.
     if (encoded !== undefined) return this.sendEncoded(encoded);
     if (batches.length > 0) return this.sink.send({ kind: 'batches', batches });
     if (mayPack && this.canPack(events)) return this.sink.send({ kind: 'gathered', gathered: [packGathered(events)] });
@@ -157,7 +161,7 @@ export class ReadChunks {
     return this.takesGathered && distance < 2 ** 32;
   }
 
-  /** Sends this very array, while nothing has been collected; like {@link flush}. */
+  /** Like {@link flush}, but sends the given array without copying it. Requires that nothing is collected. */
   sendWhole(events: readonly Event[], bytes: number): Promise<void> | undefined {
     this.lastCounter = events.at(-1)?.id.counter;
     this.sentCounter = this.lastCounter;
@@ -165,7 +169,7 @@ export class ReadChunks {
     return this.sink.send({ kind: 'events', events });
   }
 
-  /** {@link flush}, while there are records that are held for this reader. */
+  /** Like {@link flush}, but detects stalls. Used while records are held in memory for this reader. */
   deliver(): Promise<void> | undefined {
     if (this.isEmpty) return undefined;
     if (this.turns.isDue) return this.turns.next().then(() => this.deliverNow());
@@ -179,7 +183,7 @@ export class ReadChunks {
     return taken && whileNotStalled(taken);
   }
 
-  /** What can't leave for long is dropped, for it consists of views of whole records: the sender reads it again. */
+  /** On a stall, drops the collected events, whose views keep whole records in memory. The sender reads them again. */
   private async deliverWhen(open: Promise<void>): Promise<void> {
     try {
       await whileNotStalled(open);
@@ -193,7 +197,7 @@ export class ReadChunks {
   }
 }
 
-/** What waits to be sent: `bytes` of data, which take `messageBytes` in a message. */
+/** Returns an empty send buffer. `bytes` counts the data, and `messageBytes` also includes the overhead. */
 function nothing(): {
   readonly batches: Uint8Array[];
   encoded: EncodedEvents | undefined;

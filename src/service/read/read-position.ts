@@ -2,21 +2,23 @@ import { type Counter, counter, FlotillaError, LIMITS, type LogIndex, logIndex }
 import { type Event, type EventId, formatEventId } from '../../event/index.js';
 import { type LocatedEvent, retryIfOvertaken, type Stream, type TimeSlices, UNSLICED } from '../../stream/index.js';
 
-/** Where a read begins. */
+/** The start position of a read. */
 export interface ReadPosition {
-  /** The record to begin with. */
+  /** The first record to read. */
   readonly index: LogIndex;
-  /** Events up to this counter are passed over. */
+  /** Events up to and including this counter are skipped. */
   readonly afterCounter: Counter;
 }
 
-/** Up to where a read goes, and whether a majority confirmed that nothing acknowledged before stands behind it. */
+/** The last index that a read covers, and whether a majority confirmed that it includes all acknowledged writes. */
 export interface CommittedEnd {
   readonly index: LogIndex;
   readonly confirmed: boolean;
 }
 
-/** The end of the stream, confirmed where that can be had. Throws only what is not for want of a leader. */
+/**
+ * Returns the stream's commit index, confirmed by a majority if possible. On NO_LEADER, falls back to the local one.
+ */
 export async function committedEnd(stream: {
   readonly group: Pick<Stream['group'], 'confirmReadIndex' | 'commitIndex'>;
 }): Promise<CommittedEnd> {
@@ -28,7 +30,7 @@ export async function committedEnd(stream: {
   }
 }
 
-/** The counter of the last event at or before a committed index; 0 where there is none. */
+/** Returns the counter of the last event at or before a committed index, or 0 if there is none. */
 export async function lastCounterAt(stream: Stream, index: LogIndex): Promise<Counter> {
   if (index === stream.group.begin.index) return counter(stream.group.begin.nextCounter - 1);
   if (index === stream.state.appliedIndex) return counter(stream.state.nextCounter - 1);
@@ -37,24 +39,24 @@ export async function lastCounterAt(stream: Stream, index: LogIndex): Promise<Co
   return counter(record === undefined ? 0 : record.firstCounter + record.eventCount - 1);
 }
 
-/** An event that a read begins or ends with, or right beside. */
+/** An inclusive or exclusive boundary of a read, given as an event id. */
 export interface EventBound {
   readonly id: EventId;
-  /** Whether it is one of those to read. */
+  /** Whether the read includes the event itself. */
   readonly included: boolean;
-  /** The field that it came in. */
+  /** The name of the request field, for error messages. */
   readonly field: string;
 }
 
 /**
- * The place after an event, or before it where it is included. The event must be one of this stream: a position of
- * another history would silently skip or repeat events.
+ * Returns the position after an event, or before it if the bound is inclusive. The event must belong to this stream,
+ * because a position from another history would silently skip or repeat events.
  */
 export function startPosition(stream: Stream, bound: EventBound): Promise<ReadPosition> {
   const { id, included, field } = bound;
   return retryIfOvertaken(stream.group, async () => {
     const first = firstPosition(stream);
-    // The last event that was given up: its actor is not known any more, and nothing after it is missing.
+    // Accept the last removed event. Its actor can no longer be verified, but every later event is retained.
     if (!included && id.counter === first.afterCounter) return first;
     if (id.counter <= first.afterCounter)
       throw await removed(stream, `${field}: the event ${included ? '' : 'after '}${formatEventId(id)}`);
@@ -63,7 +65,7 @@ export function startPosition(stream: Stream, bound: EventBound): Promise<ReadPo
   });
 }
 
-/** The last record that a read which ends with this bound looks at, and the counter that it stays below. */
+/** Returns the last record that a read ending at this bound scans, and its exclusive counter limit. */
 export async function endPosition(
   stream: Stream,
   bound: EventBound,
@@ -90,7 +92,8 @@ export function noSuchEvent(id: EventId, field: string): FlotillaError {
 }
 
 /**
- * That there is no such event is final, so it is said only where a majority has confirmed that this node is not behind.
+ * Locates the event or throws POSITION_MISMATCH. Clients do not retry that error, so a missing event is reported only
+ * after a majority confirms that this replica is current.
  */
 async function requireEvent(stream: Stream, bound: EventBound): Promise<LocatedEvent> {
   const { id, field } = bound;
@@ -99,7 +102,7 @@ async function requireEvent(stream: Stream, bound: EventBound): Promise<LocatedE
     await confirmEnd(stream, bound);
     found = await find(stream, id, field);
   }
-  // Which actor has that counter is not told: the caller may not be one that may see the event.
+  // Do not reveal which actor has that counter, because the caller may not be allowed to see the event.
   if (found?.id.actor === id.actor) return found;
   throw new FlotillaError(
     'POSITION_MISMATCH',
@@ -107,7 +110,10 @@ async function requireEvent(stream: Stream, bound: EventBound): Promise<LocatedE
   );
 }
 
-/** The event with that counter, of whichever actor; undefined where there is none yet. Throws where it is removed. */
+/**
+ * Locates the event by counter, ignoring the actor. Returns undefined if it does not exist yet, and throws if it was
+ * removed.
+ */
 async function find(stream: Stream, id: EventId, field: string): Promise<LocatedEvent | undefined> {
   const found = await retryIfOvertaken(stream.group, () => stream.events.locate(id.counter));
   if (found !== undefined || id.counter > firstPosition(stream).afterCounter) return found;
@@ -128,16 +134,16 @@ async function confirmEnd(stream: Stream, { id, field }: EventBound): Promise<vo
   }
 }
 
-/** Where the stream begins: what is older is not delivered, also where its segment still stands. */
+/** Returns the first retained position. Older events are not served, even if their segment still exists. */
 export function firstPosition({ first }: Stream): ReadPosition {
   const { index, firstCounter } = first;
   return { index: logIndex(index + 1), afterCounter: counter(firstCounter - 1) };
 }
 
 /**
- * Where a reader goes on that has had all before record `next`, and wants what is behind `afterCounter`. Throws
- * POSITION_REMOVED where the begin of the stream has overtaken it: skipping what was removed would leave a hole that no
- * reader tells of.
+ * Returns the index at which a reader resumes, given its next record and the counter after which it wants events.
+ * Throws POSITION_REMOVED if retention has overtaken the reader, because skipping the removed events would leave a
+ * silent gap.
  */
 export async function keptFrom(stream: Stream, next: LogIndex, afterCounter: number): Promise<LogIndex> {
   const { first } = stream;
@@ -145,11 +151,11 @@ export async function keptFrom(stream: Stream, next: LogIndex, afterCounter: num
     return logIndex(Math.max(next, first.index + 1));
   const [record] = next > stream.group.begin.index ? await stream.group.read(next, next, 1) : [];
   if ((record?.firstCounter ?? 0) < first.firstCounter) throw await removed(stream, 'the next event');
-  // What is left of the records before the begin holds no events.
+  // The unread records before the start of the stream contain no events.
   return logIndex(Math.max(next, first.index + 1));
 }
 
-/** `what` lies before the stream's begin. */
+/** Builds the POSITION_REMOVED error. `what` describes the position that is no longer retained. */
 export async function removed(stream: Stream, what: string): Promise<FlotillaError> {
   const first = await retryIfOvertaken(stream.group, () => stream.events.locate(stream.first.firstCounter));
   const there =
