@@ -234,7 +234,7 @@ describe('glob', () => {
     [`${'.*/**/'.repeat(170)}b`, './'.repeat(512)],
   ];
   for (const [pattern, name] of hostile) {
-    test(`${pattern.slice(0, 12)}… (length ${pattern.length}) takes little CPU time on a name of length ${name.length}`, () => {
+    test(`${pattern.slice(0, 12)}… (${pattern.length} chars) is fast on a name of ${name.length} chars`, () => {
       const glob = compileGlob(pattern);
       assert.equal(glob.matches(name), false);
       assert.ok(processorMs(() => glob.matches(name)) < scaled(25, 5));

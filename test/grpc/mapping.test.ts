@@ -43,7 +43,7 @@ test('rejects a batch with both plain events and a packed body, or with an incom
   assert.throws(() => batchFromProto(produce({ packed, producer }), ARRIVAL), /producer\.sequence: is missing/);
 });
 
-test('uses the result of validating a large body in advance, including a rejection', () => {
+test("uses the worker thread's validation result for a large body, including a rejection", () => {
   const body = packBody([{ namespace: '/a', data: new Uint8Array(0) }]);
   assert.deepEqual(batchFromProto({ ...produce({}), taken: body }, ARRIVAL).content, { kind: 'checked', body });
   const refusal = new FlotillaError('MESSAGE_TOO_LARGE', 'too large');

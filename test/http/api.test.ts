@@ -150,7 +150,7 @@ describe('HTTP API', () => {
       assert.equal(await statusFor(host), '403', host);
   });
 
-  it('a batch has the events and conditions of the request, and a stamp derived from idempotency key and caller', async () => {
+  it('maps events and conditions to a batch, and derives its stamp from the idempotency key', async () => {
     const batches: NewBatch[] = [];
     const append = async (_: unknown, batch: NewBatch): Promise<Receipt> => {
       batches.push(batch);

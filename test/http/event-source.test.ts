@@ -34,7 +34,7 @@ test('an EventSource opened with fromNow on an empty stream resumes from the sta
   assert.deepEqual(asked.at(-1), [false, '']);
 });
 
-test('with onGap=continue, a reader that falls behind retention is notified and restarts at the first event', async () => {
+test('with onGap=continue, a reader behind retention is notified and restarts at the first event', async () => {
   const asked: unknown[] = [];
   const readInto: EventUseCases['readInto'] = async (_, { fromNow, incarnation }, sink) => {
     await sink.send({ kind: 'started', incarnation: 'i', endId: undefined, confirmed: true });
