@@ -8,7 +8,7 @@ import { LOG_LEVELS, LOG_MODULES } from '../../src/telemetry/index.js';
 import { assertRejected, problems, resolved } from '../support/processes/configuration.js';
 
 describe('configuration: defaults', () => {
-  it('are those of the contract', async () => {
+  it('every option has its documented default', async () => {
     assert.deepEqual(await resolved({}), {
       actor: 1,
       host: '127.0.0.1',
@@ -51,7 +51,7 @@ describe('configuration: defaults', () => {
 });
 
 describe('configuration: sources', () => {
-  it('a flag beats the environment beats the file, option by option', async () => {
+  it('flags override the environment, which overrides the file, per option', async () => {
     const config = await resolved({
       flags: { port: '3001' },
       env: { FLOTILLA_SERVER_PORT: '3002', FLOTILLA_SERVER_ACTOR_ID: '7' },
@@ -60,7 +60,7 @@ describe('configuration: sources', () => {
     assert.deepEqual([config.port, config.actor, config.httpPort], [3001, 7, 5000]);
   });
 
-  it('the environment names the file, too', async () => {
+  it('FLOTILLA_SERVER_CONFIG selects the configuration file', async () => {
     const config = await resolved({
       env: { FLOTILLA_SERVER_CONFIG: 'a.yaml' },
       readFile: (path) => (path === 'a.yaml' ? 'port: 3100' : ''),
@@ -68,18 +68,18 @@ describe('configuration: sources', () => {
     assert.equal(config.port, 3100);
   });
 
-  it('an empty variable is none', async () => {
+  it('treats an empty environment variable as unset', async () => {
     assert.equal((await resolved({ env: { FLOTILLA_SERVER_PORT: '' } })).port, 3000);
   });
 
-  it('rate limits of the environment are those of the command line, though both have commas', async () => {
+  it('parses comma-separated rate limits the same from the environment and from a flag', async () => {
     const written = 'append=10/s,20/s:global';
     const { rateLimits } = await resolved({ env: { FLOTILLA_SERVER_RATE_LIMIT: written } });
     assert.equal(rateLimits.length, 2);
     assert.deepEqual((await resolved({ flags: { 'rate-limit': [written] } })).rateLimits, rateLimits);
   });
 
-  it('repeatable options are lists: repeated flags, comma lists, YAML lists or one word', async () => {
+  it('list options accept repeated flags, comma-separated values, YAML lists or one value', async () => {
     const expected = ['a:1', 'b:2'];
     const id = { 'actor-id': '1' } as const;
     assert.deepEqual(
@@ -94,12 +94,12 @@ describe('configuration: sources', () => {
     assert.deepEqual((await resolved({ flags: id, file: 'peer-addr: a:1' })).peerAddresses, ['a:1']);
   });
 
-  it('each option has a variable of its own', () => {
+  it('each option has a distinct environment variable', () => {
     assert.equal(environmentName('max-cache-memory'), 'FLOTILLA_SERVER_MAX_CACHE_MEMORY');
     assert.equal(new Set(OPTION_NAMES.map(environmentName)).size, OPTION_NAMES.length);
   });
 
-  it('a variable that looks like ours and is none is warned of; those of Kubernetes are not', async () => {
+  it('warns about unknown FLOTILLA_ variables, except those that Kubernetes sets', async () => {
     const { warnings } = await resolved({
       env: {
         FLOTILLA_SERVER_PEER_ADRR: 'a:1',
@@ -115,7 +115,7 @@ describe('configuration: sources', () => {
     ]);
   });
 
-  it('a port that Kubernetes has set is explained', async () => {
+  it('suggests enableServiceLinks if Kubernetes has set the port variable', async () => {
     await assertRejected(
       { env: { FLOTILLA_SERVER_PORT: 'tcp://10.0.0.1:3000' } },
       'FLOTILLA_SERVER_PORT',
@@ -123,13 +123,13 @@ describe('configuration: sources', () => {
     );
   });
 
-  it('a problem names where the setting was given', async () => {
+  it('an error names the flag, variable or file line that it comes from', async () => {
     await assertRejected({ flags: { port: 'x' } }, '--port: ', '"x"');
     await assertRejected({ env: { FLOTILLA_SERVER_PORT: 'x' } }, 'FLOTILLA_SERVER_PORT: ');
     await assertRejected({ file: '# first line\nport: x\n' }, 'port (f.yaml, line 2)');
   });
 
-  it('all problems are told at once', async () => {
+  it('reports all errors at once', async () => {
     const found = await problems({
       flags: { port: '65536', 'actor-id': '0' },
       env: { FLOTILLA_SERVER_MAX_AGE: 'long' },
@@ -140,7 +140,7 @@ describe('configuration: sources', () => {
 });
 
 describe('configuration: file', () => {
-  it('takes every option that is supported by its long name', async () => {
+  it('the file accepts every option by its long name', async () => {
     const config = await resolved({ file: readFileSync(new URL('every-option.yaml', import.meta.url), 'utf8') });
     assert.deepEqual(config.peerAddresses, ['node2:3000', '[::1]:3000']);
     assert.deepEqual(config.logLevels, { default: 'warn', modules: { raft: 'debug' } });
@@ -152,7 +152,7 @@ describe('configuration: file', () => {
     assert.deepEqual(config.advertise, { host: 'node1', port: 3000 });
   });
 
-  it('an empty one says nothing', async () => {
+  it('an empty file keeps the defaults', async () => {
     assert.equal((await resolved({ file: '# nothing\n' })).port, 3000);
   });
 
@@ -170,12 +170,12 @@ describe('configuration: file', () => {
     ['aliases without end', `peer-addr: [&a "a:1", ${'*a, '.repeat(40)}]\n`, 'line 1'],
     ['more than it may be long', `# ${'x'.repeat(LIMITS.configFileBytes)}`, 'exceeds the size limit'],
   ] as const) {
-    it(`is refused with ${what}`, async () => {
+    it(`rejects a file with ${what}`, async () => {
       await assertRejected({ file }, ...words);
     });
   }
 
-  it('is refused where it cannot be read, with the path', async () => {
+  it('reports the path of an unreadable file', async () => {
     await assertRejected(
       {
         flags: { config: '/no/such' },
@@ -190,7 +190,7 @@ describe('configuration: file', () => {
 });
 
 describe('configuration: values', () => {
-  it('sizes take KiB, MiB, GiB or bytes', async () => {
+  it('sizes accept KiB, MiB, GiB or bytes', async () => {
     for (const [text, bytes] of [
       ['2097152', 2097152],
       ['2048KiB', 2097152],
@@ -204,19 +204,19 @@ describe('configuration: values', () => {
     }
   });
 
-  it('fixed words ignore case and take their common synonyms', async () => {
+  it('keywords are case-insensitive and accept common synonyms', async () => {
     const config = await resolved({ flags: { log: ['DEBUG,Raft=warning'] }, file: 'insecure: yes\nmax-age: None' });
     assert.deepEqual(config.logLevels, { default: 'debug', modules: { raft: 'warn' } });
     assert.deepEqual([config.insecure, config.retention], [true, {}]);
   });
 
-  it('sizes have a range, which the message tells', async () => {
+  it('the error for an out-of-range size states the valid range', async () => {
     await assertRejected({ flags: { 'segment-bytes': '1KiB' } }, 'from 1MiB to 1GiB');
     await assertRejected({ flags: { 'max-event-bytes': '17MiB' } }, 'to 16MiB');
     await assertRejected({ flags: { 'max-cache-memory': '0' } }, 'from 1MiB to 64GiB');
   });
 
-  it('durations take ms, s, m, h, d and need one', async () => {
+  it('durations require a unit: ms, s, m, h or d', async () => {
     for (const [text, ms] of [
       ['1500ms', 1500],
       ['2s', 2000],
@@ -228,7 +228,7 @@ describe('configuration: values', () => {
       await assertRejected({ flags: { 'election-timeout': text } }, '--election-timeout');
   });
 
-  it('the watchdog and the replacing of members need at least a second, and 0 turns them off', async () => {
+  it('--watchdog-timeout and --replace-after must be at least 1s, or 0 to disable them', async () => {
     const off = await resolved({ env: { FLOTILLA_SERVER_WATCHDOG_TIMEOUT: '0' }, flags: { 'replace-after': '0s' } });
     assert.deepEqual([off.watchdogTimeoutMs, off.replaceAfterMs], [undefined, undefined]);
     for (const option of ['watchdog-timeout', 'replace-after'])
@@ -242,23 +242,23 @@ describe('configuration: values', () => {
     }
   });
 
-  it('a port is 0 to 65535, and HTTP follows it by 1000', async () => {
+  it('a port is 0 to 65535, and the HTTP port defaults to the port plus 1000', async () => {
     assert.equal((await resolved({ flags: { port: '3001' } })).httpPort, 4001);
     for (const port of ['65536', '-1', '3000x', '', ' ']) await assertRejected({ flags: { port } }, '--port', '65535');
   });
 
-  it('port 0 takes any free one, and then HTTP is on only where it is asked for', async () => {
+  it('with port 0, HTTP is disabled unless --http-port is set', async () => {
     assert.equal((await resolved({ flags: { port: '0' } })).httpPort, undefined);
     assert.equal((await resolved({ flags: { port: '0', 'http-port': '4000' } })).httpPort, 4000);
   });
 
-  it('a port above 64535 needs an HTTP port of its own', async () => {
+  it('a port above 64535 requires an explicit --http-port', async () => {
     await assertRejected({ flags: { port: '64536' } }, '--port', '--http-port');
     assert.equal((await resolved({ flags: { port: '64536', 'http-port': '0' } })).httpPort, undefined);
     await assertRejected({ flags: { port: '4000', 'http-port': '4000' } }, '--http-port', 'gRPC');
   });
 
-  it('an origin is written as browsers send it', async () => {
+  it('normalizes CORS origins to the form that browsers send', async () => {
     const written = ['https://shop.example', 'HTTP://Localhost:80/', 'http://[::1]:8080', 'app://x'];
     const expected = ['https://shop.example', 'http://localhost', 'http://[::1]:8080', 'app://x'];
     assert.deepEqual((await resolved({ flags: { 'cors-origin': written } })).corsOrigins, expected);
@@ -266,7 +266,7 @@ describe('configuration: values', () => {
       await assertRejected({ flags: { 'cors-origin': [text] } }, '--cors-origin', 'not a valid origin');
   });
 
-  it('log settings are levels and module=level; the last one for a module holds', async () => {
+  it('--log accepts a level or module=level, and the last value for a module wins', async () => {
     const { logLevels } = await resolved({ flags: { log: ['warn', 'raft=debug', 'raft=error', 'api=silent'] } });
     assert.deepEqual(logLevels, { default: 'warn', modules: { raft: 'error', api: 'silent' } });
     await assertRejected({ flags: { log: ['loud'] } }, '--log', '"loud"', 'debug, info');
@@ -275,13 +275,13 @@ describe('configuration: values', () => {
     await assertRejected({ flags: { log: ['=debug'] } }, '""');
   });
 
-  it('a flag without a value is true or false elsewhere', async () => {
+  it('a boolean flag takes true or false in the environment and the file', async () => {
     assert.equal((await resolved({ env: { FLOTILLA_SERVER_INSECURE: '1' } })).insecure, true);
     assert.equal((await resolved({ file: 'insecure: false' })).insecure, false);
     await assertRejected({ env: { FLOTILLA_SERVER_INSECURE: 'maybe' } }, 'FLOTILLA_SERVER_INSECURE', 'true');
   });
 
-  it('retention has no bound unless it is given one', async () => {
+  it('retention is unlimited unless a limit is set', async () => {
     assert.deepEqual((await resolved({})).retention, {});
     const { retention } = await resolved({ flags: { 'max-events': '5', 'max-age': '7d' }, file: 'max-bytes: 1GiB' });
     assert.deepEqual(retention, { maxEvents: 5, maxBytes: 1024 ** 3, maxAgeMs: 7 * 86_400_000 });
@@ -293,7 +293,7 @@ describe('configuration: values', () => {
 });
 
 describe('configuration: election', () => {
-  it('an election time-out holds at least two heartbeats', async () => {
+  it('the election timeout must be at least two heartbeat intervals', async () => {
     await assertRejected(
       { flags: { 'heartbeat-interval': '600ms' } },
       '--election-timeout',

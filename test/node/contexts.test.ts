@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseContexts, withCurrentContext } from '../../src/node/config/contexts.js';
 
-test('contexts are read with the options that they give', () => {
+test('parses contexts and their options', () => {
   const { current, byName } = parseContexts(
     'current-context: a\ncontexts:\n  a: { host: node1, port: 3001 }\n  b: {}\n',
   );
@@ -17,7 +17,7 @@ test('contexts are read with the options that they give', () => {
   assert.equal(parseContexts('').byName.size, 0);
 });
 
-test('what is wrong is named, and not what is written there, which may be a secret', () => {
+test('errors name the invalid setting but not its value, which may be a secret', () => {
   const wrong: Readonly<Record<string, RegExp>> = {
     'contexts:\n  a: { key: SECRET }': /^contexts\.a has the unknown setting "key"; valid settings: host, port,/,
     'contexts:\n  a: { api-key: [SECRET] }': /^contexts\.a\.api-key must be a single value$/,
@@ -38,7 +38,7 @@ test('what is wrong is named, and not what is written there, which may be a secr
     );
 });
 
-test('the one in use is changed, and the rest of the file is not', () => {
+test('switching the current context leaves the rest of the file unchanged', () => {
   const text = '# Mine.\ncurrent-context: a\ncontexts:\n  a: { host: x } # Old.\n  b:\n    host: y\n';
   assert.equal(withCurrentContext(text, 'b'), text.replace('current-context: a', 'current-context: b'));
   assert.equal(parseContexts(withCurrentContext('contexts:\n  b: {}\n', 'b')).current, 'b');

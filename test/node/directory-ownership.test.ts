@@ -22,7 +22,7 @@ function contentsOf(folder: string): Record<string, string> {
   return Object.fromEntries(names.map((name) => [name, contentOf(join(folder, name))]));
 }
 
-test('a store keeps its directory after the application has copied it', async () => {
+test('a store keeps its directory lock after the application copies the directory', async () => {
   const dataDir = newDirectory();
   await using store = await open({ dataDir });
   await write(store, 'before');

@@ -13,7 +13,7 @@ import { until } from '../support/until.js';
 
 const ORDERS = groupId(2);
 
-test('a replica whose leader lacks its committed records reports that and keeps them', async (context) => {
+test('a replica reports divergence and keeps committed records that its leader lacks', async (context) => {
   const dataDir = await scratchDirectory(context);
   const ports = await freePorts(6);
   const hosts = ports.slice(0, 3).map((port) => `127.0.0.1:${port}`);
@@ -48,7 +48,7 @@ test('a replica whose leader lacks its committed records reports that and keeps 
   await produce(1, hosts);
   await replicated(1);
 
-  // A copy from a node's last run is the one kind of rollback that it cannot detect.
+  // A node cannot detect a rollback to a copy from its last run.
   const replica = (actor: number): string => join(dataDir, `node-${actor}`, 'groups', String(ORDERS));
   const copies = new Map([
     [2, await copyOf(context, replica(2))],

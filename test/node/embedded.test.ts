@@ -14,7 +14,7 @@ import {
 
 const PROGRAM = unrestricted('this program');
 
-/** A cluster of one in this process; resolves when it serves. */
+/** Starts a single-node cluster in this process and waits until it has a leader. */
 async function startHere(context: TestContext): Promise<RunningNode> {
   const dataDir = await mkdtemp(join(tmpdir(), 'flotilla-embedded-'));
   const flags = { 'data-dir': dataDir, port: '0', 'http-port': '0', 'watchdog-timeout': '0', log: 'silent' };
@@ -58,7 +58,7 @@ test('a program that embeds a node appends and reads without a socket', async (c
   );
 });
 
-test('a tail is ended by leaving its loop, and a read by its signal', async (context) => {
+test('a tail ends when the caller breaks out of its loop or aborts its signal', async (context) => {
   const { service } = await startHere(context);
   const append = (namespace: string): Promise<unknown> =>
     service.events.append(PROGRAM, {

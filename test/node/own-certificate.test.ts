@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { resolveConfig } from '../../src/node/config/index.js';
 import { CertificateAuthority, ClusterKey } from '../../src/security/index.js';
 
-test('a certificate that can not be used is refused at the start, with its option and its file', async () => {
+test('rejects an unusable certificate at startup and names the option and the file', async () => {
   const key = ClusterKey.generate();
   const authority = new CertificateAuthority(key.authorityKey);
   const [own, other] = [authority.identify('own', ['a']), authority.identify('other', ['a'])];

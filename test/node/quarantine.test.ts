@@ -15,7 +15,7 @@ import { until } from '../support/until.js';
 
 const FAST_ELECTIONS = { 'election-timeout': '400ms', 'heartbeat-interval': '40ms' };
 
-/** Three nodes in this process. Actor 3 supports only `versions`. */
+/** Starts three nodes in this process. Actor 3 supports only `versions`. */
 async function startCluster(context: TestContext, versions = SUPPORTED_VERSIONS) {
   const dataDir = await mkdtemp(join(tmpdir(), 'flotilla-quarantine-'));
   const ports = await freePorts(3);

@@ -1,4 +1,7 @@
-/** A pool worker whose tasks state how it behaves. `shared` holds a gate and the number of crashes that are left. */
+/**
+ * A pool worker whose behavior is scripted by each task. `shared` holds a gate to block on and the number of remaining
+ * crashes.
+ */
 export const start = () => true;
 
 export async function scan({ shared, action }) {

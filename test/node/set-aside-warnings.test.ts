@@ -8,7 +8,7 @@ import { ManualClock } from '../support/fakes/manual-clock.js';
 
 const LOGS = { name: 'logs', group: groupId(2), incarnation: '' };
 
-/** A node with one folder, which knows of no stream until its cluster has a leader. */
+/** Simulates a node with one quarantine directory. Its catalogue is empty until the cluster has a leader. */
 function watching(groups: readonly GroupId[] | undefined) {
   const world = { hasLeader: true, hasMajority: false, asked: 0, logged: 0 };
   const clock = new ManualClock();
@@ -38,7 +38,7 @@ function watching(groups: readonly GroupId[] | undefined) {
   return { world, watch, nextWarning };
 }
 
-test('a stream is not taken for deleted while the catalogue may lag behind', async () => {
+test('does not assume that a stream is deleted while the catalogue may be stale', async () => {
   const { world, nextWarning } = watching([LOGS.group]);
   world.hasLeader = false;
   assert.match(await nextWarning(), /^keep damaged-1.*not known yet/);
@@ -46,11 +46,11 @@ test('a stream is not taken for deleted while the catalogue may lag behind', asy
   assert.match(await nextWarning(), /^keep damaged-1.*logs \(group 2\)/);
 });
 
-test('a folder that cannot be read is not taken for empty', async () => {
+test('does not treat an unreadable quarantine directory as empty', async () => {
   assert.match(await watching(undefined).nextWarning(), /^keep damaged-1/);
 });
 
-test('a stream that has shown its majority is not woken again, and the log says so once', async () => {
+test('does not recheck a stream or log again once its majority is confirmed', async () => {
   const { world, nextWarning } = watching([LOGS.group]);
   await nextWarning();
   world.hasMajority = true;
@@ -60,7 +60,7 @@ test('a stream that has shown its majority is not woken again, and the log says 
   assert.deepEqual(world, before);
 });
 
-test('a stream must show its majority again after another quarantine', async () => {
+test('rechecks the majority of a stream after another quarantine', async () => {
   const { world, watch, nextWarning } = watching([LOGS.group]);
   world.hasMajority = true;
   assert.match(await nextWarning(), /^damaged-1 uses disk space/);

@@ -4,15 +4,15 @@ import { StallDetector, type ThreadActivity } from '../../src/node/stall-detecto
 
 const TICK_MS = 1000;
 
-/** How long the thread has stood still at each of these ticks, in none of which it greets but in the first. */
+/** Returns the stall duration after each tick, for a thread that sends no heartbeat after its first. */
 function stoodThrough(activities: readonly (ThreadActivity | undefined)[]): number[] {
   const standstill = new StallDetector(TICK_MS);
   standstill.tick(1, () => undefined);
   return activities.map((activity) => standstill.tick(1, () => activity));
 }
 
-describe('a standstill', () => {
-  it('ends with each greeting', () => {
+describe('stall detection', () => {
+  it('each heartbeat resets the stall duration', () => {
     const standstill = new StallDetector(TICK_MS);
     assert.equal(
       standstill.tick(1, () => undefined),
@@ -32,12 +32,12 @@ describe('a standstill', () => {
     );
   });
 
-  it('of a thread that waits lasts as long as the ticks', () => {
+  it('counts elapsed ticks for a sleeping thread', () => {
     const waits = { state: 'S', cpuMs: 70 };
     assert.deepEqual(stoodThrough([waits, waits, waits]), [1000, 2000, 3000]);
   });
 
-  it('of a thread that runs lasts as long as it was given a processor', () => {
+  it('counts CPU time for a running thread', () => {
     const runs = (cpuMs: number): ThreadActivity => ({ state: 'R', cpuMs });
     assert.deepEqual(
       stoodThrough([runs(500), runs(1500), runs(1600), runs(1600), runs(2600)]),
@@ -45,7 +45,7 @@ describe('a standstill', () => {
     );
   });
 
-  it('does not go on while the thread waits for a disk, or is stopped', () => {
+  it('does not count time while the thread waits for disk I/O or is stopped', () => {
     for (const state of ['D', 'T', 't'])
       assert.deepEqual(
         stoodThrough([
@@ -56,7 +56,7 @@ describe('a standstill', () => {
       );
   });
 
-  it('is counted in ticks where the system tells nothing of threads', () => {
+  it('counts elapsed ticks if the OS reports no thread state', () => {
     assert.deepEqual(stoodThrough([undefined, undefined]), [1000, 2000]);
   });
 });

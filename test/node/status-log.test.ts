@@ -8,7 +8,7 @@ import { until } from '../support/until.js';
 
 const quiet = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined };
 
-/** A status log whose writes end with these errors, one after the other, and then no more. */
+/** Returns a status log whose first writes fail with `errors`, in order. Later writes succeed. */
 function statusLog(errors: FlotillaError[]) {
   const written: (readonly StatusEvent[])[] = [];
   const made: unknown[] = [];
@@ -29,7 +29,7 @@ function statusLog(errors: FlotillaError[]) {
 
 const callerAt = (address: string) => ({ ...unrestricted('ann'), address });
 
-test('what is alike is one event, and what is too much is counted', async (context) => {
+test('merges similar events and counts the events dropped over the limit', async (context) => {
   const { log, written, start } = statusLog([]);
   context.after(() => log.stop());
   for (let port = 1; port <= 2000; port++) log.connected(callerAt(`10.0.0.7:${port}`));
@@ -43,7 +43,7 @@ test('what is alike is one event, and what is too much is counted', async (conte
   assert.deepEqual(events.at(-1), { topic: 'left-out', type: 'left-out', data: { node: 1, count: 5 } });
 });
 
-test('what could not be written waits, in its order, and the stream is made where it is not there', async (context) => {
+test('retries failed writes in order, and creates the stream if it is missing', async (context) => {
   const { log, written, made, start } = statusLog([
     new FlotillaError('NOT_FOUND', 'no such stream'),
     new FlotillaError('NO_LEADER', 'try again'),
@@ -60,7 +60,7 @@ test('what could not be written waits, in its order, and the stream is made wher
   assert.deepEqual(made, [{ stream: 'status', settings: { maxBytes: LIMITS.statusLogBytes } }]);
 });
 
-test('what may be there already is not written twice', async (context) => {
+test('does not retry a write whose outcome is unknown', async (context) => {
   const { log, written, start } = statusLog([new FlotillaError('OUTCOME_UNKNOWN', 'perhaps')]);
   context.after(() => log.stop());
   start();

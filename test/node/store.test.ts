@@ -43,7 +43,7 @@ test('two stores are independent, and closing one completes its appends and ends
 });
 
 test(
-  'a store and a server can use one directory in turn, but not together',
+  'a store and a server can use the same directory, but not at the same time',
   withCluster({ nodes: 1 }, async (cluster) => {
     const { dataDir } = cluster;
     await using store = await open({ dataDir });
@@ -86,7 +86,7 @@ test(
   }),
 );
 
-test('a port serves other clients, and a port in use leaves the directory unlocked', async () => {
+test('a store serves remote clients on its port, and a port conflict releases the lock', async () => {
   await using store = await open({ dataDir: newDirectory(), port: 0 });
   const { address = '' } = store;
   await using client = new FlotillaClient({ hosts: address });
@@ -97,7 +97,7 @@ test('a port serves other clients, and a port in use leaves the directory unlock
   assert.equal(second.address, undefined);
 });
 
-test('a disk error rejects pending calls and closed, and the directory opens again', async () => {
+test('a disk error rejects pending calls and `closed`, and the directory can be reopened', async () => {
   const [disk, dataDir] = [new FailingDisk(Number.POSITIVE_INFINITY), newDirectory()];
   await using store = await openOn(disk, dataDir);
   const { client } = store;
@@ -116,7 +116,7 @@ test('a disk error rejects pending calls and closed, and the directory opens aga
   assert.deepEqual(await textsOf(reopened.client.read()), ['kept']);
 });
 
-test('a disk that fails at any moment throws nothing into the process and loses no acknowledged event', async () => {
+test('a disk failure at any point causes no uncaught error and loses no acknowledged event', async () => {
   for (let changes = 0, disk = new FailingDisk(0); disk.changesLeft <= 0; changes += scaled(19, 1)) {
     const dataDir = newDirectory();
     const ids: string[] = [];
@@ -135,7 +135,7 @@ test('a disk that fails at any moment throws nothing into the process and loses 
   }
 });
 
-test('invalid options are rejected by name', async () => {
+test('rejects invalid options and names them in the error', async () => {
   const dataDir = join(scratch, 'file');
   writeFileSync(dataDir, '');
   for (const [options, message] of [

@@ -57,7 +57,7 @@ test('a pool of size 0 runs everything on the calling thread', async (context) =
   assert.equal(pool.running, 0);
 });
 
-test('the queue of scans is limited, and a batch overtakes it', async (context) => {
+test('the scan queue is bounded, and batches take priority over scans', async (context) => {
   const { pool, scan, decode, openGate } = setUp(context);
   await scan();
   const order: string[] = [];

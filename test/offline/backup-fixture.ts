@@ -18,7 +18,7 @@ import { CLUSTER, INCARNATION, membershipOf, stateAfter } from '../storage/fixtu
 
 export const SUBJECT = { stream: 'default', clusterId: CLUSTER, incarnation: INCARNATION };
 
-/** A batch of a log: how many events, of how many bytes each, taken in by whom and when. */
+/** Describes a batch: its event count, bytes per event, receiving node and timestamp. */
 export interface BatchSketch {
   readonly count?: number;
   readonly bytes?: number;
@@ -26,13 +26,13 @@ export interface BatchSketch {
   readonly timestampMs?: number;
 }
 
-/** A stream's log as three nodes have written it. */
+/** Builds the log of a stream with three replicas. */
 export class StreamLog {
   readonly checkpoint: Checkpoint;
   readonly records: LogRecord[] = [];
   tail: LogTail;
 
-  /** Begins after these records, which were given up. */
+  /** The log starts after the `earlier` records, as if retention had deleted them. */
   constructor(earlier: readonly LogRecord[] = []) {
     const last = earlier.at(-1);
     const before = last === undefined ? EMPTY_LOG_TAIL : tailAfter(last);
@@ -46,7 +46,7 @@ export class StreamLog {
     };
   }
 
-  /** One record of these batches. */
+  /** Appends one record that contains these batches. */
   add(...sketches: BatchSketch[]): LogRecord {
     let base: number = this.tail.nextCounter;
     const batches = sketches.map(({ count = 1, bytes = 10, actor = 1, timestampMs = 1000 }) => {
@@ -100,7 +100,7 @@ export class StreamLog {
   }
 }
 
-/** Backs records up, or adds them to what is there. */
+/** Writes the records to a new backup, or appends them to an existing one. */
 export async function backUpRecords(
   path: string,
   { checkpoint }: StreamLog,
@@ -119,7 +119,7 @@ export async function backUpRecords(
   return await writer.finish(confirmed);
 }
 
-/** Everything that a backup holds, verified. */
+/** Reads and verifies all records of a backup. */
 export async function recordsOf(path: string): Promise<LogRecord[]> {
   const records: LogRecord[] = [];
   for await (const part of (await BackupFolder.open(path)).records()) records.push(...part);

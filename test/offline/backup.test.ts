@@ -9,11 +9,11 @@ import { FailingDisk } from '../storage/failing-disk.js';
 import { checksums, copyOf, scratchDirectory } from '../storage/fixture.js';
 import { backUpRecords, recordsOf, StreamLog } from './backup-fixture.js';
 
-test('a backup holds what came and where it began, in files of bounded size', async (t) => {
+test('a backup stores the records and the starting checkpoint in files of limited size', async (t) => {
   const path = await scratchDirectory(t);
   const log = new StreamLog();
   log.addMany(200, { count: 2, bytes: 60 });
-  // One that is larger than a file has one of its own.
+  // A record that exceeds the file size limit gets a separate file.
   log.add({ bytes: 10_000 });
   log.addMany(3);
   const manifest = await backUpRecords(path, log, log.records);
@@ -28,7 +28,7 @@ test('a backup holds what came and where it began, in files of bounded size', as
   );
 });
 
-test('a second backup takes only what is new, and many small ones do not become many files', async (t) => {
+test('incremental backups add only new records and merge small files', async (t) => {
   const path = await scratchDirectory(t);
   const log = new StreamLog();
   await backUpRecords(path, log, log.addMany(30, { bytes: 100 }));
@@ -45,7 +45,7 @@ test('a second backup takes only what is new, and many small ones do not become 
   assert.equal((await readdir(path)).length, files + 2, 'what others have taken the place of is gone');
 });
 
-test('a first backup that retention overtakes is to be run again; a later one is to be begun anew', async (t) => {
+test('if retention overtakes a backup, the error suggests a rerun or a new backup directory', async (t) => {
   const directory = await scratchDirectory(t);
   const readLog = (): never => {
     throw new FlotillaError('POSITION_REMOVED', 'record 3 was given up');
@@ -57,7 +57,7 @@ test('a first backup that retention overtakes is to be run again; a later one is
   await assert.rejects(run(), { code: 'POSITION_REMOVED', message: /begin a new backup in an empty directory/ });
 });
 
-test('a backup that is interrupted anywhere leaves the one before or a later one, and the next goes on', async (t) => {
+test('a backup interrupted at any point stays valid, and the next run resumes it', async (t) => {
   const origin = await scratchDirectory(t);
   const log = new StreamLog();
   await backUpRecords(origin, log, log.addMany(20, { bytes: 100 }));
@@ -84,7 +84,7 @@ test('a backup that is interrupted anywhere leaves the one before or a later one
   assert.ok(found.has(before) && found.has(log.records.length) && found.size > 2, [...found].join());
 });
 
-test('verify names each damage, in every file that there is', async (t) => {
+test('verify reports corruption in any file of a backup', async (t) => {
   const origin = await scratchDirectory(t);
   const log = new StreamLog();
   await backUpRecords(origin, log, log.addMany(60, { bytes: 100 }));
@@ -117,7 +117,7 @@ test('verify names each damage, in every file that there is', async (t) => {
   }
 });
 
-test('verify finds a file of another backup in the place of one', async (t) => {
+test('verify detects a file that was replaced by one from another backup', async (t) => {
   const [path, other] = [await scratchDirectory(t), await scratchDirectory(t)];
   const [log, otherLog] = [new StreamLog(), new StreamLog()];
   const { files } = await backUpRecords(path, log, log.addMany(60, { bytes: 100 }));
@@ -128,7 +128,7 @@ test('verify finds a file of another backup in the place of one', async (t) => {
   assert.equal(damages.length, 1);
 });
 
-test('hold refuses a folder of other files, and a second backup', async (t) => {
+test('locking a backup directory fails if it has unrelated files or is already locked', async (t) => {
   const path = await scratchDirectory(t);
   await writeFile(join(path, 'photo.jpg'), 'x');
   await assert.rejects(lockBackupFolder(path), /is not a backup and contains "photo.jpg"/);

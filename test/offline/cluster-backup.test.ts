@@ -56,7 +56,7 @@ async function stateOf(client: FlotillaClient) {
   };
 }
 
-test('after restoring a secured cluster, old credentials work and groups continue', async (t) => {
+test('after restoring a secured cluster, old credentials work and consumer groups resume', async (t) => {
   const root = await scratchDirectory(t);
   const { path, ca, identity } = new TestKey(root, 'cluster.key');
   const flags = { 'cluster-key': [path], 'webhook-allow': ['127.0.0.1/32'] };
@@ -101,7 +101,7 @@ test('after restoring a secured cluster, old credentials work and groups continu
   assert.deepEqual(await linesOf(node.client({ ca, token, stream: 'orders' })), before.events);
 });
 
-test('a cluster backup refuses unsuitable directories, records omissions and never goes back in time', async (t) => {
+test('a cluster backup rejects unsuitable directories, lists missing streams and never regresses', async (t) => {
   const directory = await scratchDirectory(t);
   const [node, other] = [await runNode(t, await scratchDirectory(t)), await runNode(t, await scratchDirectory(t))];
   const optionsFor = async ({ client }: typeof node): Promise<BackupAllOptions> => ({
@@ -141,7 +141,7 @@ test('a cluster backup refuses unsuitable directories, records omissions and nev
   }
 });
 
-test('dump has the system events, and export and import report those that they omit', async (t) => {
+test('dump includes system events, and export and import report how many they omit', async (t) => {
   const dataDir = await scratchDirectory(t);
   const node = await runNode(t, dataDir);
   const client = node.client();

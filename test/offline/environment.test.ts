@@ -57,7 +57,7 @@ const FAULTS: Record<string, (context: TestContext) => void> = {
   'the identity may not be read': (context) => failing(context, 'readFile', /identity$/, 'EACCES'),
 };
 
-test('offline tools give no verdict and change nothing if the environment fails', async (context) => {
+test('offline tools report no corruption and change nothing if the environment fails', async (context) => {
   const root = await scratchDirectory(context);
   const node = { dataDir: join(root, 'data'), actor: 1 };
   const running = await runNode(context, node.dataDir);
@@ -104,7 +104,7 @@ test('offline tools give no verdict and change nothing if the environment fails'
   assert.deepEqual((await verifyNode(node)).damages, []);
 });
 
-test('salvage reports no loss if it may not read a file', async (context) => {
+test('salvage fails instead of reporting data loss if it lacks permission to read a file', async (context) => {
   const dataDir = await scratchDirectory(context);
   const running = await runNode(context, dataDir);
   await running.client().produce({ namespace: '/a', data: 'one' });
@@ -118,7 +118,7 @@ test('salvage reports no loss if it may not read a file', async (context) => {
   }
 });
 
-test('a migration whose rehearsal finds no space reports that and can be repeated', async (context) => {
+test('a migration whose dry run hits a full disk reports that and can be retried', async (context) => {
   const path = join(new Unpacked(context, 'a8c31cb/standalone').dataDir, 'node-1');
   failing(context, 'copyFile', /migration\.tmp/, 'ENOSPC');
   try {

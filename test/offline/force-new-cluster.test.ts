@@ -30,7 +30,7 @@ const SEGMENT_BYTES = 16 * 1024;
 const RECORDS = 100;
 const CHANGES_MAX = 1_000_000;
 
-/** Actor 1 of three, stopped, with some segments. `isMember`: false where its log does not name it. */
+/** Creates the data directory of actor 1 of three, with several segments. `shape` can alter the membership. */
 async function stoppedNode(
   t: TestContext,
   shape: (three: Membership) => Membership = (three) => three,
@@ -58,7 +58,7 @@ const optionsFor = (dataDir: string, disk: Disk = nodeDisk) => ({ dataDir, actor
 
 const recover = (dataDir: string, disk?: Disk) => recoverSurvivor(optionsFor(dataDir, disk), NEW_CLUSTER);
 
-/** All that it held is there, as the log of a cluster of one. */
+/** Asserts that the node has all its records and is the only member of the new cluster. */
 async function isRecovered(t: TestContext, dir: string): Promise<void> {
   const node = await openNode(t, dir, SEGMENT_BYTES);
   const { recovered } = node.storage.group(GROUP);
@@ -83,7 +83,7 @@ async function isRecovered(t: TestContext, dir: string): Promise<void> {
   await node.close();
 }
 
-/** Nothing has happened to it. */
+/** Asserts that the node's log and cluster id are unchanged. */
 async function isAsBefore(t: TestContext, dir: string): Promise<void> {
   const node = await openNode(t, dir, SEGMENT_BYTES);
   const { recovered } = node.storage.group(GROUP);
@@ -92,7 +92,7 @@ async function isAsBefore(t: TestContext, dir: string): Promise<void> {
   await node.close();
 }
 
-test('inspect says what the node holds, and changes nothing', async (t) => {
+test('inspect reports the state of the log and changes nothing', async (t) => {
   const dir = await stoppedNode(t);
   const { clusterId, streams } = await inspectSurvivor(optionsFor(dir));
   assert.equal(clusterId, CLUSTER);
@@ -102,20 +102,20 @@ test('inspect says what the node holds, and changes nothing', async (t) => {
   await isAsBefore(t, dir);
 });
 
-test('recovery keeps all records, and makes the node the only member of another cluster', async (t) => {
+test('recovery keeps all records and makes the node the only member of a new cluster', async (t) => {
   const dir = await stoppedNode(t);
   const { streams } = await recover(dir);
   assert.equal(streams?.[0]?.incarnation, NEW_INCARNATION);
   await isRecovered(t, dir);
 });
 
-test('a recovery killed at any change leaves the old node, or one that starts only once it is finished', async (t) => {
+test('an interrupted recovery leaves the node unchanged, or blocks startup until it is finished', async (t) => {
   const original = await stoppedNode(t);
   const whole = new FailingDisk(CHANGES_MAX);
   await recover(await copyOf(t, original), whole);
   const needed = CHANGES_MAX - whole.changesLeft;
   const outcomes = { old: 0, begun: 0, done: 0 };
-  // Before the plan exists, only the staging folder changes.
+  // Until the plan is written, only the staging directory changes.
   for (let changes = 0; changes < needed; changes += outcomes.begun === 0 ? scaled(5, 1) : 1) {
     let dir = await killedAfter(t, original, changes);
     const state = await stateOf(t, dir);
@@ -123,8 +123,7 @@ test('a recovery killed at any change leaves the old node, or one that starts on
     if (state === 'old') await isAsBefore(t, dir);
     if (state === 'begun') {
       assert.equal((await inspectSurvivor(optionsFor(dir))).streams, undefined);
-      // Killed a second time, at another place, and then finished by another recovery, under the name that was decided
-      // first.
+      // Interrupt it again at another point, then finish it. The cluster id from the first attempt must be kept.
       if (changes % 3 === 0) dir = await killedAfter(t, dir, changes % 7);
       if ((await stateOf(t, dir)) === 'begun') await recoverSurvivor(optionsFor(dir), 'e'.repeat(32));
     }
@@ -135,8 +134,8 @@ test('a recovery killed at any change leaves the old node, or one that starts on
 });
 
 /**
- * What a recovery of a copy leaves behind that is killed; a copy of that too, because this very process lives and holds
- * its locks.
+ * Interrupts a recovery of a copy of `original` after `changes` disk writes. Returns a copy of the result, because this
+ * process still holds the locks on it.
  */
 async function killedAfter(t: TestContext, original: string, changes: number): Promise<string> {
   const dir = await copyOf(t, original);
@@ -157,7 +156,7 @@ async function stateOf(t: TestContext, dir: string): Promise<'old' | 'begun' | '
   }
 }
 
-test('a damaged plan is refused by start and recovery, with the way out', async (t) => {
+test('startup and recovery reject a corrupt recovery plan and suggest a restore', async (t) => {
   const original = await stoppedNode(t);
   let dir = original;
   for (let changes = 1; (await stateOf(t, await copyOf(t, dir))) !== 'begun'; changes += 15)
@@ -169,7 +168,7 @@ test('a damaged plan is refused by start and recovery, with the way out', async 
   await assert.rejects(recover(dir), refused);
 });
 
-test('a node that needs no recovery and one that is no member are refused, and stay what they are', async (t) => {
+test('recovery rejects a sole voter and a non-member without changing their data', async (t) => {
   const alone = await stoppedNode(t, (three) => ({
     ...three,
     voters: [actorId(1)],
@@ -192,7 +191,7 @@ test('a node that needs no recovery and one that is no member are refused, and s
   await isAsBefore(t, stranger);
 });
 
-test('a node that runs and one that is not there are refused', async (t) => {
+test('recovery rejects a running node and a missing node directory', async (t) => {
   const dir = await stoppedNode(t);
   const node = await openNode(t, dir);
   await assert.rejects(recover(dir), { code: 'INVALID_ARGUMENT', message: /is running/ });

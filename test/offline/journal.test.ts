@@ -10,7 +10,7 @@ import { copyOf, INCARNATION, membershipOf, newNode, RecordChain, scratchDirecto
 
 const GROUPS = [0, 1, 2].map(groupId);
 
-/** What a kill leaves of a node with three groups, each with two records that are only in the journal. */
+/** Returns the files of a killed node with three Raft groups, each with two records that are only in the journal. */
 async function killed(t: TestContext) {
   const dir = await scratchDirectory(t);
   const { storage } = await newNode(t, dir);
@@ -24,7 +24,7 @@ async function killed(t: TestContext) {
   return { node: { dataDir, actor: actorId(1) }, journal: join(dataDir, 'node-1', 'groups', 'journal') };
 }
 
-test('verify, inspect and dump see what a kill has left in the journal, and leave it there', async (t) => {
+test('verify, inspect and dump read the journal of a killed node without modifying it', async (t) => {
   const { node, journal } = await killed(t);
   const before = readFileSync(journal);
   const { groups, damages } = await verifyNode(node);
@@ -41,7 +41,7 @@ test('verify, inspect and dump see what a kill has left in the journal, and leav
   assert.deepEqual(readFileSync(journal), before);
 });
 
-test('verify and dump tell of a journal that has lost its end', async (t) => {
+test('verify and dump report a truncated journal', async (t) => {
   const { node, journal } = await killed(t);
   truncateSync(journal, statSync(journal).size - 1);
   assert.deepEqual(

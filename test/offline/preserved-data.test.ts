@@ -48,7 +48,7 @@ const CORRUPTIONS = {
 
 for (const [name, corrupt] of Object.entries(CORRUPTIONS)) {
   for (const writes of [1, 20]) {
-    test(`a write-ahead log of ${writes} writes with ${name} survives a preview and a refused start`, async (t) => {
+    test(`a preview and a failed start preserve a write-ahead log of ${writes} writes with ${name}`, async (t) => {
       const { dataDir, database, log, bytes } = await stoppedNode(t, writes);
       await writeFile(log, corrupt(bytes));
       await assertRefusedAndUnchanged(t, dataDir, database);
@@ -56,7 +56,7 @@ for (const [name, corrupt] of Object.entries(CORRUPTIONS)) {
   }
 }
 
-test('a table that an outdated manifest does not list survives a preview and a refused start', async (t) => {
+test('a preview and a failed start preserve a table that an outdated manifest omits', async (t) => {
   const { dataDir, database } = await stoppedNode(t, 2);
   const outdated = [...(await filesIn(database))].filter(([path]) => /CURRENT|MANIFEST/.test(path));
   await (await openNode(t, dataDir, SEGMENT_BYTES)).close();

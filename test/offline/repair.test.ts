@@ -55,7 +55,7 @@ async function repairAndCompare(
   return { node, repair, lost };
 }
 
-test('a corrupt stream is salvaged and repaired with its ids and groups, without affecting others', async (t) => {
+test('salvages and repairs one corrupt stream, keeping its event ids and consumer groups', async (t) => {
   const { dataDir, streams } = await written(t, ['a', 'b'], 20);
   flipNear(dataDir, textOf('a 11').slice(50, 70));
   await (await runNode(t, dataDir)).stop();
@@ -111,7 +111,7 @@ test('a corrupt, short or missing journal stops the node until it is repaired', 
   }
 });
 
-test('a lost catalogue entry or replica folder affects only its own stream', async (t) => {
+test('a lost catalogue entry or replica directory affects only its own stream', async (t) => {
   const { dataDir, streams } = await written(t, ['a', 'b', 'c'], 2);
   flipNear(join(dataDir, 'node-1/groups/0'), streams[0]?.incarnation ?? assert.fail());
   for (const group of [1, 4]) rmSync(join(dataDir, `node-1/groups/${group}`), { recursive: true });
@@ -122,7 +122,7 @@ test('a lost catalogue entry or replica folder affects only its own stream', asy
   assert.equal((await node.client().produce({ namespace: '/a' })).eventId.counter, 1);
 });
 
-test('a stream cut by retention keeps its events, even without its first checkpoint', async (t) => {
+test('repair keeps the events of a stream truncated by retention, even without checkpoints', async (t) => {
   const dataDir = await scratchDirectory(t);
   const node = await runNode(t, dataDir, { 'segment-bytes': '1MiB' });
   const client = node.client();
@@ -144,7 +144,7 @@ test('a stream cut by retention keeps its events, even without its first checkpo
   }
 });
 
-test('a repair that is interrupted at every move of a file still completes, and keeps the corrupt files', async (t) => {
+test('a repair interrupted at every rename still completes and keeps the corrupt files', async (t) => {
   const { dataDir, streams } = await written(t, ['a'], 3);
   flipNear(dataDir, textOf('a 2'));
   const corrupt = [...filesIn(join(dataDir, 'node-1/groups/2')).values()];

@@ -22,7 +22,7 @@ import {
 } from '../storage/fixture.js';
 import { backUpRecords, StreamLog } from './backup-fixture.js';
 
-/** A log of three nodes, with a change of members in it, backed up. */
+/** Backs up the log of a three-node cluster that includes a membership change. */
 async function backedUp(t: TestContext, earlier?: readonly LogRecord[]): Promise<{ log: StreamLog; backup: string }> {
   const backup = await scratchDirectory(t);
   const log = new StreamLog(earlier);
@@ -47,7 +47,9 @@ async function restore(
   return streams[0] ?? assert.fail('there is one stream');
 }
 
-/** Starts a restored node's storage, and gives back what it holds before the membership of the new cluster. */
+/**
+ * Opens a restored node's storage and returns its records, except the final configuration record of the new cluster.
+ */
 async function heldBy(t: TestContext, dataDir: string): Promise<{ records: LogRecord[]; begin: number }> {
   const { storage, directory, close } = await openNode(t, dataDir);
   assert.equal(directory.identity.instance, NodeKey.fromSecret(directory.identity.secret).instance);
@@ -66,7 +68,7 @@ async function heldBy(t: TestContext, dataDir: string): Promise<{ records: LogRe
   return { records, begin: recovered.begin.index };
 }
 
-test('a restored node is the only member of a new cluster, with the records as they were', async (t) => {
+test('a restored node has the original records and is the only member of a new cluster', async (t) => {
   const { log, backup } = await backedUp(t);
   const dataDir = join(await scratchDirectory(t), 'new');
   const { firstCounter, lastCounter } = await restore(backup, dataDir);
@@ -76,7 +78,7 @@ test('a restored node is the only member of a new cluster, with the records as t
   assert.deepEqual(checksums(held.records), checksums(log.records));
 });
 
-test('restoring a log that begins later begins there', async (t) => {
+test('restoring a log without its prefix keeps its start index', async (t) => {
   const earlier = new RecordChain();
   earlier.addMany(500, { term: 2, events: 2 });
   const { log, backup } = await backedUp(t, earlier.records);
@@ -87,7 +89,7 @@ test('restoring a log that begins later begins there', async (t) => {
   assert.deepEqual(checksums(held.records), checksums(log.records));
 });
 
-test('restoring many segments brings the state of each', async (t) => {
+test('a restore writes a checkpoint for each segment', async (t) => {
   const earlier = new RecordChain();
   earlier.addMany(50, { term: 2 });
   const { log, backup } = await backedUp(t, earlier.records);
@@ -109,7 +111,7 @@ test('restoring many segments brings the state of each', async (t) => {
   await close();
 });
 
-test('a restore that is interrupted anywhere leaves no node or the restored one, and can be done again', async (t) => {
+test('an interrupted restore leaves no node or a complete one, and can be retried', async (t) => {
   const { log, backup } = await backedUp(t);
   for (let changes = 0, seen = ''; seen !== 'ended'; changes += 3) {
     const dataDir = await scratchDirectory(t);
@@ -117,7 +119,7 @@ test('a restore that is interrupted anywhere leaves no node or the restored one,
       () => 'ended',
       (error: unknown) => String(error),
     );
-    // What it leaves open stays locked in this process: what it left is looked at elsewhere.
+    // This process still holds locks on the files left open, so inspect a copy.
     const left = await copyOf(t, dataDir);
     const names = await readdir(left);
     if (!names.includes('node-1')) await restore(backup, left);
@@ -126,7 +128,7 @@ test('a restore that is interrupted anywhere leaves no node or the restored one,
   }
 });
 
-test('restoring through an event ends with the batch that holds it', async (t) => {
+test('a restore up to an event or a time ends at a batch boundary', async (t) => {
   const { log, backup } = await backedUp(t);
   const mixed = log.records[21] ?? assert.fail('it has batches of three nodes');
   for (const [point, through, records] of [
@@ -158,7 +160,7 @@ test('restoring through an event ends with the batch that holds it', async (t) =
   }
 });
 
-test('restoring through what is not in the backup is refused, and makes nothing', async (t) => {
+test('rejects a restore point outside the backup and creates no files', async (t) => {
   const { backup } = await backedUp(t);
   for (const [point, message] of [
     [{ kind: 'event', counter: 78 }, /the backup has no event 78: it has 1 to 77/],
@@ -172,7 +174,7 @@ test('restoring through what is not in the backup is refused, and makes nothing'
   }
 });
 
-test('a restore is refused where the node is there already, and where the backup is damaged', async (t) => {
+test('a restore fails if the node directory exists or the backup is corrupt', async (t) => {
   const { backup } = await backedUp(t);
   const dataDir = await scratchDirectory(t);
   await mkdir(join(dataDir, 'node-1'));

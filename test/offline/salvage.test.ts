@@ -12,7 +12,7 @@ import { filesIn, flipNear, textOf } from './rescue-fixture.js';
 
 const ONE_SEGMENT = 1024 * 1024;
 
-/** Event n contains `dataOf(n)`, and is a batch of its own. */
+/** Builds records in which event n contains `dataOf(n)` and is a separate batch. */
 function recordsOf(
   count: number,
   batches = 1,
@@ -81,7 +81,7 @@ for (const place of ['a write-ahead log', 'a table']) {
     return dataDir;
   };
 
-  test(`a flipped bit in ${place} costs one event, and salvage changes no file`, async (t) => {
+  test(`a flipped bit in ${place} loses one event, and salvage changes no file`, async (t) => {
     const dataDir = await prepared(t);
     for (const n of [1, 11, 200]) flipNear(dataDir, textOf(n).slice(50, 70));
     const before = filesIn(dataDir);
@@ -115,7 +115,7 @@ test('the intact batches of a corrupt record are salvaged', async (t) => {
   assert.deepEqual((await salvage(dataDir)).missing, [7]);
 });
 
-test('salvage needs no metadata files, and names the events of a missing segment', async (t) => {
+test('salvage needs no metadata files, and reports the events of a missing segment', async (t) => {
   const dataDir = await stored(t, recordsOf(200), 16 * 1024);
   for (const path of filesIn(dataDir).keys())
     if (/CURRENT|MANIFEST|header|footer|hard-state|identity/.test(path)) rmSync(path);
@@ -130,7 +130,7 @@ test('salvage needs no metadata files, and names the events of a missing segment
   await assert.rejects(salvageStream(options), /already holds a backup/);
 });
 
-test('replicas with different corruption complete each other', async (t) => {
+test('salvage combines replicas that are corrupt in different places', async (t) => {
   const one = await stored(t, recordsOf(20));
   const other = await copyOf(t, one);
   for (const n of [3, 9]) flipNear(one, textOf(n));
@@ -138,7 +138,7 @@ test('replicas with different corruption complete each other', async (t) => {
   assert.deepEqual((await salvage(one, [other])).missing, [9]);
 });
 
-test('truncated records do not come back, from the same files or from a deposed leader', async (t) => {
+test('salvage does not resurrect truncated records from old files or a deposed leader', async (t) => {
   const common = recordsOf(5);
   const fork = tailAfter(common[4] ?? assert.fail());
   const dataDir = await stored(t, [...common, ...recordsOf(10, 1, fork, () => 'never committed')]);

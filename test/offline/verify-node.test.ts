@@ -30,7 +30,7 @@ import { programArguments } from '../support/processes/program.js';
 const SEGMENT_BYTES = 8 * 1024;
 const ACTOR = actorId(1);
 
-/** A node with the groups that every member has. */
+/** Creates a node with Raft groups 0 and 1, which every cluster member has. */
 async function newMember(
   t: TestContext,
   dir: string,
@@ -46,7 +46,7 @@ async function newMember(
   return node;
 }
 
-/** A stopped node whose log has several segments, some of which were read and so are tables. */
+/** Creates a stopped node whose log has several segments. Reading them has converted some to tables. */
 async function written(t: TestContext): Promise<{ dir: string; chain: RecordChain }> {
   const dir = await scratchDirectory(t);
   const node = await newMember(t, dir);
@@ -55,7 +55,7 @@ async function written(t: TestContext): Promise<{ dir: string; chain: RecordChai
     await node.storage.persist(append(chain.addMany(2, { term: 1 + Math.floor(write / 5), bytes: 400 })));
   node.storage.group(GROUP).noteCommitted(chain.tail.index);
   await node.close();
-  // A start makes the checkpoints that are missing of what is committed.
+  // Startup creates the missing checkpoints for committed records.
   const again = await openNode(t, dir, SEGMENT_BYTES);
   await readAll(again.storage);
   await again.storage.persist(append(chain.addMany(3, { bytes: 300 })));
@@ -70,7 +70,7 @@ function filesIn(path: string): string[] {
     .sort();
 }
 
-/** Digest of every name, time and byte below a path. */
+/** Hashes the name, modification time and contents of every file under `path`. */
 function treeOf(path: string): string {
   const hash = createHash('sha256');
   for (const file of filesIn(path)) hash.update(`${file} ${statSync(file).mtimeMs}\n`).update(readFileSync(file));
@@ -79,7 +79,7 @@ function treeOf(path: string): string {
 
 const verify = async (dir: string): Promise<Verification> => await verifyNode({ dataDir: dir, actor: ACTOR });
 
-test('a sound node is said to be so, and not a byte of it changes', async (t) => {
+test('verify, inspect and dump find no corruption in an intact node and change no file', async (t) => {
   const { dir, chain } = await written(t);
   const before = treeOf(dir);
   const { damages, notes, groups } = await verify(dir);
@@ -105,7 +105,7 @@ test('a sound node is said to be so, and not a byte of it changes', async (t) =>
   assert.equal(treeOf(dir), before);
 });
 
-test('inspect names a checkpoint that is damaged, and one that the log can not begin without', async (t) => {
+test('inspect reports a corrupt checkpoint and a missing first checkpoint', async (t) => {
   const { dir } = await written(t);
   const [, second = '', third = ''] = readdirSync(segmentsPath(dir)).sort();
   const file = join(segmentsPath(dir), second, 'checkpoint');
@@ -128,7 +128,7 @@ test('inspect names a checkpoint that is damaged, and one that the log can not b
   assert.match(first?.why ?? '', /missing/);
 });
 
-test('a node that runs is refused, with the way over the network', async (t) => {
+test('verify rejects a running node and suggests dump -H', async (t) => {
   const { dir } = await written(t);
   const script = fileURLToPath(new URL('../storage/directory/lock-holder.ts', import.meta.url));
   const child = spawn(process.execPath, [...programArguments(script), dir], { stdio: ['ignore', 'pipe', 'inherit'] });
@@ -140,7 +140,7 @@ test('a node that runs is refused, with the way over the network', async (t) => 
   assert.deepEqual((await verify(dir)).damages, []);
 });
 
-test('what holds data is named when a byte of it is flipped, or it is cut or removed', async (t) => {
+test('verify reports any data file that has a flipped bit, is truncated or is missing', async (t) => {
   const { dir } = await written(t);
   const relevant = (name: string): boolean =>
     /\/(identity|hard-state|marker|header|footer|checkpoint)$|\.(ldb|log)$/.test(name) && !name.includes('/lock/');
@@ -157,14 +157,14 @@ test('what holds data is named when a byte of it is flipped, or it is cut or rem
     'marker',
   ]);
   for (const name of names) {
-    // A checkpoint that is missing may not have been due yet.
+    // A missing checkpoint is not an error, because it may not have been due yet.
     for (const fault of name.endsWith('checkpoint')
       ? (['flip', 'cut'] as const)
       : (['flip', 'cut', 'remove'] as const)) {
       const copy = await copyOf(t, dir);
       const file = name.replace(dir, copy);
       const content = readFileSync(file);
-      // In the middle of what counts: two-slot files are mostly empty, and the second half of a table is its index.
+      // Corrupt bytes that are in use: two-slot files are mostly empty, and the second half of a table is its index.
       const offset = name.endsWith('marker') || name.endsWith('hard-state') ? 20 : Math.floor(content.length / 3);
       if (fault === 'flip') writeFileSync(file, content.with(offset, (content[offset] ?? 0) ^ 1));
       else if (fault === 'cut') truncateSync(file, offset);
@@ -184,7 +184,7 @@ test('what holds data is named when a byte of it is flipped, or it is cut or rem
   }
 });
 
-test('damage in the middle is named with its records, and what stands behind it is read even so', async (t) => {
+test('verify reports the range of corrupt records and continues past them', async (t) => {
   const { dir, chain } = await written(t);
   const [first = '', second = ''] = readdirSync(segmentsPath(dir)).sort();
   for (const segment of [first, second]) {
@@ -201,7 +201,7 @@ test('damage in the middle is named with its records, and what stands behind it 
       ['damaged', 'refetch'],
     ],
   );
-  // The records of each that share a block of 4 KiB with the damaged byte, which is one of record 3.
+  // Each segment loses the records in the 4 KiB block with the corrupt byte. In the first, that byte is in record 3.
   const { from, to } = damages[0]?.records ?? { from: 0, to: 0 };
   assert.ok(from <= 3 && 3 <= to, `${from}..${to}`);
   const lost = damages.map(({ records }) => (records === undefined ? 0 : records.to - records.from + 1));
@@ -212,7 +212,7 @@ test('damage in the middle is named with its records, and what stands behind it 
   assert.equal(groups.at(-1)?.records, chain.records.length - (lost[0] ?? 0) - (lost[1] ?? 0));
 });
 
-test('a sealed segment whose database can not be opened is fetched again, and no reason to begin anew', async (t) => {
+test('a sealed segment whose database cannot be opened needs a refetch, not a resync', async (t) => {
   const { dir } = await written(t);
   const [first = ''] = readdirSync(segmentsPath(dir)).sort();
   rmSync(join(segmentsPath(dir), first, 'db', 'CURRENT'));
@@ -221,7 +221,7 @@ test('a sealed segment whose database can not be opened is fetched again, and no
   assert.deepEqual([...new Set(damages.map(({ remedy }) => remedy))], ['refetch']);
 });
 
-test('a log that was rolled back behind its marker, and a hard state behind the log, are named', async (t) => {
+test('verify reports a log that ends before its marker, and a hard state older than the log', async (t) => {
   const dir = await scratchDirectory(t);
   const node = await newMember(t, dir, 1024 * 1024);
   const chain = new RecordChain();
@@ -242,7 +242,7 @@ test('a log that was rolled back behind its marker, and a hard state behind the 
   assert.match((await verify(dir)).damages.at(-1)?.what ?? '', /older than the log's 4/);
 });
 
-test('a group that was put back as it once was is named, though everything in it fits together', async (t) => {
+test('verify detects a replica restored from an old copy, even though it is self-consistent', async (t) => {
   const { dir, chain } = await written(t);
   const old = await copyOf(t, dir);
   const node = await openNode(t, dir, SEGMENT_BYTES);
