@@ -1,4 +1,4 @@
-/** The rules of the pure folders, each seen to catch what breaks it. */
+/** Plants a violation of each purity rule and checks that the rule detects it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { plantedTree } from './planted-tree.js';
@@ -18,7 +18,7 @@ const IMPURE: Readonly<Record<string, string>> = {
   localeCompare: "export const order = 'a'.localeCompare('b');\n",
 };
 for (const [what, content] of Object.entries(IMPURE)) {
-  test(`the tidy rules see ${what} in a pure folder`, () => {
+  test(`the purity check detects ${what} in a pure folder`, () => {
     plant('src/raft/impure.ts', content);
     assert.ok(
       impurities(tree).some((finding) => finding.startsWith('src/raft/impure.ts:1') && finding.endsWith(what)),
@@ -28,7 +28,7 @@ for (const [what, content] of Object.entries(IMPURE)) {
   });
 }
 
-test('the tidy rules take no comment, string or field name for a violation', () => {
+test('the purity check ignores comments, strings and property names', () => {
   plant(
     'src/raft/pure.ts',
     "// Date.now() and await are for others.\nexport const text = 'process.exit';\nexport const state = { " +
@@ -47,14 +47,14 @@ const PULLED: Readonly<Record<string, string>> = {
   'a function type by name': 'export type Room = () => number;\nexport interface Wishes {\n  readonly room: Room;\n}\n',
 };
 for (const [what, content] of Object.entries(PULLED)) {
-  test(`a function from outside in a pure folder is seen as ${what}`, () => {
+  test(`detects a callback injected into a pure folder as ${what}`, () => {
     plant('src/raft/pulls.ts', content);
     assert.match(callbacksIntoDecisions(tree).join('\n'), /^src\/raft\/pulls\.ts:\d: room is a function from outside/);
     remove('src/raft/pulls.ts');
   });
 }
 
-test('the random source, and what a call is given for itself, may be functions', () => {
+test('allows the random source and function parameters in a pure folder', () => {
   plant('src/base/random.ts', 'export type Random = () => number;\n');
   plant(
     'src/raft/draws.ts',

@@ -2,15 +2,14 @@ import ts from 'typescript';
 import { codeFiles, type Finding, read } from './tidy-rules.js';
 
 const PURE_FOLDERS = ['src/base', 'src/event', 'src/raft', 'src/machine'];
-/** What these decide is a function of their inputs; src/base only lends them its parts. */
+/** Folders whose decisions must depend only on their inputs. src/base only provides building blocks for them. */
 const DECIDING_FOLDERS = ['src/event', 'src/raft', 'src/machine'];
-/** The one function that may be given to what decides: seeded, it draws the same numbers in every run. */
+/** The only function type that may be injected. It is seeded, so it is deterministic. */
 const RANDOM_SOURCE = 'Random';
 
 /**
- * What a pure folder must not name: clocks, entropy, waiting, the process, and
- * whatever depends on the machine's locale. The compiler holds part of this
- * line; `Date`, `Math` and `Promise` are the language's own, so this test does.
+ * Finds uses of clocks, randomness, async code, the process and locale-dependent functions in pure folders. The
+ * compiler catches some of these, but not language built-ins such as `Date`, `Math` and `Promise`.
  */
 export function impurities(root: string): Finding[] {
   return codeFiles(root)
@@ -47,7 +46,7 @@ function impurity(node: ts.Node): string | undefined {
   return undefined;
 }
 
-/** `state.process` and `{ process: … }` are fields, not the global. */
+/** Whether the identifier is a property name, as in `state.process` or `{ process: … }`, rather than a global. */
 function isMemberName(node: ts.Identifier): boolean {
   const parent = node.parent;
   if (ts.isPropertyAccessExpression(parent)) return parent.name === node;
@@ -61,9 +60,9 @@ function isMemberName(node: ts.Identifier): boolean {
 }
 
 /**
- * Nothing is pulled from outside while a pure folder decides: whatever it has to know is an input. So no class there
- * keeps a function that it was given, and no interface asks for one, beside the seeded random source. A function that
- * is handed to a call and used within it, such as a comparison, is part of that call's input.
+ * Finds injected callbacks in pure folders, which must receive all information as input. No class may store a function,
+ * and no interface may require one, except the seeded random source. A function that is only used during the call that
+ * receives it, such as a comparator, counts as input.
  */
 export function callbacksIntoDecisions(root: string): Finding[] {
   const sources = codeFiles(root)
@@ -94,7 +93,7 @@ function keptFunction(node: ts.Node, functionTypes: ReadonlySet<string>): string
   return `${node.name?.getText()} is a function from outside: make what it tells an input`;
 }
 
-/** A function type itself, one of several that are possible, or one by name; not a function somewhere inside. */
+/** Whether the type is a function type, an alias of one or a union that includes one. Nested functions do not count. */
 function holdsFunction(type: ts.TypeNode, functionTypes: ReadonlySet<string>): boolean {
   if (ts.isFunctionTypeNode(type)) return true;
   if (ts.isParenthesizedTypeNode(type)) return holdsFunction(type.type, functionTypes);

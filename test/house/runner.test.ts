@@ -1,4 +1,4 @@
-/** test/run.mjs itself: a runner that passes without running is the worst test there is. */
+/** Tests of test/run.mjs, which must never report success without running the tests. */
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -23,7 +23,7 @@ const testFile = (...lines: string[]): string => ["import { test } from 'node:te
 const PASSES = testFile("test('passes', () => {});");
 const FAILS = testFile("test('fails', () => {", "  throw new Error('on purpose');", '});');
 
-test('one failing test fails the run, and the output ends with the summary of all', async (context) => {
+test('one failing test fails the run, and the output ends with a combined summary', async (context) => {
   const house = plant(context, { 'test/base/good.test.ts': PASSES, 'test/cluster/bad.test.ts': FAILS });
   const { code, output } = await run(house);
   assert.equal(code, 1);
@@ -34,7 +34,7 @@ test('one failing test fails the run, and the output ends with the summary of al
   assert.equal(output.match(/duration_ms/g)?.length, 1, output);
 });
 
-test('a run of passing tests exits with 0; unit leaves the slow folders out', async (context) => {
+test('a passing run exits with 0, and the unit set excludes slow directories', async (context) => {
   const house = plant(context, {
     'test/base/good.test.ts': PASSES,
     'test/cluster/bad.test.ts': FAILS,
@@ -47,7 +47,7 @@ test('a run of passing tests exits with 0; unit leaves the slow folders out', as
   }
 });
 
-test('nothing to run is a failure: no file, an unknown path, a file without a test', async (context) => {
+test('fails on no test files, an unknown path or a file without tests', async (context) => {
   const house = plant(context, { 'test/base/fixture.ts': 'export const fixture = 1;\n' });
   assert.deepEqual(await run(house), { code: 1, output: 'test: no test file found\n' });
   writeFileSync(join(house, 'test/base/empty.test.ts'), 'export const forgotten = 1;\n');
@@ -94,7 +94,7 @@ test('a changed or deleted source file never runs from stale compiler output', a
   assert.match((await run(house)).output, /ERR_MODULE_NOT_FOUND/);
 });
 
-test('soak runs only the files that scale, at their large size', async (context) => {
+test('the soak set runs only scalable tests, at their large size', async (context) => {
   const house = plant(context, {
     'test/support/scale.ts': readFileSync(join(ROOT, 'test/support/scale.ts'), 'utf8'),
     'test/base/random.test.ts': testFile(
@@ -108,7 +108,7 @@ test('soak runs only the files that scale, at their large size', async (context)
   assert.match(output, /✔ large/);
 });
 
-test('without promise tracking, suites still nest and an unhandled rejection still fails the run', async (context) => {
+test('without promise tracking, suites nest and an unhandled rejection fails the run', async (context) => {
   const house = plant(context, {
     'test/sim/a.test.ts': testFile(
       "test.describe('outer', () => void test('inner', () => {}));",
@@ -121,11 +121,11 @@ test('without promise tracking, suites still nest and an unhandled rejection sti
   assert.match(output, /Error: lost/);
 });
 
-test('a signal ends the files under way, and the run fails', async (context) => {
+test('a signal stops the running test files and fails the run', async (context) => {
   const waits = testFile(
     "import { renameSync, writeFileSync } from 'node:fs';",
     "test('waits', async () => {",
-    // A file that is read while it is still empty gives 0, and process 0 always runs.
+    // Write the file atomically. An empty file would be read as pid 0, which always appears to be running.
     "  writeFileSync('pid.new', String(process.pid));",
     "  renameSync('pid.new', 'pid');",
     '  await new Promise((resolve) => setTimeout(resolve, 60_000));',

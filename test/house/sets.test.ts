@@ -1,4 +1,4 @@
-/** No test is lost between `npm test` and `npm run test:long`. */
+/** Checks that `npm test` and `npm run test:long` together run every test file. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
@@ -10,13 +10,13 @@ import { houseFiles } from './tidy-rules.js';
 
 const ROOT = resolve(fileURLToPath(new URL('../..', import.meta.url)));
 
-/** What the runner would run. */
+/** Returns the files that the runner selects for a set. */
 function listed(set: string): string[] {
   const output = execFileSync(process.execPath, ['test/run.mjs', '--list', set], { cwd: ROOT, encoding: 'utf8' });
   return output.split('\n').filter((line) => line !== '');
 }
 
-test('every test file is in one of the two sets that are run before a change is taken in, and in one only', () => {
+test('every test file is in exactly one of the fast and long sets, and CI runs both', () => {
   const [fast, long] = [listed('fast'), listed('long')];
   const all = houseFiles(ROOT).filter((path) => path.startsWith('test/') && /\.test\.[cm]?[jt]sx?$/.test(path));
   assert.deepEqual([...fast, ...long].sort(), all.sort());
@@ -28,7 +28,7 @@ test('every test file is in one of the two sets that are run before a change is 
   assert.match(readFileSync(join(ROOT, '.ci/run'), 'utf8'), /^npm test\nnpm run test:long\n$/m);
 });
 
-test('the unit tests are among the fast ones', () => {
+test('the unit set is a subset of the fast set', () => {
   const fast = new Set(listed('fast'));
   assert.deepEqual(
     listed('unit').filter((file) => !fast.has(file)),
@@ -36,7 +36,7 @@ test('the unit tests are among the fast ones', () => {
   );
 });
 
-test('the lists of sets.mjs name files and folders that are there', () => {
+test('every path in sets.mjs exists', () => {
   const named = [...LONG, ...SLOW, ...FIRST, ...ALONE];
   assert.deepEqual(
     named.filter((path) => !existsSync(join(ROOT, path))),
@@ -44,7 +44,7 @@ test('the lists of sets.mjs name files and folders that are there', () => {
   );
 });
 
-test('npm test leaves out the folders that need Chromium, Helm or Prometheus', () => {
+test('npm test excludes the directories that need Chromium, Helm or Prometheus', () => {
   assert.deepEqual(
     listed('fast').filter((file) => /^test\/cluster\/(console|deployment)\//.test(file)),
     [],

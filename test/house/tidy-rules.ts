@@ -2,7 +2,7 @@ import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, extname, join } from 'node:path';
 
-/** One broken rule, as a line that says where and what. */
+/** A rule violation, as one line with its location and description. */
 export type Finding = string;
 
 const COLUMNS_MAX = 120;
@@ -11,7 +11,7 @@ const CODE = new Set(['.ts', '.tsx', '.mjs', '.cjs', '.js']);
 const UNTRACKED = new Set(['node_modules', 'dist', '.git', '.setup', '.flotilla', 'coverage', 'api-docs']);
 const GENERATED = /^(src\/wire|web)\/gen\//;
 
-/** Every file that is ours to keep in order, relative to `root`. */
+/** Lists all files relative to `root`, except dependencies, build output and generated code. */
 export function houseFiles(root: string): string[] {
   const below = (folder: string): string[] =>
     readdirSync(join(root, folder), { withFileTypes: true }).flatMap((entry) => {
@@ -23,7 +23,7 @@ export function houseFiles(root: string): string[] {
   return below('').filter((path) => !GENERATED.test(path));
 }
 
-/** The formatter breaks code; comments and string literals are broken by hand. */
+/** Finds overlong lines. The formatter wraps code, but not comments or string literals. */
 export function wideLines(root: string): Finding[] {
   return codeFiles(root).flatMap((path) =>
     read(root, path)
@@ -61,7 +61,7 @@ export function unrunTests(root: string): Finding[] {
   );
 }
 
-/** A title is a sentence. Names of methods may begin it, and codes and options may stand in it. */
+/** Finds test titles that are identifiers instead of sentences. A title may start with a method name. */
 export function joinedTitles(root: string): Finding[] {
   const marks = /\b(?:test|it|describe|suite)\(\s*['"`](\w*[a-z]\w*_\w+|[a-z]+[A-Z]\w*(?=['"`]))/g;
   return houseFiles(root)
@@ -79,7 +79,7 @@ export function postponedWork(root: string): Finding[] {
   );
 }
 
-/** Paths of the machine a file was written on, and hosts of a package registry. */
+/** Finds absolute paths of the local checkout and host names of package registries. */
 export function tracesOfWorkplace(root: string): Finding[] {
   const around = dirname(root);
   const shared = ['/', '/home', '/root', '/tmp', '/Users', tmpdir(), dirname(tmpdir())];
@@ -88,7 +88,7 @@ export function tracesOfWorkplace(root: string): Finding[] {
   return matches(root, () => true, marks, "this machine's paths and registries mean nothing elsewhere");
 }
 
-/** npm runs scripts in whatever shell there is: `&&` works in all of them. */
+/** Finds shell syntax in npm scripts other than `&&`, which is the only operator that works in every shell. */
 export function shellSyntax(scripts: Readonly<Record<string, string>>): Finding[] {
   return Object.entries(scripts).flatMap(([name, script]) => {
     const found = /[^\w\s./:@=-]/.exec(script.replaceAll(' && ', ' '));

@@ -40,22 +40,24 @@ const lockfile = v.parse(
   JSON.parse(lockfileText),
 );
 
-/** Below these are known remote crashes: in grpc-js CVE-2026-48068 and -48069, in protobufjs on malformed input. */
+/**
+ * Minimum versions that fix remote crashes: CVE-2026-48068 and -48069 in grpc-js, and malformed input in protobufjs.
+ */
 const FLOORS = { '@grpc/grpc-js': '1.14.4', protobufjs: '7.6.1' };
 
 const none = (findings: readonly Finding[]): void => assert.deepEqual(findings, []);
 
-test('no line is wider than a screen', () => none(wideLines(ROOT)));
-test('no file or folder is named for nothing', () => none(vagueNames(ROOT)));
-test('every folder of src has its index.ts', () => none(foldersWithoutEntry(ROOT)));
-test('every test runs', () => none(unrunTests(ROOT)));
-test('the title of every test is a sentence', () => none(joinedTitles(ROOT)));
-test('no work is postponed in a comment, no compiler error silenced', () => none(postponedWork(ROOT)));
-test('no file names the machine it was written on', () => none(tracesOfWorkplace(ROOT)));
-test('pure folders know no clock, no entropy, no waiting, no process', () => none(impurities(ROOT)));
-test('pure folders pull nothing from outside while they decide', () => none(callbacksIntoDecisions(ROOT)));
+test('no line exceeds 120 columns', () => none(wideLines(ROOT)));
+test('no file or directory has a vague name such as utils', () => none(vagueNames(ROOT)));
+test('every directory of src has an index.ts', () => none(foldersWithoutEntry(ROOT)));
+test('no test is skipped or marked as only', () => none(unrunTests(ROOT)));
+test('every test title is a sentence', () => none(joinedTitles(ROOT)));
+test('the source has no markers of postponed work and no suppressed compiler errors', () => none(postponedWork(ROOT)));
+test('no file contains local paths or registry hosts', () => none(tracesOfWorkplace(ROOT)));
+test('pure folders use no clock, randomness, async code or process state', () => none(impurities(ROOT)));
+test('pure folders take no injected callbacks', () => none(callbacksIntoDecisions(ROOT)));
 
-test('no class is given more than it can be about, or hands out functions before what they need is there', () => {
+test('no class has too many collaborators or exposes a field before it is assigned', () => {
   const program = programOf(ROOT);
   none([...collaborators(ROOT, program), ...lateFields(ROOT, program)]);
 });
@@ -67,13 +69,13 @@ test('dependencies are pinned exactly', () => {
   none(all.filter(([, version]) => !/^\d+\.\d+\.\d+$/.test(version)).map(([name, version]) => `${name} ${version}`));
 });
 
-test('the lockfile belongs to package.json', () => {
+test('the lockfile matches package.json', () => {
   assert.deepEqual(lockfile.packages['']?.dependencies, manifest.dependencies);
   assert.deepEqual(lockfile.packages['']?.devDependencies, manifest.devDependencies);
 });
 
-test('the lockfile has an entry for every platform, or npm ci refuses it', () => {
-  // Where this fails, `node scripts/complete-lockfile.mjs` adds them.
+test('the lockfile lists the optional packages of every platform, as npm ci requires', () => {
+  // If this fails, run `node scripts/complete-lockfile.mjs` to add them.
   const listed = Object.entries(lockfile.packages).flatMap(([path, { optionalDependencies = {} }]) =>
     Object.keys(optionalDependencies).map((name) => [`node_modules/${name}`, `${path}/node_modules/${name}`] as const),
   );
@@ -83,7 +85,7 @@ test('the lockfile has an entry for every platform, or npm ci refuses it', () =>
   );
 });
 
-test('the lockfile names no registry', () => assert.ok(!lockfileText.includes('"resolved"')));
+test('the lockfile contains no registry URLs', () => assert.ok(!lockfileText.includes('"resolved"')));
 
 for (const [name, floor] of Object.entries(FLOORS)) {
   test(`every ${name} in the lockfile is at least ${floor}`, () => {
@@ -97,7 +99,7 @@ for (const [name, floor] of Object.entries(FLOORS)) {
   });
 }
 
-test('what is started directly is executable', () => {
+test('the CI script is executable', () => {
   for (const path of ['.ci/run'])
     assert.ok((statSync(join(ROOT, path)).mode & 0o111) !== 0, `${path} is not executable`);
 });

@@ -1,6 +1,6 @@
 /**
- * Checks that bite: a small tree under the house's own settings, a violation
- * planted in it, and the check that must see it.
+ * Plants violations in a small source tree with the repository's configuration, and verifies that the checks detect
+ * them.
  */
 import assert from 'node:assert/strict';
 import { type ExecFileException, execFile } from 'node:child_process';
@@ -32,7 +32,7 @@ const COMPILER: Readonly<Record<string, string>> = {
   'a timer': 'export const timer = setTimeout(() => undefined, 1);\n',
   'a Buffer': 'export const none = Buffer.alloc(0);\n',
 };
-test('the pure compiler sees what Node brings', async () => {
+test('the compiler rejects Node.js APIs in pure folders', async () => {
   for (const [name, content] of Object.entries(COMPILER)) plant(`src/raft/${name.replaceAll(/\W+/g, '-')}.ts`, content);
   const output = await pureCompiler();
   for (const name of Object.keys(COMPILER)) {
@@ -42,7 +42,7 @@ test('the pure compiler sees what Node brings', async () => {
   }
 });
 
-/** Planted file → what it holds, and the rule that must name it. */
+/** Maps each planted file to its content and the rule that must report it. */
 const IMPORTS: Readonly<Record<string, readonly [content: string, rule: string]>> = {
   'src/event/reads-disk.ts': [
     "import { readFileSync } from 'node:fs';\nexport const read = readFileSync;\n",
@@ -87,7 +87,7 @@ const IMPORTS: Readonly<Record<string, readonly [content: string, rule: string]>
   'test/raft-group/lag.test.ts': ["export { lag } from '../../src/raft-group/lagging.js';\n", 'group-stands-alone'],
   'src/wire/asks-nobody.ts': ["export { nothing } from './nowhere.js';\n", 'no-unresolvable-import'],
 };
-test('the import rules see each planted import', async () => {
+test('the import rules detect each planted import', async () => {
   const companions = {
     'src/wire/hen.ts': "export { egg as hen } from './egg.js';\n",
     'src/storage/segment/sealed.ts': 'export const sealed = true;\n',
@@ -104,7 +104,7 @@ test('the import rules see each planted import', async () => {
   const output = await imports();
   for (const [path, [, rule]] of Object.entries(IMPORTS)) {
     const isSeen = output.split('\n').some((line) => line.includes(`${rule}: ${path}`));
-    // A cycle is told of once, from whichever of its modules comes first.
+    // A cycle is reported only once, for whichever of its modules comes first.
     assert.ok(isSeen || rule === 'no-circular-import', `${rule} missed ${path}:\n${output}`);
     remove(path);
   }
@@ -113,7 +113,7 @@ test('the import rules see each planted import', async () => {
   for (const path of Object.keys(companions)) remove(path);
 });
 
-/** The rules that the settings make of their lists, as far as a planted import needs them. */
+/** The generated dependency-cruiser rules, reduced to the fields that are needed to plant imports. */
 const RULES = v.parse(
   v.object({
     forbidden: v.array(
@@ -127,7 +127,7 @@ const RULES = v.parse(
   createRequire(import.meta.url)('../../.dependency-cruiser.cjs'),
 ).forbidden;
 
-test('each floor sees an import from each floor above it, and from each of its neighbours', async () => {
+test('every upward or sideways import between layers is detected', async () => {
   const layers = RULES.filter(({ name }) => /^no-(upward|sideways)-import-from-/.test(name)).map(
     ({ name, from, to }) => {
       const [floor = ''] = foldersOf(from.path);
@@ -151,7 +151,7 @@ test('each floor sees an import from each floor above it, and from each of its n
   for (const path of missing) remove(path);
 });
 
-test('a package is named only by its owner', async () => {
+test('importing a package outside the folder that owns it is detected', async () => {
   const owners = RULES.filter(({ name }) => /^only-.*-names-/.test(name)).map(({ name, to }) => ({
     name,
     path: `src/machine/${name}.ts`,
@@ -168,7 +168,7 @@ test('a package is named only by its owner', async () => {
   remove('src/machine/index.ts');
 });
 
-/** `^src/api/` and `^(src/http|src/client)/` as folders. */
+/** Extracts the directories from patterns such as `^src/api/` and `^(src/http|src/client)/`. */
 function foldersOf(path: string | readonly string[] | undefined): string[] {
   return [path ?? []]
     .flat()
@@ -188,7 +188,7 @@ const LINT: Readonly<Record<string, string>> = {
   noDefaultExport: 'export default 1;\n',
   useNamingConvention: 'export function Start_now(): void {\n  return;\n}\n',
 };
-test('the linter sees what the house forbids', async () => {
+test('the linter detects each forbidden construct and bad formatting', async () => {
   for (const [rule, content] of Object.entries(LINT)) plant(`src/storage/${rule.toLowerCase()}.ts`, content);
   plant('src/storage/badly-formatted.ts', 'export const   wide = "x"\n');
   const output = await lint();
@@ -201,7 +201,7 @@ test('the linter sees what the house forbids', async () => {
   remove('src/storage/badly-formatted.ts');
 });
 
-test('the tidy rules see wide lines, vague names, idle tests, joined titles and this machine', () => {
+test('the tidy rules detect wide lines, vague names, skipped tests, bad titles and local paths', () => {
   const planted: readonly (readonly [path: string, content: string, rule: (root: string) => string[]])[] = [
     ['src/raft/wide.ts', `// ${'x'.repeat(118)}\n`, rules.wideLines],
     ['src/raft/wide-text.ts', `export const text = '${'x'.repeat(100)}';\n`, rules.wideLines],
@@ -230,7 +230,7 @@ const pureCompiler = (): Promise<string> => output('tsc', '-p', 'tsconfig.pure.j
 const imports = (): Promise<string> => output('depcruise', '--config', '.dependency-cruiser.cjs', 'src', 'cli', 'test');
 const lint = (): Promise<string> => output('biome', 'check', '--max-diagnostics=none', '--colors=off', 'src', 'cli');
 
-/** Everything a tool says; that it complains is what is asked for. */
+/** Runs a tool and returns its stdout and stderr. A non-zero exit code is expected and ignored. */
 function output(tool: string, ...args: string[]): Promise<string> {
   return new Promise((done, failed) => {
     execFile(

@@ -1,4 +1,4 @@
-/** The rules of how parts are joined, each seen to catch what breaks it. */
+/** Plants a violation of each wiring rule and checks that the rule detects it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { plantedTree } from './planted-tree.js';
@@ -6,7 +6,7 @@ import { collaborators, lateFields, programOf } from './wiring-rules.js';
 
 const { tree, plant, remove } = plantedTree();
 
-/** Nine parts: one by itself, one interface with methods, and seven of the options, whose settings do not count. */
+/** A class with nine collaborators: a class, an interface with methods, and seven options. Settings do not count. */
 const CROWDED = `class Part {}
 interface Clock { nowMs(): number }
 interface Settings { readonly timeoutMs: number; readonly names: readonly string[] }
@@ -30,7 +30,7 @@ export class Hasty {
   }
 }
 `;
-test('the wiring rules count what a class is given, and see what is handed out too early', () => {
+test('the wiring rules detect too many collaborators and fields exposed before assignment', () => {
   plant('src/node/crowded.ts', CROWDED);
   plant('src/node/hasty.ts', HASTY);
   const program = programOf(tree);

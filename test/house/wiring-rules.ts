@@ -2,10 +2,10 @@ import { join } from 'node:path';
 import ts from 'typescript';
 import type { Finding } from './tidy-rules.js';
 
-/** What a class may be given to work with: more, and it does the work of several. */
+/** A class with more collaborators than this has too many responsibilities. */
 const COLLABORATORS_MAX = 8;
 
-/** The compiled program of `root`'s own settings, for what only the compiler's view of types can tell. */
+/** Creates a TypeScript program from the tsconfig.json in `root`, for rules that need type information. */
 export function programOf(root: string): ts.Program {
   const config = ts.getParsedCommandLineOfConfigFile(
     join(root, 'tsconfig.json'),
@@ -18,8 +18,8 @@ export function programOf(root: string): ts.Program {
 }
 
 /**
- * Counts what a class is given to work with: parameters of its constructor, and properties of the options among them,
- * that are functions or have methods. Values, such as numbers, settings and records, do not count.
+ * Finds classes with too many collaborators. A collaborator is a constructor parameter, or a property of an options
+ * parameter, that is a function or has methods. Plain values such as numbers, settings and records do not count.
  */
 export function collaborators(root: string, program: ts.Program): Finding[] {
   const checker = program.getTypeChecker();
@@ -32,13 +32,13 @@ export function collaborators(root: string, program: ts.Program): Finding[] {
   });
 }
 
-/** What one parameter brings, by name. Options are looked into, for one more level of types. */
+/** Returns the names of the collaborators in one parameter. Options objects are inspected one level deep. */
 function collaboratorsIn(checker: ts.TypeChecker, root: string, parameter: ts.ParameterDeclaration): string[] {
   const type = checker.getNonNullableType(checker.getTypeAtLocation(parameter));
   if (type.getCallSignatures().length > 0 || isClass(type)) return [parameter.name.getText()];
   if (!isDeclaredHere(root, type)) return [];
   const behaving = type.getProperties().filter((property) => isCollaborator(checker, root, property));
-  // An interface of methods is one collaborator; options, whose properties are ones, are several.
+  // An interface with methods is one collaborator. In an options object, each such property counts separately.
   const isOneOfThem = behaving.some((property) => (property.flags & ts.SymbolFlags.Method) !== 0);
   return isOneOfThem ? [parameter.name.getText()] : behaving.map((property) => property.name);
 }
@@ -72,8 +72,8 @@ function isNamedHere(root: string, symbol: ts.Symbol): boolean {
 }
 
 /**
- * A function that is handed to a collaborator, and reaches into a field that is assigned only later, works by the luck
- * of when it is called: what belongs together was cut apart.
+ * Finds constructors that pass out a callback that reads a field that is not assigned yet. Such a callback only works
+ * if it happens to be called late, and suggests that the classes are split in the wrong place.
  */
 export function lateFields(root: string, program: ts.Program): Finding[] {
   return productionClasses(root, program).flatMap(([path, node]) => {
@@ -104,7 +104,7 @@ function lateFieldsOf(node: ts.ClassDeclaration): string[] {
   return found;
 }
 
-/** A field that may be undefined says so, and is asked for what it is: it stands for a state, not for a part. */
+/** Fields whose type includes undefined are exempt, because they model state and their readers must check them. */
 function mayBeUndefined(type: ts.TypeNode | undefined): boolean {
   return (
     type !== undefined &&

@@ -9,7 +9,7 @@ import {
   VERSION_5,
 } from '../../src/machine/index.js';
 
-test('a kind of record is refused until the version that it belongs to is active', () => {
+test('a record kind is rejected until its version is active', () => {
   const refusal = rejectionOfKind('log-begin', 1, { since: 2 });
   assert.equal(refusal?.code, 'UPGRADE_NEEDED');
   assert.match(refusal.message, /a log-begin record requires cluster version 2, but version 1 is active/);
@@ -21,6 +21,6 @@ test('every record kind belongs to the version of a release', () => {
   for (const { since } of Object.values(RECORD_KINDS)) assert.ok([FIRST_VERSION, VERSION_4, VERSION_5].includes(since));
 });
 
-test('no two kinds of records have one code', () => {
+test('record kind codes are unique', () => {
   for (const [kind, { code }] of Object.entries(RECORD_KINDS)) assert.equal(recordKindOf(code), kind);
 });

@@ -1,4 +1,4 @@
-/** Which streams there are, on which groups, and where: the same on every node, because each decides it for itself. */
+/** The catalogue of streams, their Raft groups and their placement, which every node computes deterministically. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, groupId } from '../../../src/base/index.js';
@@ -32,11 +32,11 @@ const create = (name: string, replicas = 3, ...unreachable: number[]): ClusterCo
 
 const remove = (group: number): ClusterCommand => clusterCommand('stream-deleted', LEADER, { group: groupId(group) });
 
-/** Where each stream is, that of `default` left out. */
+/** Returns the replica placement of every stream except `default`. */
 const placesIn = ({ streams }: ClusterState): (readonly number[])[] =>
   streams.flatMap(({ placement }) => (placement === undefined ? [] : [placement.replicas]));
 
-test('each stream gets a group that no stream had before, also where the last one was deleted', () => {
+test('Raft group ids are never reused, even after the latest stream is deleted', () => {
   const machine = applied(foundedBy(1, 2, 3), create('a'), create('b'), remove(3), create('b'), remove(4), remove(4));
   assert.deepEqual(
     machine.state.streams.map(({ name, group }) => [name, group]),
@@ -52,7 +52,7 @@ test('each stream gets a group that no stream had before, also where the last on
   assert.equal(streamOf(decoded.state, groupId(3)), undefined);
 });
 
-test('replicas go to those that have the fewest, and to those that are away where others lack', () => {
+test('places replicas on the least loaded members, and on unreachable ones only if necessary', () => {
   const { state } = applied(foundedBy(1, 2, 3, 4, 5), create('a'), create('b'), create('c', 2, 1), create('d', 5, 5));
   assert.deepEqual(placesIn(state), [
     [1, 2, 3],
@@ -73,7 +73,7 @@ test('a hundred streams are spread evenly', () => {
   for (const actor of [1, 2, 3, 4, 5]) assert.equal(places.filter((each) => each === actor).length, 60);
 });
 
-test('a stream that wants more replicas than there are members gets them as others join', () => {
+test('an under-replicated stream gains replicas as members join', () => {
   const machine = applied(foundedBy(1), create('a'), create('b', 1));
   assert.deepEqual(placesIn(machine.state), [[1], [1]]);
   apply(machine, takeIn(member(2), 5));
@@ -81,7 +81,7 @@ test('a stream that wants more replicas than there are members gets them as othe
   assert.deepEqual(placesIn(machine.state), [[1, 2, 3], [1]]);
 });
 
-/** How many replicas the members have, and how many they are to lead. */
+/** Returns each member's number of replicas and of assigned leaderships. */
 const loadsIn = (state: ClusterState, ...actors: number[]): (readonly [replicas: number, leaders: number])[] => {
   const placements = state.streams.flatMap(({ placement }) => placement ?? []);
   return actors.map((actor) => [
@@ -90,7 +90,7 @@ const loadsIn = (state: ClusterState, ...actors: number[]): (readonly [replicas:
   ]);
 };
 
-test('members that join take their share, of which nothing moves that could stay', () => {
+test('a joining member gets an even share of replicas with minimal movement', () => {
   const machine = applied(foundedBy(1, 2, 3), ...Array.from({ length: 100 }, (_, n) => create(`stream-${n}`)));
   assert.deepEqual(
     loadsIn(machine.state, 1, 2, 3).map(([, leaders]) => leaders),
@@ -122,7 +122,7 @@ test('members that join take their share, of which nothing moves that could stay
   for (const [, leaders] of loadsIn(machine.state, 3, 5, 7)) assert.ok(leaders <= 1.3 * (100 / 3), `${leaders}`);
 });
 
-test('a founder from which a stream has moved away comes back as one that learns the members from the log', () => {
+test('a stream keeps its founder list and tracks later replicas separately as members change', () => {
   const machine = applied(foundedBy(1, 2, 3, 4), create('a'), clusterCommand('member-leaving', LEADER, member(1)));
   assert.deepEqual(streamNamed(machine.state, 'a')?.placement?.later, [4]);
   apply(machine, takeIn(member(1), 5, member(1).instance));
@@ -131,7 +131,7 @@ test('a founder from which a stream has moved away comes back as one that learns
   assert.deepEqual([replicas, founders.map(({ actor }) => actor), later], [[3, 4], [1, 2, 3], [4]]);
 });
 
-test('what a member that leaves has goes to others, and stays where it is while there are none', () => {
+test("a leaving member's replicas move to others, or stay until another member is available", () => {
   const machine = applied(
     foundedBy(1, 2, 3, 4),
     create('a'),
@@ -145,13 +145,13 @@ test('what a member that leaves has goes to others, and stays where it is while 
   assert.deepEqual(placesIn(machine.state), [[5], [5]]);
 });
 
-test('a node that takes the place of one whose data was lost takes over its replicas', () => {
+test("a resynced node keeps its predecessor's replicas", () => {
   const machine = applied(foundedBy(1, 2, 3, 4), create('a'));
   apply(machine, takeIn(member(2, 'f'.repeat(32)), 7, member(2).instance));
   assert.deepEqual(placesIn(machine.state), [[1, 2, 3]]);
 });
 
-test('a stream that is restored has its first replica where it is filled, and is there as a whole or goes', () => {
+test('a restored stream is led by the restoring node, and is deleted if the restore is incomplete', () => {
   const restore = (name: string, actor: number): ClusterCommand =>
     clusterCommand('stream', LEADER, {
       name,

@@ -15,13 +15,13 @@ const founded = (...more: readonly ClusterCommand[]): ClusterMachine =>
     ...more,
   );
 
-/** The code of the refusal, or what is done instead. */
+/** Returns the error code if the command is rejected, or else the kind of decision. */
 function decided(command: ClusterCommand, machine = founded()): string {
   const decision = new ClusterAdmission().decide(command, machine);
   return decision.kind === 'refuse' ? decision.error.code : decision.kind;
 }
 
-test('a node is taken in where its actor id is free, is its own, or was that of the one that it was', () => {
+test("adds a node only if its actor id is free, already its own, or its predecessor's", () => {
   const successor = member(2, 'f'.repeat(32));
   assert.equal(decided(takeIn(member(3), 1)), 'append');
   assert.equal(decided(takeIn(member(2), 1)), 'append');
@@ -30,13 +30,13 @@ test('a node is taken in where its actor id is free, is its own, or was that of 
   assert.equal(decided(takeIn(successor, 1, member(2).instance)), 'append');
 });
 
-test('vouchers ascend: one that was signed before another was applied is signed again', () => {
+test('rejects a voucher whose index is not above the latest one', () => {
   const machine = founded(takeIn(member(3), 9));
   assert.equal(decided(takeIn(member(4), 9), machine), 'MEMBERSHIP_CHANGING');
   assert.equal(decided(takeIn(member(4), 10), machine), 'append');
 });
 
-test('only a member can leave, and one has to stay', () => {
+test('only a member can leave, and the last one cannot', () => {
   assert.equal(decided(clusterCommand('member-leaving', LEADER, member(3))), 'INVALID_ARGUMENT');
   assert.equal(decided(clusterCommand('member-leaving', LEADER, member(2, 'f'.repeat(32)))), 'INVALID_ARGUMENT');
   assert.equal(decided(clusterCommand('member-leaving', LEADER, member(2))), 'append');
@@ -44,7 +44,7 @@ test('only a member can leave, and one has to stay', () => {
   assert.equal(decided(clusterCommand('member-leaving', LEADER, member(1)), twoLeaves), 'MEMBERSHIP_CHANGING');
 });
 
-test('what was appended before takes effect before the next is decided', () => {
+test('a command waits until the previous one is applied', () => {
   const admission = new ClusterAdmission();
   const machine = founded();
   const first = takeIn(member(3), 4);
@@ -60,7 +60,7 @@ test('what was appended before takes effect before the next is decided', () => {
   assert.equal(admission.decide(clusterCommand('member-leaving', LEADER, member(2)), machine).kind, 'append');
 });
 
-test('a password replaces the one that was shown, or whichever there is', () => {
+test('a password change must match the current hash if it specifies one', () => {
   const ann = { name: 'ann', passwordHash: 'new', permissions: [], createdMs: 0 };
   const machine = founded(clusterCommand('user', LEADER, ann));
   const change = (name: string, replaces?: string): string =>
@@ -72,7 +72,7 @@ test('a password replaces the one that was shown, or whichever there is', () => 
   assert.deepEqual([change('bob'), change('bob', 'old')], ['NOT_FOUND', 'UNAUTHENTICATED']);
 });
 
-test('a stream gets a name that is free in any letter case, and only as many as there may be', () => {
+test('stream names are unique ignoring case, and the number of streams is limited', () => {
   const stream = (name: string): ClusterCommand =>
     clusterCommand('stream', LEADER, { name, incarnation: 'b'.repeat(32), replicas: 3, unreachable: [] });
   const machine = founded(stream('Orders'));
@@ -87,7 +87,7 @@ test('a stream gets a name that is free in any letter case, and only as many as 
   assert.equal(decided(stream('one-more'), full), 'LIMIT_REACHED');
 });
 
-test('only a stream that is being restored can be finished, or given up', () => {
+test('a restore can be completed or aborted only for a stream that is being restored', () => {
   const end = (group: number, isWhole: boolean): ClusterCommand =>
     clusterCommand('stream-restored', LEADER, { group: groupId(group), isWhole });
   const stream = { incarnation: 'b'.repeat(32), replicas: 3, unreachable: [] };
@@ -103,7 +103,7 @@ test('only a stream that is being restored can be finished, or given up', () => 
   }
 });
 
-test('a stream that is there can be deleted, but for the one that belongs to the cluster', () => {
+test('any existing stream can be deleted except the default stream', () => {
   const deletion = (group: number): ClusterCommand =>
     clusterCommand('stream-deleted', LEADER, { group: groupId(group) });
   const streams = [{ name: 'default', group: groupId(1), incarnation: 'a'.repeat(32) }];
@@ -116,7 +116,7 @@ test('a stream that is there can be deleted, but for the one that belongs to the
   assert.equal(decided(deletion(3), machine), 'NOT_FOUND');
 });
 
-test('a node that is being removed can give up a restore, and not finish it', () => {
+test('a leaving node can abort a restore but not complete it', () => {
   const machine = founded(
     clusterCommand('stream', LEADER, {
       name: 'a',

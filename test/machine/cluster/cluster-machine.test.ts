@@ -14,7 +14,7 @@ const FOUNDING = clusterCommand('cluster', LEADER, {
 
 const actorsOf = (machine: ClusterMachine): number[] => machine.state.members.map(({ actor }) => actor);
 
-test('a cluster is founded once, whichever of its first leaders says so, and another takes its place', () => {
+test('a repeated founding record is ignored, and one with a new cluster id replaces the state', () => {
   const machine = applied(FOUNDING, takeIn(member(3), 5));
   const { state } = machine;
   assert.deepEqual(actorsOf(machine), [1, 2, 3], 'ascending by actor');
@@ -33,14 +33,14 @@ test('a cluster is founded once, whichever of its first leaders says so, and ano
   });
 });
 
-test('a node that is taken in takes the place of the one that had its actor id, with its voucher', () => {
+test('an added node replaces the member with the same actor id, and its voucher is stored', () => {
   const other = member(2, 'f'.repeat(32));
   const { state } = applied(FOUNDING, takeIn(other, 7));
   assert.deepEqual(state.members, [member(1), other]);
   assert.deepEqual(state.vouchers, [voucher(other, 7)]);
 });
 
-test('a member leaves in two steps, and nothing is said of a node that is none', () => {
+test('a member leaves in two steps, and records about non-members are ignored', () => {
   const machine = applied(FOUNDING, clusterCommand('member-left', LEADER, member(2)));
   assert.deepEqual(actorsOf(machine), [1, 2], 'it was not leaving');
   apply(machine, clusterCommand('member-leaving', LEADER, member(2)));
@@ -55,13 +55,13 @@ test('a member leaves in two steps, and nothing is said of a node that is none',
   assert.deepEqual(actorsOf(machine), [1], 'an address takes no node in');
 });
 
-test('the active version never goes back', () => {
+test('the active version never decreases', () => {
   const machine = applied(FOUNDING, clusterCommand('active-version', LEADER, { version: 3 }));
   apply(machine, clusterCommand('active-version', LEADER, { version: 2 }));
   assert.equal(machine.state.activeVersion, 3);
 });
 
-test('a decoded state is the same, and goes on in the same way', () => {
+test('a decoded state equals the original and applies further records identically', () => {
   const machine = applied(FOUNDING, takeIn({ ...member(3), address: 'nœud3:3000' }, 5));
   const decoded = ClusterMachine.decode(machine.encode());
   assert.deepEqual(decoded.state, machine.state);
@@ -70,7 +70,7 @@ test('a decoded state is the same, and goes on in the same way', () => {
   assert.equal(decoded.appliedIndex, 3);
 });
 
-test('a state and a record of a newer version stop the node', () => {
+test('a state or record in a newer format fails with UPGRADE_NEEDED', () => {
   const newer = Buffer.from(Buffer.from(applied(FOUNDING).encode()).toString().replace('"format":1', '"format":2'));
   assert.throws(() => ClusterMachine.decode(newer), { code: 'UPGRADE_NEEDED' });
   const payload = Buffer.from('{"format":2}');

@@ -20,7 +20,7 @@ export const voucher = (of: Member, index: number): Voucher => ({ ...of, index, 
 export const takeIn = (taken: Member, index: number, predecessor?: string): MemberCommand =>
   memberCommand(LEADER, { member: taken, voucher: voucher(taken, index) }, predecessor);
 
-/** As the log has them: each in a record of its own. */
+/** Returns a new state machine with each command applied as a separate record. */
 export function applied(...commands: readonly ClusterCommand[]): ClusterMachine {
   const machine = ClusterMachine.initial();
   for (const command of commands) apply(machine, command);

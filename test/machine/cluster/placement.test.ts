@@ -1,4 +1,4 @@
-/** How even the streams are among the members, and how little moves to keep them so. */
+/** Streams must stay balanced across members with as few replica moves as possible. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, groupId, seededRandom } from '../../../src/base/index.js';
@@ -41,7 +41,7 @@ function clusterOf(members: number, streams: number, replicas = 3): ClusterMachi
 
 const placementsIn = ({ streams }: ClusterState) => streams.flatMap(({ placement }) => placement ?? []);
 
-/** By member, how many replicas it has, and how many streams it is to lead. */
+/** Returns each active member's number of replicas and of assigned leaderships. */
 function loadsOf(state: ClusterState): { readonly replicas: number[]; readonly leaders: number[] } {
   const placements = placementsIn(state);
   const actors = state.members.filter(({ isLeaving, isAway }) => !isLeaving && !isAway).map(({ actor }) => actor);
@@ -54,12 +54,12 @@ function loadsOf(state: ClusterState): { readonly replicas: number[]; readonly l
 function requireEven(state: ClusterState, what: string): void {
   for (const [kind, loads] of Object.entries(loadsOf(state))) {
     const mean = loads.reduce((sum, load) => sum + load, 0) / loads.length;
-    // One stream more or less counts for much where there are few.
+    // Allow one extra stream, which is a large fraction if there are few.
     assert.ok(Math.max(...loads) <= Math.max(1.3 * mean, Math.ceil(mean) + 1), `${what}: ${kind} ${loads.join()}`);
   }
 }
 
-/** How many replicas have to be made: those that streams lack, and those that an even share takes. */
+/** Returns the minimum number of new replicas needed to restore full replication and an even balance. */
 function leastMoves(before: ClusterState, after: ClusterState): number {
   const there = after.members.filter(({ isLeaving, isAway }) => !isLeaving && !isAway).map(({ actor }) => actor);
   const placements = placementsIn(before);
@@ -86,7 +86,7 @@ for (const [members, streams] of [
   [7, 100],
   [9, 300],
 ] as const)
-  test(`${streams} streams stay even as a cluster grows from one member to ${members} and shrinks again`, () => {
+  test(`${streams} streams stay balanced as a cluster grows from 1 to ${members} members and shrinks again`, () => {
     const machine = clusterOf(1, streams);
     for (let joining = 2; joining <= members; joining++)
       requireFewMoves(machine, takeIn(member(joining), joining), `with ${joining} members`);
@@ -94,7 +94,7 @@ for (const [members, streams] of [
       requireFewMoves(machine, clusterCommand('member-leaving', LEADER, member(leaving)), `without ${leaving} members`);
   });
 
-test('among members with equally many replicas a new stream goes to those that are known to store least', () => {
+test('among members with equal replica counts, a new stream prefers the one that stores least', () => {
   const machine = clusterOf(4, 0);
   for (const name of ['a', 'b', 'c', 'd', 'e']) apply(machine, create(name, 1, { 2: 900, 3: 0, 4: 20 }));
   assert.deepEqual(
@@ -104,7 +104,7 @@ test('among members with equally many replicas a new stream goes to those that a
   assert.ok(machine.state.streams.every((entry) => !('storedMebibytes' in entry)));
 });
 
-test('whatever the members store, new streams are even among them, and few move when members come and go', () => {
+test("streams stay balanced and few replicas move, whatever the members' stored sizes", () => {
   for (let seed = 1; seed <= 60; seed++) {
     const random = seededRandom(seed);
     const machine = clusterOf(4 + (seed % 6), 0);
@@ -120,7 +120,7 @@ test('whatever the members store, new streams are even among them, and few move 
   }
 });
 
-test('a member that is down gets no replica that another can take, whatever has the streams balanced', () => {
+test('no rebalancing command places a replica on an unreachable member if another can take it', () => {
   const unreachable = [actorId(4)];
   const joiner = member(6);
   const commands = [
@@ -140,7 +140,7 @@ test('a member that is down gets no replica that another can take, whatever has 
   }
 });
 
-test('a removal takes nothing from a member that is down, which may have the only replica', () => {
+test('a removal moves no replica off an unreachable member, which may have the only copy', () => {
   const machine = clusterOf(3, 0);
   const stream = { incarnation: 'b'.repeat(32), replicas: 1, unreachable: [1, 2].map(actorId) };
   for (let n = 0; n < 8; n++) apply(machine, clusterCommand('stream', LEADER, { ...stream, name: `stream-${n}` }));
@@ -148,7 +148,7 @@ test('a removal takes nothing from a member that is down, which may have the onl
   assert.deepEqual(loadsOf(machine.state).replicas, [0, 8]);
 });
 
-test('streams without a majority stay where they are, also where their members have more than their share', () => {
+test('streams without a majority are not moved, even off overloaded members', () => {
   const machine = clusterOf(5, 0);
   const stream = { incarnation: 'b'.repeat(32), replicas: 3, unreachable: [4, 5].map(actorId) };
   for (const name of ['a', 'b']) apply(machine, clusterCommand('stream', LEADER, { ...stream, name }));
@@ -156,7 +156,7 @@ test('streams without a majority stay where they are, also where their members h
   for (const { replicas } of placementsIn(machine.state)) assert.deepEqual(replicas, [1, 2, 3]);
 });
 
-test('streams come back from two members that have joined, and died before they had them', () => {
+test('streams move back from two new members that failed before copying them', () => {
   const machine = clusterOf(3, 20);
   for (const actor of [4, 5]) apply(machine, takeIn(member(actor), actor));
   const unreachable = [4, 5].map(actorId);
@@ -165,7 +165,7 @@ test('streams come back from two members that have joined, and died before they 
   for (const { replicas } of placementsIn(machine.state)) assert.deepEqual(replicas, [1, 2, 3]);
 });
 
-test('a node that has joined and is not linked yet gives the next one its share', () => {
+test('a new member that is not connected yet still gives up replicas to the next one', () => {
   const machine = clusterOf(3, 100);
   apply(machine, takeIn(member(4), 4));
   const next = member(5);
@@ -173,7 +173,7 @@ test('a node that has joined and is not linked yet gives the next one its share'
   assert.deepEqual(loadsOf(machine.state).replicas, [60, 60, 60, 60, 60]);
 });
 
-test('whatever members do and streams are deleted, what is balanced is even, and few replicas have moved', () => {
+test('random member changes and deletions keep the placement balanced with few moves', () => {
   for (let seed = 1; seed <= 40; seed++) {
     const random = seededRandom(seed);
     const below = (bound: number): number => Math.floor(random() * bound);
@@ -204,7 +204,7 @@ test('whatever members do and streams are deleted, what is balanced is even, and
   }
 });
 
-test('what a member has that is away is made anew where another can take it, and it takes its share again', () => {
+test('replicas of an away member are recreated elsewhere if possible, and rebalanced on its return', () => {
   const machine = clusterOf(4, 8);
   apply(machine, away(4));
   assert.ok(placementsIn(machine.state).every(({ replicas }) => replicas.join() === '1,2,3'));
@@ -221,14 +221,14 @@ test('what a member has that is away is made anew where another can take it, and
   assert.ok(machine.state.members.every(({ isAway }) => isAway === undefined));
 });
 
-test('a stream without a majority that could copy it stays where it is', () => {
+test('a stream is not moved if it has no majority to copy from', () => {
   const machine = clusterOf(4, 4, 1);
   const before = machine.state.streams;
   apply(machine, away(2));
   assert.deepEqual(machine.state.streams, before);
 });
 
-test('a drained member keeps its replicas and leads nothing, but where nobody else has one', () => {
+test('a drained member keeps its replicas but leads only streams that no other member can', () => {
   const machine = clusterOf(3, 9);
   apply(machine, create('alone', 1));
   const before = machine.state;

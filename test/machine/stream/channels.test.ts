@@ -24,7 +24,7 @@ const made = (name: string, ...globs: string[]): ChannelChange => ({
   filter: filterOf(...globs),
 });
 
-/** One record for each change. */
+/** Applies each change as a separate record, starting at index 1. */
 function after(...changes: readonly ChannelChange[]): readonly Channel[] {
   return changes.reduce<readonly Channel[]>(
     (channels, change, at) => changedChannels(channels, change, logIndex(at + 1)),
@@ -32,7 +32,7 @@ function after(...changes: readonly ChannelChange[]): readonly Channel[] {
   );
 }
 
-test('a channel stays as it was made, under a name that is the same without regard to case', () => {
+test('channel names are case-insensitive, and creating an existing channel does not change it', () => {
   const channels = after(made('b', '/b'), made('A', '/a'), made('B', '/other'), made('a'));
   assert.deepEqual(channels, [
     { name: 'A', filter: filterOf('/a'), madeAt: 2 },
@@ -42,19 +42,19 @@ test('a channel stays as it was made, under a name that is the same without rega
   assert.equal(channelNamed(channels, 'c'), undefined);
 });
 
-test('one that is made anew is another one, and a change of nothing leaves the same array', () => {
+test('a recreated channel has a new identity, and a no-op change returns the same array', () => {
   const channels = after(made('a'), { action: 'delete', name: 'A' }, made('a'));
   assert.equal(channelNamed(channels, 'a')?.madeAt, 3);
   assert.equal(changedChannels(channels, made('a', '/x'), logIndex(4)), channels);
   assert.equal(changedChannels(channels, { action: 'delete', name: 'b' }, logIndex(4)), channels);
 });
 
-test('a stream has a bounded number of channels', () => {
+test('the number of channels per stream is limited', () => {
   const channels = after(...Array.from({ length: LIMITS.channels + 1 }, (_, n) => made(`channel-${n}`)));
   assert.equal(channels.length, LIMITS.channels);
 });
 
-test('a change that a newer version wrote is refused', () => {
+test('a channel change from a newer version fails with UPGRADE_NEEDED', () => {
   const change = made('a', '/a');
   assert.deepEqual(decodeChannelChange(encodeChannelChange(change)), change);
   const unknown = { action: 'rename', name: 'a' } as unknown as ChannelChange;

@@ -29,7 +29,7 @@ function created(): ConsumerGroups {
   return groups;
 }
 
-test('what is settled is what was said to be, however it came, and is kept in as few ranges as there are gaps', () => {
+test('tracks exactly the settled and failed events in any order, using minimal ranges', () => {
   const anyProgress = fc.record({
     position: fc.nat({ max: 40 }),
     settled: fc.array(fc.tuple(fc.integer({ min: 1, max: 60 }), fc.nat({ max: 5 })), { maxLength: 6 }),
@@ -52,7 +52,7 @@ test('what is settled is what was said to be, however it came, and is kept in as
         for (const [first, last] of progress.settled) for (let at = first; at <= last; at++) settled.add(at);
         for (const counter of counters) failed.add(counter);
         for (const counter of settled) failed.delete(counter);
-        // As a checkpoint keeps it.
+        // Round-trip through the checkpoint encoding.
         const { all: kept, generation } = JSON.parse(JSON.stringify(groups.encoded()));
         groups = new ConsumerGroups(kept, generation);
         const state = groups.get('a');
@@ -74,7 +74,7 @@ test('what is settled is what was said to be, however it came, and is kept in as
   );
 });
 
-test('progress of another generation, or of a group that is gone, changes nothing', () => {
+test('ignores progress from an older generation or a deleted consumer group', () => {
   const groups = created();
   groups.progress({ ...nothing, position: 9 });
   groups.change({ action: 'reset', name: 'a', position: 3 }, counter(1));
@@ -87,7 +87,7 @@ test('progress of another generation, or of a group that is gone, changes nothin
   assert.deepEqual([groups.get('a')?.generation, groups.get('a')?.position], [3, 5]);
 });
 
-test('what some ranges have, and others have not, is what is left of them', () => {
+test('`without` returns the set difference as sorted, disjoint ranges', () => {
   const anyRanges = fc
     .array(fc.tuple(fc.integer({ min: 1, max: 40 }), fc.nat({ max: 6 })), { maxLength: 8 })
     .map((all) => mergeRanges(all.map(([first, more]): CounterRange => [first, first + more])));
@@ -101,7 +101,7 @@ test('what some ranges have, and others have not, is what is left of them', () =
   );
 });
 
-test('parked events are replayed or dropped once, and a replayed one is done with when it is settled', () => {
+test('parked events are replayed or dropped once, and a replay ends when it is settled', () => {
   const groups = created();
   groups.progress({ ...nothing, position: 5, parked: 3 });
   groups.progress({ ...nothing, unparking: { copies: [[6, 7]], count: 2, lost: 0, isReplay: true } });
@@ -117,7 +117,7 @@ test('parked events are replayed or dropped once, and a replayed one is done wit
   assert.deepEqual([groups.get('a')?.replays, groups.get('a')?.failed], [[], []]);
 });
 
-test('replayed events that are settled together, in any order, are done with', () => {
+test('replayed ranges can be settled together in any order', () => {
   const groups = created();
   groups.progress({ ...nothing, parked: 2, unparking: { copies: [[1, 21]], count: 2, lost: 0, isReplay: true } });
   const replayed: CounterRange[] = [
@@ -128,14 +128,14 @@ test('replayed events that are settled together, in any order, are done with', (
   assert.deepEqual([groups.get('a')?.replays, groups.get('a')?.replaying], [[], 0]);
 });
 
-test('where the stream begins later, nothing is kept of copies that are gone', () => {
+test('advancing the start of the stream discards the ranges of removed copies', () => {
   const groups = created();
   groups.progress({ ...nothing, parked: 3, unparking: { copies: [[6, 9]], count: 2, lost: 0, isReplay: true } });
   groups.beginAt(counter(8));
   assert.deepEqual([groups.get('a')?.unparked, groups.get('a')?.replays], [[[8, 9]], [[8, 9]]]);
 });
 
-test('names are the same without regard to case, and a new group has nothing to do with what an old one parked', () => {
+test('names are case-insensitive, and a recreated consumer group ignores earlier parked events', () => {
   const groups = created();
   groups.change({ action: 'create', name: 'A', settings: GROUP_SETTINGS, position: 7 }, counter(9));
   assert.deepEqual([groups.size, groups.get('A')?.name, groups.get('A')?.position], [1, 'a', 0]);

@@ -1,4 +1,4 @@
-/** What a leader decides about conditions, held against a model that looks through the whole log each time. */
+/** Compares the leader's decisions on append conditions with a model that scans the whole log. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, finish, type LogIndex, logIndex, term } from '../../../src/base/index.js';
@@ -33,13 +33,13 @@ const anyCondition = fc.record({
   }),
   exclude: fc.array(fc.constantFrom('/a/b', '/b'), { maxLength: 1 }),
   types: fc.array(fc.constantFrom('made', 'sold'), { maxLength: 2 }),
-  /** Behind the event that lies so far before the end. */
+  /** Selects the condition's `after` event by its distance from the end of the log. */
   afterFromEnd: fc.option(fc.nat({ max: 12 }), { nil: undefined }),
 });
 const anyStep = fc.record({
   events: fc.array(anyEvent, { minLength: 1, maxLength: 4 }),
   conditions: fc.array(anyCondition, { maxLength: 2 }),
-  /** So many records more take effect before it, and so many had when its conditions were looked at. */
+  /** The number of records to apply before this step. `late` is how many records the condition lookup lags behind. */
   applied: fc.nat({ max: 3 }),
   late: fc.nat({ max: 2 }),
   isLarge: fc.boolean(),
@@ -61,7 +61,7 @@ function unplaced(events: readonly LastEvent[]): UnplacedEvents {
   return sorted;
 }
 
-test('an append goes in exactly where no event breaks a condition, and none is refused for what may go away', () => {
+test('appends only if no event violates a condition, and never rejects because of an uncommitted event', () => {
   fc.assert(
     fc.property(fc.array(anyStep, { maxLength: 40 }), (steps) => {
       const admission = new StreamAdmission(term(1));
@@ -113,7 +113,7 @@ test('an append goes in exactly where no event breaks a condition, and none is r
         if (decision.kind === 'refuse') {
           const ids = settled.map((id) => `${String(id).padStart(20, '0')}00001`);
           assert.ok(ids.some((id) => decision.error.message.includes(id)));
-          // One that was appended since is the newest, where it is settled.
+          // If no violating event is uncommitted, the error names the newest one.
           if (open.length === 0) assert.ok(decision.error.message.includes(ids.at(-1) ?? 'none'));
         } else if (open.length > 0) {
           assert.equal(decision.kind, 'wait');
@@ -129,7 +129,7 @@ test('an append goes in exactly where no event breaks a condition, and none is r
   );
 });
 
-test('what was looked at too long ago is looked at again', () => {
+test('a condition lookup that is too old must be repeated', () => {
   const admission = new StreamAdmission(term(1));
   const append = (count: number, index: number): void => {
     const lastEvents: LastEvent[] = Array.from({ length: count }, (_, at) => ({
@@ -153,14 +153,14 @@ test('what was looked at too long ago is looked at again', () => {
     return decision.kind === 'refuse' ? decision.error.code : decision.kind;
   };
   assert.equal(decide(5, 5), 'append');
-  // Whole parts of the newest events are forgotten once they have taken effect.
+  // Applied events are dropped from the recent events, one part at a time.
   for (let index = 6; index < 12; index++) append(20_000, index);
   admission.applied(logIndex(11));
   assert.equal(decide(5, 11), 'NOT_READY');
   assert.equal(decide(11, 11), 'append');
 });
 
-test('behind a batch of which nothing is known it is looked again, once that has taken effect', () => {
+test('a condition waits for a batch with unknown events to be applied and is then rechecked', () => {
   const admission = new StreamAdmission(term(1));
   const batch = appendCommand(ACTOR, { body: { ...BODY, count: 1 } });
   admission.appended(batch, { index: logIndex(9), firstCounter: counter(50) });
@@ -180,7 +180,7 @@ test('behind a batch of which nothing is known it is looked again, once that has
   assert.deepEqual(decide(9, 9), { kind: 'append' });
 });
 
-test('patterns that take long are held against many names beside others, not where a batch has its turn', () => {
+test('an expensive glob match against many names is deferred instead of running during admission', () => {
   const admission = new StreamAdmission(term(1));
   const names = Array.from({ length: 2000 }, (_, at) => `/${'a'.repeat(900)}${at}`);
   const lastEvents = names.map((namespace, position) => ({ namespace, type: '', position }));
@@ -204,7 +204,7 @@ test('patterns that take long are held against many names beside others, not whe
   assert.deepEqual(decide(2, 2), { kind: 'append' });
 });
 
-test('large batches of few names are forgotten as soon as those of many', () => {
+test('a large batch counts as a full part of the recent events even if it has few names', () => {
   const recent = new RecentEvents({ partNames: 10, keptNames: 30 });
   const events = [{ namespace: '/a', type: '', position: 0 }];
   for (let at = 1; at <= 20; at++)

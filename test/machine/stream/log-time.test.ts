@@ -4,7 +4,7 @@ import { LIMITS, logIndex, type TimedPosition } from '../../../src/base/index.js
 import { corrected, type LogTimeCorrection, timeBound } from '../../../src/machine/stream/index.js';
 import { fc } from '../../support/fast-check.js';
 
-/** A log whose time rises, but where it is set back; and the corrections as the machine keeps them. */
+/** Builds a log whose time only decreases at resets, and the corrections that the state machine stores for it. */
 function logOf(times: readonly { timeMs: number; setBack: boolean }[]): {
   places: TimedPosition[];
   corrections: LogTimeCorrection[];
@@ -22,14 +22,14 @@ function logOf(times: readonly { timeMs: number; setBack: boolean }[]): {
   return { places, corrections };
 }
 
-/** A record was appended no later than any record behind it. */
+/** The latest possible append time of a record: the minimum time of it and all later records. */
 function appendedBy(places: readonly TimedPosition[], position: number): number {
   return Math.min(...places.slice(position).map(({ timeMs }) => timeMs));
 }
 
 const log = fc.array(fc.record({ timeMs: fc.nat({ max: 30 }), setBack: fc.boolean() }), { maxLength: 24 });
 
-test('a time is found where no record behind it says an earlier one, wherever log time was set back', () => {
+test('a record reaches a time only if no later record has an earlier one, despite log time resets', () => {
   fc.assert(
     fc.property(log, fc.nat({ max: 32 }), (drawn, soughtMs) => {
       const { places, corrections } = logOf(drawn);
@@ -40,13 +40,13 @@ test('a time is found where no record behind it says an earlier one, wherever lo
   );
 });
 
-test('what was given up, and its corrections with it, is found at no time', () => {
+test('deleted records never match a time search', () => {
   const { places } = logOf([5, 90, 91].map((timeMs) => ({ timeMs, setBack: false })));
   const isLate = timeBound([], 50, logIndex(2));
   assert.deepEqual(places.map(isLate), [false, false, true]);
 });
 
-test('so many corrections are kept: without the oldest, what stands before it counts as later than it was', () => {
+test('the number of log time corrections is limited, and the oldest is dropped first', () => {
   let corrections: readonly LogTimeCorrection[] = [];
   for (let at = 1; at <= LIMITS.logTimeCorrections + 1; at++)
     corrections = corrected(corrections, { index: logIndex(at), timeMs: at });

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { NO_ROW, ProducerRows } from '../../../src/machine/stream/producer-rows.js';
 import { fc } from '../../support/fast-check.js';
 
-test('it knows what a Map would, whatever is added and taken out', () => {
+test('behaves like a Map under random additions and deletions', () => {
   const id = fc.oneof(
     fc.integer({ min: 1, max: 60 }),
     fc.integer({ min: 0, max: 60 }).map((high) => 7 + high * 2 ** 32),
@@ -24,12 +24,12 @@ test('it knows what a Map would, whatever is added and taken out', () => {
   );
 });
 
-test('ids that count up, and ids that differ in their upper half only, are found as fast as random ones', () => {
+test('sequential ids and ids that differ only in their high bits do not degrade lookups', () => {
   const count = 65_536;
   for (const idOf of [(at: number) => at + 1, (at: number) => at * 2 ** 32 + 1, (at: number) => (at + 1) * 4096]) {
     const rows = new ProducerRows();
     for (let at = 0; at < count; at++) rows.add(idOf(at), at);
-    // Where they stood in one row of places, this would take minutes.
+    // This would take minutes if the ids collided into one probe sequence.
     for (let at = 0; at < count; at += 2) rows.delete(idOf(at));
     for (let at = 0; at < count; at++) assert.equal(rows.get(idOf(at)), at % 2 === 0 ? NO_ROW : at);
   }

@@ -1,4 +1,4 @@
-/** What a stream remembers of producers: reached by applying records, bounded, and the same after encoding. */
+/** A stream's producer table is derived from its records, limited in size, and unchanged by encoding. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
@@ -21,11 +21,11 @@ import {
 } from '../../../src/machine/stream/index.js';
 import { fc } from '../../support/fast-check.js';
 
-/** A named producer; BERT has no name. */
+/** ANNA is a named producer, and BERT is anonymous. */
 const ANNA = { id: 101, name: 'anna' };
 const BERT = 202;
 
-/** A log of one machine: each call appends a record and applies it. */
+/** Drives one state machine. Each call appends a record and applies it. */
 class Log {
   machine = StreamMachine.initial();
   timeMs = 1_000_000;
@@ -34,7 +34,7 @@ class Log {
     this.apply('producer', 0, openCommand(actorId(7), producer).payload);
   }
 
-  /** A record with a plain batch between stamped ones of one event each. */
+  /** Appends a record with a one-event batch for each stamp, between two unstamped batches. */
   append(...stamps: ProducerStamp[]): void {
     const plain: ProducerStamp = { producer: 0, epoch: 0, sequence: 0 };
     const batches = [plain, ...stamps, plain];
@@ -48,7 +48,7 @@ class Log {
     this.apply('events', batches.length, payload);
   }
 
-  /** A record with the first batches of producers without a name. */
+  /** Appends a record with the first batch of each of these anonymous producers. */
   appendFirsts(ids: readonly number[]): void {
     const payload = Buffer.alloc(ids.length * (BATCH_HEADER_BYTES + 3));
     const batch = { ...unnamed(1), flags: 0, actor: actorId(7), count: 1, bodyLength: 3, bodyChecksum: 1 };
@@ -62,7 +62,7 @@ class Log {
     this.apply('events', ids.length, payload);
   }
 
-  /** Log time goes on, record by record. */
+  /** Advances log time by `ms`, over as many records as necessary. */
   pass(ms: number): void {
     for (let left = ms; left > 0; left -= LIMITS.producerIdleStepMs) {
       this.timeMs += Math.min(left, LIMITS.producerIdleStepMs);
@@ -70,7 +70,7 @@ class Log {
     }
   }
 
-  /** The sequence of a producer's last batch; undefined where it is not known. */
+  /** Returns the sequence of a producer's last batch, or undefined if the producer is unknown. */
   sequenceOf(id: number): number | undefined {
     return this.machine.producers.get(id)?.sequence;
   }
@@ -88,7 +88,7 @@ const PRODUCER_OFFSET = 24;
 const named = (sequence: number, epoch = FIRST_NAMED_EPOCH): ProducerStamp => ({ producer: ANNA.id, epoch, sequence });
 const unnamed = (sequence: number, producer = BERT): ProducerStamp => ({ producer, epoch: 1, sequence });
 
-test('a producer without a name is known from its first batch on, with where its batches stand', () => {
+test('an anonymous producer is registered by its first batch, and its batch positions are recorded', () => {
   const log = new Log();
   log.append(unnamed(1), unnamed(1, 303), unnamed(2));
   const bert = log.machine.producers.get(BERT);
@@ -106,7 +106,7 @@ test('a producer without a name is known from its first batch on, with where its
   assert.equal(log.sequenceOf(303), 1);
 });
 
-test('only its first batch makes a producer without a name known; one out of sequence leaves no trace', () => {
+test('only a first batch registers an anonymous producer, and out-of-sequence batches are ignored', () => {
   const log = new Log();
   log.append(unnamed(2), { ...unnamed(1, 303), epoch: 2 }, named(1));
   assert.deepEqual(
@@ -117,7 +117,7 @@ test('only its first batch makes a producer without a name known; one out of seq
   assert.equal(log.sequenceOf(BERT), 1);
 });
 
-test('a named producer is known once it is opened, and has its next epoch when it is opened again', () => {
+test('opening a named producer registers it, and reopening it increments its epoch', () => {
   const log = new Log();
   log.open(ANNA);
   log.append(named(1));
@@ -133,7 +133,7 @@ test('a named producer is known once it is opened, and has its next epoch when i
   assert.equal(log.machine.producerNamed('bert'), undefined);
 });
 
-test('the last batches of each producer are known, and no more', () => {
+test('remembers only the latest batches of each producer', () => {
   const log = new Log();
   const sequences = Array.from({ length: 3 * LIMITS.producerBatches + 5 }, (_, at) => at + 1);
   for (const sequence of sequences) log.append(unnamed(sequence), unnamed(sequence, 303));
@@ -144,7 +144,7 @@ test('the last batches of each producer are known, and no more', () => {
     );
 });
 
-test('a producer that is silent for too long by log time is forgotten, with its name; the others are kept', () => {
+test('an idle producer and its name expire by log time, while active producers are kept', () => {
   const log = new Log();
   log.open(ANNA);
   log.append(unnamed(1));
@@ -175,7 +175,7 @@ test('a producer that is silent for too long by log time is forgotten, with its 
   assert.deepEqual([log.machine.producerNamed('anna')?.id, log.machine.producerNamed('anna')?.epoch], [404, 2]);
 });
 
-test('one time that lies weeks ahead, and its correction, make no producer forgotten', () => {
+test('log time jumping weeks ahead and back does not expire a producer', () => {
   const log = new Log();
   log.append(unnamed(1));
   const { timeMs } = log;
@@ -192,7 +192,7 @@ test('one time that lies weeks ahead, and its correction, make no producer forgo
   assert.equal(log.sequenceOf(BERT), undefined, 'each leap counts as one step');
 });
 
-test('a producer that was silent for long is known again by its next batch, which is what makes the time pass', () => {
+test('a long-idle producer is not expired by the log time of its own next batch', () => {
   const log = new Log();
   log.append(unnamed(1));
   log.timeMs += 2 * LIMITS.producerIdleMs;
@@ -204,7 +204,7 @@ function oneShots(log: Log, count: number, firstId: number): void {
   log.appendFirsts(Array.from({ length: count }, (_, at) => firstId + at));
 }
 
-test('beyond their bound the one that was silent longest is forgotten, those without a name first', () => {
+test('a full table evicts the longest-idle producer, anonymous ones first', () => {
   const log = new Log();
   log.open(ANNA);
   log.append(unnamed(1));
@@ -226,7 +226,7 @@ test('beyond their bound the one that was silent longest is forgotten, those wit
   assert.ok(log.machine.producerNamed('anna') !== undefined);
 });
 
-test('seventy thousand producers of one batch later the state has a few MiB, and goes on', () => {
+test('the state stays under 4 MiB and usable after 70,000 one-batch producers', () => {
   const log = new Log();
   const names = Array.from({ length: 100 }, (_, at) => ({ id: at + 1, name: `name-${at}` }));
   for (const producer of names) log.open(producer);
@@ -249,7 +249,7 @@ test('seventy thousand producers of one batch later the state has a few MiB, and
   assert.ok(log.machine.producerNamed('name-0') !== undefined);
 });
 
-test('encoded in steps it is the state as of the first one, whatever comes between them', () => {
+test('incremental encoding captures the state at its first step, despite later records', () => {
   const log = new Log();
   log.open(ANNA);
   log.append(named(1));
@@ -281,7 +281,7 @@ test('encoded in steps it is the state as of the first one, whatever comes betwe
   assert.notDeepEqual(log.machine.encode(), large);
 });
 
-test('encode and decode: the same state, the same bytes, and the same from then on', () => {
+test('a decoded producer table encodes identically and applies further records identically', () => {
   const step = fc.oneof(
     fc.record({ open: fc.integer({ min: 1, max: 6 }), name: fc.constantFrom('a', 'b') }),
     fc.record({
@@ -322,7 +322,7 @@ test('encode and decode: the same state, the same bytes, and the same from then 
   );
 });
 
-test('a producer record of a newer version stops the node', () => {
+test('a producer record from a newer version fails with UPGRADE_NEEDED', () => {
   assert.deepEqual(decodeOpenProducer(openCommand(actorId(7), ANNA).payload), ANNA);
   for (const text of [
     '{"format":2,"id":1,"name":"a"}',

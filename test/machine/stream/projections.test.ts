@@ -30,7 +30,7 @@ const commit = (epoch: number, expected: string, checkpoint: string): Projection
   checkpoint,
 });
 
-/** The first change has the log index 1. */
+/** Applies each change as a separate record, starting at index 1. */
 function after(...changes: ProjectionChange[]): readonly Projection[] {
   return changes.reduce<readonly Projection[]>(
     (all, change, at) => changedProjections(all, change, logIndex(at + 1)),

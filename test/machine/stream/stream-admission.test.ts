@@ -1,4 +1,4 @@
-/** What a leader decides about a stamped batch, by what has taken effect and what it has appended since. */
+/** The leader's decision on a stamped batch, based on the applied state and on the batches appended since. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, LIMITS, type LogIndex, logIndex, term } from '../../../src/base/index.js';
@@ -12,14 +12,14 @@ import {
 } from '../../../src/machine/stream/index.js';
 import { fc } from '../../support/fast-check.js';
 
-/** A batch in the log of this leader. */
+/** A batch in this leader's log. */
 interface Placed {
   readonly stamp: ProducerStamp;
   readonly content: number;
   readonly index: LogIndex;
 }
 
-/** A leader's log, of which only some has taken effect. A batch's content stands for its events. */
+/** A leader with a partially applied log. A number, `content`, represents the events of a batch. */
 class Leader {
   readonly table = new ProducerTable();
   readonly log: Placed[] = [];
@@ -31,7 +31,7 @@ class Leader {
     return logIndex(this.last);
   }
 
-  /** What the producer is told; a batch that is to be appended is. */
+  /** Submits a batch, appends it if it is admitted, and returns the decision as text. */
   send(stamp: ProducerStamp, content = stamp.sequence): string {
     const body = { body: new Uint8Array(3), count: 1, checksum: content };
     const command = appendCommand(actorId(1), { body, stamp });
@@ -52,7 +52,7 @@ class Leader {
     return `${decision.error.code}${decision.isCertain ? '' : ', unless overtaken'}`;
   }
 
-  /** So many more batches take effect; without a number, all of them. */
+  /** Applies the next `count` batches, by default all of them. */
   apply(count = this.log.length - this.applied): void {
     for (const { stamp, content, index } of this.log.slice(this.applied, this.applied + count)) {
       const place = { flags: 0, actor: actorId(1), count: 1, baseCounter: counter(index), timestampMs: 5 };
@@ -68,7 +68,7 @@ class Leader {
     this.table.open(producer, 1000);
   }
 
-  /** Registers so many other producers, each with one batch. */
+  /** Registers `count` other producers, each with one batch. */
   others(count: number): void {
     for (let id = 2 ** 40 + this.last, left = count; left > 0; left--, id++)
       this.send({ ...stamp(1, id), bornAfter: this.lastIndex });
@@ -78,7 +78,7 @@ class Leader {
 
 const stamp = (sequence: number, producer = 7, epoch = 1): ProducerStamp => ({ producer, epoch, sequence });
 
-test('a producer without a name needs no opening, and may have many batches under way', () => {
+test('an anonymous producer needs no open call and can have many batches in flight', () => {
   const leader = new Leader();
   assert.deepEqual(
     [1, 2, 3].map((sequence) => leader.send(stamp(sequence))),
@@ -88,7 +88,7 @@ test('a producer without a name needs no opening, and may have many batches unde
   assert.equal(leader.send(stamp(4)), 'appended 4');
 });
 
-test('the second attempt of a batch waits until the first has taken effect, and then has its place', () => {
+test('a retried batch waits until the original is applied and then gets its position', () => {
   const leader = new Leader();
   for (const sequence of [1, 2, 3]) leader.send(stamp(sequence));
   assert.deepEqual([leader.send(stamp(1)), leader.send(stamp(3), 99)], ['wait 1', 'wait 3']);
@@ -101,7 +101,7 @@ test('the second attempt of a batch waits until the first has taken effect, and 
   assert.deepEqual([leader.send(stamp(3)), leader.send(stamp(3), 99)], ['known 3', 'SEQUENCE_REUSED']);
 });
 
-test('a gap, another epoch, and a batch that is not remembered any more are refused', () => {
+test('rejects a sequence gap, a wrong epoch and a batch older than the deduplication window', () => {
   const leader = new Leader();
   assert.equal(leader.send(stamp(2)), 'PRODUCER_EXPIRED, unless overtaken');
   leader.send(stamp(1));
@@ -114,7 +114,7 @@ test('a gap, another epoch, and a batch that is not remembered any more are refu
   assert.deepEqual([leader.send(stamp(1)), leader.send(stamp(2))], ['PRODUCER_EXPIRED', 'known 2']);
 });
 
-test('a named producer is refused until it is opened, and its last holder once it is opened again', () => {
+test('a named producer is rejected until it is opened, and reopening it fences the old epoch', () => {
   const leader = new Leader();
   assert.equal(leader.send(stamp(1, 7, 2)), 'PRODUCER_EXPIRED, unless overtaken');
   leader.open({ id: 7, name: 'n' });
@@ -125,7 +125,7 @@ test('a named producer is refused until it is opened, and its last holder once i
   assert.deepEqual([leader.send(stamp(2, 7, 2)), leader.send(stamp(2, 7, 3))], ['PRODUCER_FENCED', 'appended 4']);
 });
 
-test('the first batch of a forgotten producer is refused, whatever its stamp says; that of a new one goes in', () => {
+test('rejects a retried first batch of an evicted producer, but accepts one of a new producer', () => {
   const leader = new Leader();
   const born = leader.lastIndex;
   leader.send({ ...stamp(1), bornAfter: born });
@@ -149,7 +149,7 @@ test('the first batch of a forgotten producer is refused, whatever its stamp say
   );
 });
 
-test('a producer that is forgotten while it has batches on their way stays forgotten', () => {
+test('a producer that is evicted while it has batches in flight stays expired', () => {
   const leader = new Leader();
   leader.send(stamp(1));
   leader.apply();
@@ -162,7 +162,7 @@ test('a producer that is forgotten while it has batches on their way stays forgo
   assert.equal(leader.send(stamp(3)), 'PRODUCER_EXPIRED, unless overtaken');
 });
 
-test('whatever is sent, and sent again, in any order: each batch goes in at most once, and in sequence', () => {
+test('each batch is appended at most once and in sequence, under any order of sends and retries', () => {
   const step = fc.oneof(
     fc.record({
       sequence: fc.integer({ min: 1, max: 12 }),

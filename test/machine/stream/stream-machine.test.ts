@@ -67,7 +67,7 @@ const webhook = (name: string, action: 'create' | 'set' | 'delete'): Step => {
   return { kind: 'group', eventCount: 0, payload: groupCommand(LEADER, changes[action]).payload };
 };
 
-/** The next record of a log, as its machine wants it. */
+/** Builds the next record for a state machine from `step`. */
 function next(machine: StreamMachine, step: Step, timeMs = machine.timeMs): CommittedRecord {
   return {
     ...step,
@@ -84,7 +84,7 @@ function machineAfter(...steps: readonly Step[]): StreamMachine {
   return machine;
 }
 
-test('apply counts events, and keeps the log time of the last record', () => {
+test('apply counts events and keeps the log time of the last record', () => {
   const machine = machineAfter(events(3), { kind: 'no-op', eventCount: 0, payload: NOTHING });
   machine.apply(next(machine, events(2), 1234));
   assert.deepEqual([machine.appliedIndex, machine.nextCounter, machine.timeMs], [3, 6, 1234]);
@@ -92,7 +92,7 @@ test('apply counts events, and keeps the log time of the last record', () => {
   assert.deepEqual(machine.begin, { firstCounter: 1, index: 0 });
 });
 
-test('applying a record that is not the next breaks an invariant', () => {
+test('applying a record out of order throws', () => {
   const machine = machineAfter(events(1));
   assert.throws(
     () => machine.apply({ ...next(machine, events(1)), index: logIndex(3) }),
@@ -100,7 +100,7 @@ test('applying a record that is not the next breaks an invariant', () => {
   );
 });
 
-test('settings change what they name, so that of two at once none is lost, in either order', () => {
+test('a settings record changes only its own fields, so concurrent changes are not lost', () => {
   const [one, other] = [settings({ maxEvents: 5 }), settings({ maxBytes: 7, maxAgeMs: NO_BOUND })];
   const before = settings({ maxEvents: 1, maxAgeMs: 1000 });
   for (const steps of [
@@ -112,13 +112,13 @@ test('settings change what they name, so that of two at once none is lost, in ei
   assert.deepEqual(machineAfter(settings({})).settings, {}, 'set to no bounds is not the same as never set');
 });
 
-test('settings for a new stream have no effect once there are others', () => {
+test('initial settings are ignored once the stream has settings', () => {
   const first = settings({ maxEvents: 5 }, true);
   assert.deepEqual(machineAfter(first, settings({ maxBytes: 7 }), first).settings, { maxEvents: 5, maxBytes: 7 });
   assert.deepEqual(machineAfter(settings({ maxEvents: 9 }), first).settings, { maxEvents: 9 });
 });
 
-test("the log's begin moves forward, and never back", () => {
+test('the start of the log never moves backwards', () => {
   const machine = machineAfter(events(10), events(10), logBegin(11, 1));
   assert.deepEqual(machine.begin, { firstCounter: 11, index: 1 });
   machine.apply(next(machine, logBegin(5, 0)));
@@ -127,12 +127,12 @@ test("the log's begin moves forward, and never back", () => {
   assert.deepEqual(machine.begin, { firstCounter: 21, index: 4 }, 'everything may go');
 });
 
-test('a begin beyond what there is has no effect', () => {
+test('a log start beyond the end of the log is ignored', () => {
   const machine = machineAfter(events(10), logBegin(12, 1), logBegin(5, 7));
   assert.deepEqual(machine.begin, { firstCounter: 1, index: 0 });
 });
 
-test('an encoded state goes on where it was taken, whatever the records', () => {
+test('resuming from an encoded state gives the same result as applying all records', () => {
   const bound = fc.option(fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }), { nil: undefined });
   const step: fc.Arbitrary<Step> = fc.oneof(
     fc.integer({ min: 1, max: 5 }).map(events),
@@ -154,14 +154,14 @@ test('an encoded state goes on where it was taken, whatever the records', () => 
       const half = machineAfter(...steps.slice(0, taken));
       const resumed = StreamMachine.decode(half.encode());
       for (const each of steps.slice(taken)) resumed.apply(next(resumed, each));
-      // The states themselves: a field that is not encoded is in neither of the encoded ones.
+      // Compare the objects too, because a field that is never encoded would be missing from both encodings.
       assert.deepEqual(resumed, whole);
       assert.deepEqual(resumed.encode(), whole.encode());
     }),
   );
 });
 
-test('a state has the last attempts of each webhook, and why it is paused', () => {
+test("the state keeps each webhook's latest attempts and its pause reason", () => {
   const machine = machineAfter(webhook('b', 'create'), webhook('a', 'create'), events(1));
   const attempt = { id: '1.1', attempt: 1, atMs: 5, tookMs: 1, status: 500, error: '', answer: 'é\n' };
   const progress = { position: 0, settled: [], failed: [], acknowledged: 0, parked: 0, skipped: 0 };
@@ -180,13 +180,13 @@ test('a state has the last attempts of each webhook, and why it is paused', () =
   const [a, b] = decoded.groups.webhooks();
   assert.deepEqual([a?.attempts?.length, a?.attempts?.[0]?.status], [LIMITS.webhookAttempts, 6]);
   assert.deepEqual([a?.webhook.pausedFor, b?.webhook.pausedFor, b?.failed.length], ['', 'gone', 1]);
-  // Whoever lets it go on gives the event that it stands at all its attempts again.
+  // Resuming a webhook resets the attempt count of its current event.
   decoded.groups.change({ action: 'set', name: 'B', webhook: { pausedFor: '' } }, counter(2));
   assert.deepEqual(decoded.groups.get('b')?.failed, []);
   assert.equal(decoded.groups.get('b')?.webhook?.url, WEBHOOK.url);
 });
 
-test('decode refuses what a newer version wrote', () => {
+test('decoding data from a newer version fails with UPGRADE_NEEDED', () => {
   const isUpgradeNeeded = (error: unknown): boolean =>
     error instanceof FlotillaError && error.code === 'UPGRADE_NEEDED';
   assert.throws(() => StreamMachine.decode(asciiBytes('{"format":2}')), isUpgradeNeeded);
@@ -197,7 +197,7 @@ test('decode refuses what a newer version wrote', () => {
   assert.throws(() => decodeLogBegin(asciiBytes('[]')), isUpgradeNeeded);
 });
 
-test('checkSettingsChanges names the field that is wrong', () => {
+test('checkSettingsChanges names the invalid field', () => {
   checkSettingsChanges({ maxEvents: NO_BOUND, maxBytes: Number.MAX_SAFE_INTEGER });
   for (const wrong of [0, -2, 1.5, Number.NaN, 2 ** 53]) {
     assert.throws(() => checkSettingsChanges({ maxBytes: wrong }, (name) => `settings.${name}`), {
@@ -207,7 +207,7 @@ test('checkSettingsChanges names the field that is wrong', () => {
   }
 });
 
-test('payloads are decoded to what was encoded', () => {
+test('settings and log start payloads use their expected JSON encoding', () => {
   const given: { readonly firstCounter: Counter; readonly index: ReturnType<typeof logIndex> } = {
     firstCounter: counter(12),
     index: logIndex(3),

@@ -1,4 +1,4 @@
-/** What a stream asks of its events is a part of its settings, and each batch is held against what stands before it. */
+/** Validation rules are part of a stream's settings. Each batch is checked against the rules that precede it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, FlotillaError, LIMITS, logIndex, term } from '../../../src/base/index.js';
@@ -32,7 +32,7 @@ function machineAfter(...changes: readonly ValidationChanges[]): StreamMachine {
   return machine;
 }
 
-test('schemas change by glob, and are the same on a node that has them from a snapshot', () => {
+test('schemas are added, replaced and removed by glob, and survive a snapshot', () => {
   const machine = machineAfter(
     schema('/b'),
     schema('/a', '{"type":"string"}'),
@@ -54,7 +54,7 @@ test('schemas change by glob, and are the same on a node that has them from a sn
   assert.deepEqual(decodeSettings(payload), { changes: { maxEvents: 1 }, onlyFirst: false });
 });
 
-test('globs that are none, are the system’s or come twice are refused with their place', () => {
+test('rejects invalid, system, duplicate or too many globs, naming the field', () => {
   const refusals: readonly (readonly [ValidationChanges, RegExp])[] = [
     [schema('/a**'), /^schemas\[0\]\.glob: /],
     [schema('/$parked/**'), /^schemas\[0\]\.glob: .* matches system events/],
@@ -65,7 +65,7 @@ test('globs that are none, are the system’s or come twice are refused with the
     assert.throws(() => checkValidationChanges(changes, 'schemas'), { code: 'INVALID_ARGUMENT', message });
 });
 
-test('what a stream begins with has no effect once it has settings', () => {
+test('initial validation rules are ignored once the stream has settings', () => {
   const machine = StreamMachine.initial();
   const apply = (validation: ValidationChanges, onlyFirst: boolean): void => {
     const { payload } = settingsCommand(LEADER, { changes: {}, validation, onlyFirst });
@@ -79,7 +79,7 @@ test('what a stream begins with has no effect once it has settings', () => {
   assert.equal(machine.validation, undefined);
 });
 
-/** A leader with some settings, and whatever it appends and applies further. */
+/** A leader's admission with one initial schema, and helpers to append and apply further changes. */
 class Leader {
   readonly admission = new StreamAdmission(term(1));
   readonly producers = new ProducerTable();
@@ -113,7 +113,7 @@ class Leader {
   }
 }
 
-test('a batch behind a change of the schemas waits for it, and is held against the new ones', () => {
+test('a batch after a schema change waits for it and must be revalidated', () => {
   const leader = new Leader();
   const held = { validation: leader.machine.validation };
   assert.equal(leader.decide(held), 'append');
@@ -121,12 +121,12 @@ test('a batch behind a change of the schemas waits for it, and is held against t
   assert.equal(leader.change(schema('/b')), 'append');
   assert.deepEqual([leader.decide(held), leader.change(schema('/c'))], ['wait', 'wait']);
   leader.apply(schema('/a'), schema('/b'));
-  // Also one that is out of turn: all that is looked at again keeps its order.
+  // This includes an out-of-sequence batch, so that revalidated batches keep their order.
   assert.deepEqual([leader.decide(held), leader.decide(held, 5)], ['outdated', 'outdated']);
   assert.equal(leader.decide({ validation: leader.machine.validation }), 'append');
 });
 
-test('a batch that is in the stream is known, whatever is asked of its events now', () => {
+test('a stored batch is recognized as a duplicate regardless of the current validation rules', () => {
   const leader = new Leader();
   const refusal = new FlotillaError('SCHEMA_VIOLATION', 'events[0].data …');
   const refused = { validation: leader.machine.validation, refusal };
@@ -135,7 +135,7 @@ test('a batch that is in the stream is known, whatever is asked of its events no
   const header = { ...place, producer: 7, epoch: 1, sequence: 1, bodyLength: 3, bodyChecksum: 5 };
   leader.producers.appended(header, { index: logIndex(1), term: term(1) }, 1000);
   assert.equal(leader.decide(refused), 'known');
-  // Some of its events are dead letters now: what was sent is what counts.
+  // Some of its events would be dead letters now, so the body as sent is compared.
   const altered = { ...BODY, body: new Uint8Array(9), checksum: 6 };
   const stamp = { producer: 7, epoch: 1, sequence: 1 };
   const again = (sent: typeof BODY | undefined): string => {
@@ -144,7 +144,7 @@ test('a batch that is in the stream is known, whatever is asked of its events no
     return leader.admission.decide(command, leader.decided).kind;
   };
   assert.deepEqual([again(BODY), again(undefined)], ['known', 'refuse']);
-  // And where they were then, it is known by its number of events, whatever is asked for now.
+  // If the stored batch had dead letters, it is recognized by its event count.
   leader.producers.appended(
     { ...header, flags: DEAD_LETTERS_FLAG, sequence: 2, bodyLength: 9 },
     { index: logIndex(2), term: term(1) },
@@ -153,7 +153,7 @@ test('a batch that is in the stream is known, whatever is asked of its events no
   assert.equal(leader.decide({ validation: leader.machine.validation }, 2), 'known');
 });
 
-test('a stream has so many schemas of so many characters, and no more', () => {
+test("limits the number and total size of a stream's schemas", () => {
   const leader = new Leader();
   const many = (count: number, length: number): ValidationChanges => ({
     schemas: Array.from({ length: count }, (_, n) => ({ glob: `/many/${n}`, schema: ' '.repeat(length) })),
