@@ -22,14 +22,14 @@ test('a reference to an API key survives a rotation, but not a revocation', () =
   assert.equal(isValidAccount(ref, { ...accounts, apiKeys: [{ ...key, createdMs: 1001 }] }), false);
 });
 
-test('a reference to a user ends with a password change or a deletion', () => {
+test('a password change or a deletion invalidates a reference to a user', () => {
   const ref = refOfUser(user);
   assert.equal(isValidAccount(ref, accounts), true);
   assert.equal(isValidAccount(ref, { ...accounts, users: [{ ...user, passwordHash: 'second' }] }), false);
   assert.equal(isValidAccount(ref, { ...accounts, users: [] }), false);
 });
 
-test('a call that an older node forwarded is attributed by its principal', () => {
+test('a call forwarded by an older node is attributed to an account by its principal', () => {
   const refOf = (principal: string): string => accountRefOf(unrestricted(principal), accounts);
   assert.equal(refOf('API key shop'), refOfKey(key));
   assert.equal(refOf('user shop'), refOfUser(user));

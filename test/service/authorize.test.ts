@@ -6,7 +6,7 @@ import { requireWithin } from '../../src/service/auth/authorize.js';
 import { authorize, type Caller, type Service, unrestricted } from '../../src/service/index.js';
 import { isUntouchable, stubService } from '../support/fakes/untouchable.js';
 
-/** Every use case, a method or a field, of everything that a service consists of. */
+/** Lists the public use cases of every part of the service, whether they are methods or fields. */
 function useCasesOf(service: Service): { readonly name: string; readonly run: (caller: Caller) => unknown }[] {
   const { relayedCalls: _, intake: __, ...useCaseGroups } = service;
   return Object.entries(useCaseGroups).flatMap(([group, useCases]) =>
@@ -21,7 +21,7 @@ function useCasesOf(service: Service): { readonly name: string; readonly run: (c
   );
 }
 
-/** What TypeScript keeps to its class. */
+/** Methods that are private in TypeScript but visible at run time. */
 const PRIVATE: ReadonlySet<string> = new Set([
   'access.creationTime',
   'access.hashed',
@@ -43,7 +43,7 @@ async function outcomeOf(result: unknown): Promise<unknown> {
   );
 }
 
-test('every use case refuses who may do nothing, before it looks at anything', async () => {
+test('every use case rejects a caller without permissions before it does any work', async () => {
   const nobody: Caller = { principal: 'nobody', permissions: [] };
   const useCases = useCasesOf(stubService());
   assert.ok(useCases.length >= 14, `${useCases.length} use cases`);
@@ -54,7 +54,7 @@ test('every use case refuses who may do nothing, before it looks at anything', a
   }
 });
 
-test('a caller may do what its permissions name, and hears what it may not, and where', () => {
+test('authorize allows granted actions, and names the missing permission and stream', () => {
   const reader: Caller = { principal: 'reader', permissions: [{ actions: ['read'], streams: [], namespaces: [] }] };
   authorize(reader, 'read', 'default');
   authorize(unrestricted('anybody'), 'admin');
@@ -65,7 +65,7 @@ test('a caller may do what its permissions name, and hears what it may not, and 
   assert.throws(() => authorize(reader, 'admin'), { message: 'reader lacks the admin permission' });
 });
 
-test('a condition may ask for nothing that its caller may not append to', () => {
+test('a condition may only cover namespaces that the caller can append to', () => {
   const isAllowed = (granted: string, asked: string): boolean => {
     const scope = { ...compileNamespaces({ globs: [granted] }), globs: [granted] };
     try {
@@ -80,7 +80,7 @@ test('a condition may ask for nothing that its caller may not append to', () => 
     assert.ok(isAllowed('/a/**', asked), asked);
   for (const asked of ['/a', '/ab/*', '/*/b', '/**/*', '/a/.b/*', '/a/*.b', '/a/b/**/*.c'])
     assert.ok(!isAllowed('/a/**', asked), asked);
-  // Neither the system's namespaces nor those with a leading dot are among these.
+  // `/**` matches neither system namespaces nor names with a leading dot.
   for (const asked of ['/$parked/**', '/**/*', '/*.x/**']) assert.ok(!isAllowed('/**', asked), asked);
   assert.ok(isAllowed('/*/orders/**', '/*/orders/**'));
 });

@@ -11,7 +11,7 @@ import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 
 const CLUSTER_ID = 'c'.repeat(32);
 
-/** What a node sent of its log. */
+/** The collected response of `readLog`. */
 interface Sent {
   readonly started: proto.LogStarted | undefined;
   readonly checkpoint: Buffer;
@@ -20,7 +20,7 @@ interface Sent {
   readonly fate: PromiseState<unknown>;
 }
 
-/** Asks a node for its log. */
+/** Calls `readLog` on a node and collects the response. */
 async function readLog(cluster: TestCluster, actor: number, request: Partial<LogRequest> = {}): Promise<Sent> {
   const sent: LogPart[] = [];
   const sink = {
@@ -72,7 +72,7 @@ async function produce(cluster: TestCluster): Promise<void> {
   await cluster.commitIsKnown();
 }
 
-test('readLog at any node is the whole log up to what a majority has confirmed', async () => {
+test('readLog on any node returns the whole log up to the confirmed commit index', async () => {
   const cluster = await produced(5);
   for (const actor of [1, 2, 3]) {
     const { started, checkpoint, indexes, fate } = await readLog(cluster, actor);
@@ -91,7 +91,7 @@ test('readLog at any node is the whole log up to what a majority has confirmed',
   }
 });
 
-test('readLog after a position is what is new, without a checkpoint', async () => {
+test('readLog after a position returns only newer records and no checkpoint', async () => {
   const cluster = await produced(2);
   const { tail } = await readLog(cluster, 2);
   assert.ok(tail !== undefined);
@@ -105,19 +105,19 @@ test('readLog after a position is what is new, without a checkpoint', async () =
   }
 });
 
-test('readLog without a majority is what the node knows to be committed, and says so', async () => {
+test('readLog without a majority returns locally committed records as unconfirmed', async () => {
   const cluster = await produced(2);
   const { tail } = await readLog(cluster, 1);
   assert.ok(tail !== undefined);
   cluster.cut(3);
   const { started, indexes } = await readLog(cluster, 3);
   assert.deepEqual([started?.confirmed, indexes], [false, [1, 2, 3]]);
-  // It may only be behind; whether the record is the stream's, it can't say.
+  // The node may just be lagging, so it cannot tell whether the record belongs to the stream.
   const { fate } = await readLog(cluster, 3, { after: { ...tail, index: logIndex(tail.index + 1) } });
   assert.equal(fate.code, 'NOT_READY');
 });
 
-test('readLog after what is no record of the stream is refused', async () => {
+test('readLog rejects a position that matches no record of the stream', async () => {
   const cluster = await produced(3);
   const { tail } = await readLog(cluster, 1);
   assert.ok(tail !== undefined);
@@ -132,7 +132,7 @@ test('readLog after what is no record of the stream is refused', async () => {
   assert.equal((await readLog(cluster, 2, { incarnation: 'f'.repeat(32) })).fate.code, 'POSITION_MISMATCH');
 });
 
-test('readLog of a log that was cut begins with its checkpoint, and earlier positions are gone', async () => {
+test('readLog of a compacted log starts with its checkpoint and rejects removed positions', async () => {
   const cluster = await produced(6);
   const early = cluster.stream(1).group.tail;
   await produce(cluster);
@@ -149,7 +149,7 @@ test('readLog of a log that was cut begins with its checkpoint, and earlier posi
   assert.equal(decodeCheckpoint(checkpoint).before.index, begin.index);
   assert.deepEqual([indexes, started?.throughIndex], [kept, commitIndex]);
   assert.equal((await readLog(cluster, 1, { after: tailAfter(second) })).fate.code, 'POSITION_REMOVED');
-  // The record that the log begins after is known without being there.
+  // The position just before the start of the log is valid, although its record is deleted.
   assert.deepEqual((await readLog(cluster, 1, { after: decodeCheckpoint(checkpoint).before })).indexes, kept);
   assert.deepEqual(
     (await readLog(cluster, 1, { after: early })).indexes,

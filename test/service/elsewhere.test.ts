@@ -1,4 +1,4 @@
-/** Calls about a stream at a node that has no replica of it. */
+/** Tests calls to a node that has no replica of the stream. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
@@ -22,20 +22,20 @@ const ELSEWHERE = new NoLocalReplicaError(
 
 interface Node {
   readonly calls: Calls;
-  /** The node that has looked at its stream. */
+  /** Returns the id of the node that served the call. */
   readonly who: Answering<typeof ORDERS, ActorId>;
   readonly count: Listing<typeof ORDERS, number>;
 }
 
-/** Three nodes that have a stream, and one that has not. */
+/** Three nodes with a replica of the stream, and one without. */
 class Nodes {
   readonly cluster = new TestCluster();
   readonly passedOn: string[] = [];
-  /** Lists that somebody still waits for. */
+  /** The number of `count` listings that are still running. */
   counting = 0;
-  /** Those that believe to have no replica. */
+  /** Nodes that report having no replica. */
   readonly without = new Set([OUTSIDE]);
-  /** Those that answer no call. */
+  /** Nodes that never respond to calls. */
   readonly silent = new Set<number>();
   private readonly nodes = new Map([1, 2, 3, OUTSIDE].map((actor) => [actor, this.make(actor)]));
 
@@ -101,7 +101,7 @@ class Nodes {
   }
 }
 
-test('a call goes to the leader, whose name is asked for once in a while', async () => {
+test('forwards calls to the leader and caches the leader lookup', async () => {
   const nodes = new Nodes();
   await nodes.cluster.elect(2);
   for (let call = 0; call < 3; call++) assert.equal(await nodes.at(OUTSIDE).who(CALLER, ORDERS), 2);
@@ -112,7 +112,7 @@ test('a call goes to the leader, whose name is asked for once in a while', async
   ]);
 });
 
-test('a call does not go to a silent leader that the others still name, but waits for its successor', async () => {
+test('waits for a new leader if the one that the replicas report is unresponsive', async () => {
   const nodes = new Nodes();
   await nodes.cluster.elect(2);
   nodes.silent.add(2);
@@ -123,7 +123,7 @@ test('a call does not go to a silent leader that the others still name, but wait
   assert.equal(await answered, 3);
 });
 
-test('a leader that the others go on naming is believed, although it does not hear this node', async () => {
+test('trusts an unresponsive leader if the other replicas keep reporting it', async () => {
   const nodes = new Nodes();
   await nodes.cluster.elect(2);
   nodes.silent.add(2);
@@ -132,7 +132,7 @@ test('a leader that the others go on naming is believed, although it does not he
   assert.equal(leader.value, 2);
 });
 
-test('where no leader is known any replica may read, and a call for the leader is refused', async () => {
+test('without a known leader, any replica serves reads and leader calls are rejected', async () => {
   const nodes = new Nodes();
   assert.equal(await nodes.at(OUTSIDE).who(CALLER, ORDERS), 1);
   const run = async (): Promise<never> => assert.fail('nobody leads');
@@ -142,12 +142,12 @@ test('where no leader is known any replica may read, and a call for the leader i
   await assert.rejects(present(changes.at(-1), 'that of the fourth')(CALLER, ORDERS), { code: 'NOT_LEADER' });
 });
 
-test('a call goes no further than once, and one that may not be made goes nowhere', async () => {
+test('does not forward a call again if its target no longer has a replica', async () => {
   const nodes = new Nodes();
   await nodes.cluster.elect(2);
   assert.equal(await nodes.at(OUTSIDE).who(CALLER, ORDERS), 2);
   nodes.passedOn.length = 0;
-  // It has moved away from there in this very moment.
+  // The replica has just moved away from node 2.
   nodes.without.add(2);
   await assert.rejects(nodes.at(OUTSIDE).who(CALLER, ORDERS), (error) => {
     assert.ok(error instanceof FlotillaError && error.retryable);
@@ -158,7 +158,7 @@ test('a call goes no further than once, and one that may not be made goes nowher
   assert.deepEqual([...asked], ['who to 2']);
 });
 
-test('a list that is left ends at the other node, too', async () => {
+test('abandoning a forwarded listing also ends it on the remote node', async () => {
   const nodes = new Nodes();
   await nodes.cluster.elect(1);
   const seen: number[] = [];

@@ -10,7 +10,7 @@ import { createMetrics } from '../../src/telemetry/index.js';
 import { singleNodeCalls } from '../support/fakes/calls.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
-test('an append that is refused is counted by its code, however it came', async (context) => {
+test('counts rejected appends by error code, whichever step rejects them', async (context) => {
   const cluster = new TestCluster();
   const metrics = createMetrics();
   context.after(() => metrics.close());

@@ -1,4 +1,4 @@
-/** Consumer groups as whoever looks after them has them. */
+/** Tests the service operations for consumer groups. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, FlotillaError, LIMITS, present } from '../../src/base/index.js';
@@ -19,7 +19,7 @@ import { TestCluster } from '../support/fakes/test-cluster.js';
 const ANYBODY = unrestricted('test');
 const NAMED = { stream: '', name: 'billing' };
 
-/** The only node of a stream, and what it does for groups. */
+/** A single-node stream with its consumer group use cases. */
 class Node {
   readonly cluster = new TestCluster({ founders: [1], cacheBytes: 400 });
   readonly intake: AppendAdmission;
@@ -72,7 +72,7 @@ class Node {
     return await running;
   }
 
-  /** Parks all that a group gets. */
+  /** Parks every event that the consumer group delivers. */
   async park(): Promise<void> {
     const { consumers } = this.cluster.stream(1);
     const ids: number[] = [];
@@ -94,7 +94,7 @@ class Node {
     seat.leave();
   }
 
-  /** Namespaces of the parked events. */
+  /** Returns the namespaces of the parked events. */
   async parked(request: Partial<ParkedRequest> = {}): Promise<string[]> {
     return await this.does(async (groups) => {
       const found: string[] = [];
@@ -114,7 +114,7 @@ class Node {
   }
 }
 
-test('a group begins, and is set back, where a read would that begins there', async () => {
+test('a consumer group starts or resets at the same position as an equivalent read', async () => {
   const node = await Node.begin();
   const timesMs: number[] = [];
   for (const namespace of ['/1', '/2', '/3', '/4']) {
@@ -141,7 +141,7 @@ test('a group begins, and is set back, where a read would that begins there', as
   assert.equal((await node.does((groups) => groups.show(ANYBODY, NAMED))).lag, 0, 'what is refused changes nothing');
 });
 
-test('a group that is there is refused where it has other settings than those that are given', async () => {
+test('creating an existing consumer group fails only if the given settings differ', async () => {
   const node = await Node.begin();
   const create = (settings: object) =>
     node.does((groups) => groups.create(ANYBODY, { ...NAMED, settings, start: 'end' }));
@@ -158,7 +158,7 @@ test('a group that is there is refused where it has other settings than those th
   assert.deepEqual((await create({ order: 'all' })).settings, changed.settings);
 });
 
-test('parked events are listed, replayed and dropped as far as asked for, each once', async () => {
+test('lists, replays and drops parked events by glob and limit, each only once', async () => {
   const node = await Node.begin();
   await node.append('/a/1', '/b/1', '/a/2', '/b/2', '/a/3');
   await node.does((groups) => groups.create(ANYBODY, { ...NAMED, settings: {}, start: 'beginning' }));
@@ -173,7 +173,7 @@ test('parked events are listed, replayed and dropped as far as asked for, each o
   const { parked } = await node.does((groups) => groups.show(ANYBODY, NAMED));
   assert.equal(parked, 2);
 
-  // What is replayed, and fails again, is parked again.
+  // A replayed event that fails again is parked again.
   await node.park();
   assert.deepEqual(await node.parked(), ['/b/2', '/a/3', '/b/1']);
   assert.deepEqual(await Promise.all([node.replay(), node.drop()]), [3, 0], 'whoever comes second finds none');
@@ -181,7 +181,7 @@ test('parked events are listed, replayed and dropped as far as asked for, each o
   assert.equal(await node.replay(), 0);
 });
 
-test('one that goes on behind a copy gets the parked events behind it', async () => {
+test('listing parked events resumes after the given copy id', async () => {
   const node = await Node.begin();
   await node.append('/1', '/2', '/3');
   await node.does((groups) => groups.create(ANYBODY, { ...NAMED, settings: {}, start: 'beginning' }));
@@ -196,7 +196,7 @@ test('one that goes on behind a copy gets the parked events behind it', async ()
   assert.deepEqual(await node.parked({ afterCopyId: present(copyIds[0], 'there are three') }), ['/2', '/3']);
 });
 
-test('an event with metadata that looks like that of a parked copy is parked as any other', async () => {
+test('parks an event whose metadata looks like that of a parked copy', async () => {
   const node = await Node.begin();
   const metadata = new Map([['parked-parent-id', 'x']]);
   void node.cluster.stream(1).submit(packBody([{ namespace: '/a', data: Buffer.alloc(0), metadata }]));
@@ -205,7 +205,7 @@ test('an event with metadata that looks like that of a parked copy is parked as 
   assert.deepEqual(await node.parked(), ['/a']);
 });
 
-test('a member that reads no answers is held back', async () => {
+test('applies backpressure to a consumer that does not read its responses', async () => {
   const node = await Node.begin();
   await node.does((groups) => groups.create(ANYBODY, { ...NAMED, settings: {}, start: 'beginning' }));
   const settlement = { requestId: '1', acknowledged: [], refused: [], extended: [], batch: undefined };
@@ -272,7 +272,7 @@ test("a consumer's response counts towards the node's append limit, and is rejec
   assert.deepEqual([receipt.firstId.counter, receipt.count, window.used], [3, 1, 0]);
 });
 
-test('a member at a follower is told to join again when that replica goes', async () => {
+test('a consumer on a follower gets NOT_LEADER when that replica is removed', async () => {
   const cluster = new TestCluster();
   await cluster.elect(1);
   const stream = cluster.stream(2);

@@ -19,13 +19,13 @@ interface Node {
   readonly epochOf: LeaderCall<Asked, { readonly epoch: number | undefined }>;
 }
 
-/** Three nodes, of which the first leads, and what their use cases pass on to each other. */
+/** Three nodes that relay calls to each other in memory and record them. */
 class Nodes {
   readonly cluster = new TestCluster();
   readonly passedOn: (RelayedCall & { readonly to: ActorId })[] = [];
-  /** What becomes of a call on its way. */
+  /** A hook that can alter a relayed call in transit. */
   carry = (call: RelayedCall): RelayedCall => call;
-  /** What becomes of its answer. */
+  /** A hook that runs before a relayed response is delivered. */
   answered = (): void => undefined;
   private readonly nodes = new Map([1, 2, 3].map((actor) => [actor, this.make(actorId(actor))]));
 
@@ -33,7 +33,7 @@ class Nodes {
     return present(this.nodes.get(actor), 'there are three');
   }
 
-  /** Lets time pass until the call has ended. */
+  /** Advances time until the call settles, and returns its result or error. */
   async outcome(call: Promise<unknown>): Promise<unknown> {
     let outcome: unknown;
     let isOver = false;
@@ -102,7 +102,7 @@ class Nodes {
 const CALLER = unrestricted('test');
 const TILL = { stream: '', name: 'till' };
 
-test('what only the leader can do is done at any node, which knows of it when it answers', async () => {
+test('any node accepts a leader call and applies its result locally before responding', async () => {
   const nodes = new Nodes();
   await nodes.cluster.elect(1);
   for (const [position, actor] of [1, 2, 3].entries()) {
@@ -117,14 +117,14 @@ test('what only the leader can do is done at any node, which knows of it when it
   );
 });
 
-test('the leader asks once more whether the caller may do it, and hears who it is', async () => {
+test('the leader authorizes a relayed call again for the original caller', async () => {
   const nodes = new Nodes();
   await nodes.cluster.elect(1);
   const reader: Caller = { principal: 'reader', permissions: [{ actions: ['read'], streams: [], namespaces: [] }] };
   const refused = { code: 'PERMISSION_DENIED', message: 'reader lacks the append permission in stream "default"' };
   await assert.rejects(nodes.at(2).open(reader, TILL), refused);
   assert.equal(nodes.passedOn.length, 0, 'it is refused where it comes in');
-  // A node that lets through what it should not.
+  // Simulate a node that forwards a call that it should have denied.
   nodes.carry = (call) => ({
     ...call,
     permissions: [{ actions: ['read', 'fly'], streams: [], namespaces: [], groups: [] }],
@@ -136,7 +136,7 @@ test('the leader asks once more whether the caller may do it, and hears who it i
   assert.deepEqual(await nodes.outcome(nodes.at(2).epochOf(reader, TILL)), { epoch: undefined });
 });
 
-test('a call that is passed on counts where it came in, and not at the leader', async () => {
+test('a relayed call is metered on the receiving node and not on the leader', async () => {
   const nodes = new Nodes();
   await nodes.cluster.elect(1);
   const counted: string[] = [];
@@ -146,11 +146,11 @@ test('a call that is passed on counts where it came in, and not at the leader', 
   assert.deepEqual(counted, ['read']);
 });
 
-test('a call goes on once: a node that leads no more says where the leader is', async () => {
+test('a call is relayed only once, and a former leader returns a leader hint', async () => {
   const nodes = new Nodes();
   const { cluster } = nodes;
   await cluster.elect(1);
-  // Node 3 believes in the old leader, which has heard of the new one.
+  // Node 3 still follows the old leader, which already knows the new one.
   cluster.loses = ({ to }) => to === 3;
   void cluster.stream(1).group.handOver(1000, actorId(2));
   await cluster.advanceUntil('node 2 leads', 5000, () => cluster.stream(1).group.leader === 2);
@@ -161,7 +161,7 @@ test('a call goes on once: a node that leads no more says where the leader is', 
   assert.equal(nodes.passedOn.length, 1);
 });
 
-test('where the answer is lost a change has an unknown outcome, and a question may be asked again', async () => {
+test('if the response is lost, a write has an unknown outcome and a read is retryable', async () => {
   const nodes = new Nodes();
   await nodes.cluster.elect(1);
   nodes.answered = () => {
@@ -177,7 +177,7 @@ test('where the answer is lost a change has an unknown outcome, and a question m
   assert.equal(nodes.cluster.stream(2).state.producerNamed('till')?.epoch, FIRST_NAMED_EPOCH, 'it was done');
 });
 
-test('without a leader nothing is passed on, and a node passes on only so much at once', async () => {
+test('relays nothing without a leader, and limits concurrent relayed calls', async () => {
   const nodes = new Nodes();
   await assert.rejects(nodes.at(2).open(CALLER, TILL), { code: 'NO_LEADER' });
   await nodes.cluster.elect(1);
@@ -192,7 +192,7 @@ test('without a leader nothing is passed on, and a node passes on only so much a
   assert.deepEqual(await nodes.outcome(nodes.at(2).epochOf(CALLER, TILL)), { epoch: undefined }, 'then it does again');
 });
 
-test('what a leader has done is answered although its replica has gone meanwhile', async () => {
+test('the leader returns the result of a call even if its replica is removed meanwhile', async () => {
   const nodes = new Nodes();
   await nodes.cluster.elect(1);
   const [, atFollower] = [1, 2].map((actor) =>
@@ -208,7 +208,7 @@ test('what a leader has done is answered although its replica has gone meanwhile
   assert.equal(await nodes.outcome(present(atFollower, 'there are two')(CALLER, TILL)), 'done');
 });
 
-test('a follower that loses its replica still answers with what the leader has done', async () => {
+test('a follower that loses its replica still returns the result from the leader', async () => {
   const nodes = new Nodes();
   await nodes.cluster.elect(1);
   nodes.cluster.loses = ({ to }) => to === 2;

@@ -5,7 +5,7 @@ import { addMember, type MembersView, removeMember, requireCluster } from '../..
 import { memberOf, trackPromise } from '../support/fakes/group-parts.js';
 import { CLUSTER_ID, TestCluster } from '../support/fakes/test-cluster.js';
 
-/** A founded cluster of three; the view is that of the node that leads group 0, and `other` is no leader. */
+/** Forms a cluster of three and returns the view of the leader of group 0. `other` is a follower. */
 async function viewOf(
   linked: (other: number, third: number) => readonly number[],
 ): Promise<{ cluster: TestCluster; view: MembersView; other: Member; successor: Member }> {
@@ -34,7 +34,7 @@ async function viewOf(
 
 const OTHER_IS_GONE = (_other: number, third: number): number[] => [third];
 
-test('the successor of a damaged member takes its seat, as a learner', async () => {
+test('the successor of a corrupt member replaces it in every Raft group', async () => {
   const { cluster, view, other, successor } = await viewOf(OTHER_IS_GONE);
   cluster.crash(other.actor, 'refused');
   const taken = trackPromise(addMember(view, successor, other.instance));
@@ -46,7 +46,7 @@ test('the successor of a damaged member takes its seat, as a learner', async () 
   }
 });
 
-test('a successor is refused unless it names the member that it was', async () => {
+test('rejects a successor that does not name its predecessor', async () => {
   const { cluster, view, successor } = await viewOf(OTHER_IS_GONE);
   const before = view.cluster?.state;
   const refused = [undefined, '8'.repeat(32)].map((named) => trackPromise(addMember(view, successor, named)));
@@ -58,14 +58,14 @@ test('a successor is refused unless it names the member that it was', async () =
   assert.equal(view.cluster?.state, before);
 });
 
-test('a successor waits while its predecessor is linked, and where the others are no majority', async () => {
+test('a successor must wait if its predecessor is connected or the others lack a majority', async () => {
   const linked = await viewOf((other, third) => [other, third]);
   await assert.rejects(addMember(linked.view, linked.successor, linked.other.instance), { code: 'NOT_READY' });
   const alone = await viewOf(() => []);
   await assert.rejects(addMember(alone.view, alone.successor, alone.other.instance), { code: 'QUORUM_AT_RISK' });
 });
 
-test('a member that the others need is not removed, and one that is none is named', async () => {
+test('rejects the removal of a member needed for quorum, or of an unknown member', async () => {
   const { cluster, view, other } = await viewOf((other) => [other]);
   const before = view.cluster?.state;
   await assert.rejects(removeMember(view, other.actor), { code: 'QUORUM_AT_RISK' });
@@ -75,7 +75,7 @@ test('a member that the others need is not removed, and one that is none is name
   assert.equal(view.cluster?.state, before);
 });
 
-test('the refusal of a removal names whom it takes, also where that is the one that is to leave', async () => {
+test('a rejected removal names the unreachable voter, even if it is the one to be removed', async () => {
   const { view, other } = await viewOf(() => []);
   const members = [view.self, other].sort((a, b) => a.actor - b.actor);
   const voters = members.map(({ actor }) => actor);
@@ -84,7 +84,7 @@ test('the refusal of a removal names whom it takes, also where that is the one t
   await assert.rejects(removeMember(two, other.actor), { code: 'QUORUM_AT_RISK', message });
 });
 
-test('a second removal waits for the first', async () => {
+test('rejects a removal while another membership change is in progress', async () => {
   const { view, other } = await viewOf((other, third) => [other, third]);
   const groups = view.groups.map(({ id, membership }) => ({
     id,
@@ -93,7 +93,7 @@ test('a second removal waits for the first', async () => {
   await assert.rejects(removeMember({ ...view, groups }, other.actor), { code: 'MEMBERSHIP_CHANGING' });
 });
 
-test('whether there is such a member is not said by a leader that was deposed without knowing it', async () => {
+test('a stale leader returns NO_LEADER instead of claiming that a member is unknown', async () => {
   const { cluster, view, other } = await viewOf((other, third) => [other, third]);
   for (const { actor } of view.cluster?.state.members ?? [])
     if (actor !== view.self.actor) cluster.crash(actor, 'refused');
@@ -103,13 +103,13 @@ test('whether there is such a member is not said by a leader that was deposed wi
   assert.notEqual(other.actor, 9);
 });
 
-test('a member is asked of the leader of group 0 only', async () => {
+test('only the leader of group 0 accepts a member removal', async () => {
   const { cluster, view, other } = await viewOf(OTHER_IS_GONE);
   const elsewhere = { ...view, cluster: cluster.node(other.actor).cluster, addressOf: () => 'leader:3000' };
   await assert.rejects(removeMember(elsewhere, other.actor), { code: 'NOT_LEADER', leader: 'leader:3000' });
 });
 
-test('a member leaves with the only replica of a stream while it runs, and not while it is away', async () => {
+test('a member with the only replica of a stream can be removed only while reachable', async () => {
   const { cluster, view, other } = await viewOf((other, third) => [other, third]);
   for (const name of ['a', 'b', 'c'])
     trackPromise(
@@ -127,7 +127,7 @@ test('a member leaves with the only replica of a stream while it runs, and not w
   assert.equal(removed.state, 'resolved', removed.code);
 });
 
-test('a removal is refused where a stream that has moved away from the member has no majority to say so', async () => {
+test('rejects a removal if a stream that left the member has no majority to confirm that', async () => {
   const { cluster, view, other } = await viewOf((other) => [other]);
   const { self } = view;
   const third = [1, 2, 3].map(actorId).filter((actor) => actor !== self.actor && actor !== other.actor);
@@ -139,7 +139,7 @@ test('a removal is refused where a stream that has moved away from the member ha
   await cluster.advance(2000);
   trackPromise(catalogue.balance({ unreachable: [self.actor] }));
   await cluster.advance(2000);
-  // Without its groups the view has no quorum to refuse it for.
+  // With no Raft groups in the view, the ordinary quorum check cannot be what rejects the removal.
   const refused = trackPromise(removeMember({ ...view, groups: [] }, other.actor));
   await cluster.advance(100);
   assert.equal(refused.code, 'QUORUM_AT_RISK');

@@ -5,7 +5,7 @@ import { fc } from '../support/fast-check.js';
 
 const compare = (one: string, other: string): number => Buffer.compare(Buffer.from(one), Buffer.from(other));
 
-/** All pages of one level. Every namespace has two events. */
+/** Collects all pages of one level of the tree. Every namespace has two events. */
 async function level(
   names: readonly string[],
   prefix: string,

@@ -5,7 +5,7 @@ import { LIMITS } from '../../src/base/index.js';
 import { BusyNoticeTimer } from '../../src/service/produce/busy-notice-timer.js';
 import { mockedTime } from '../support/fakes/mocked-time.js';
 
-test('a producer that has not read one notice is sent no other', async (context) => {
+test('sends no further busy notice until the producer has read the previous one', async (context) => {
   const passMs = mockedTime(context);
   const pass = async (periods: number): Promise<void> => {
     for (let period = 0; period < periods; period++) await passMs(LIMITS.busyNoticeMs);

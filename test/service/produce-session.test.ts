@@ -13,7 +13,7 @@ import { singleNodeCalls } from '../support/fakes/calls.js';
 import { mockedTime } from '../support/fakes/mocked-time.js';
 import { batch, GROUP, TestCluster } from '../support/fakes/test-cluster.js';
 
-/** A producer's stream in memory: `ask` is what it sends, `answers` what it hears. */
+/** An in-memory producer call. `ask` sends a batch, and `answers` collects the responses. */
 class FakeStream implements ProducerStream {
   readonly answers: ProduceAnswer[] = [];
   ask: (batch: NumberedBatch) => unknown = () => undefined;
@@ -34,20 +34,20 @@ class FakeStream implements ProducerStream {
 interface Scene {
   readonly cluster: TestCluster;
   readonly stream: FakeStream;
-  /** What was answered so far: codes, and kinds of answers. */
+  /** Returns the responses so far: the error code of a failure, and otherwise the response kind. */
   readonly told: () => (string | undefined)[];
-  /** The addresses of the members. */
+  /** The addresses of the cluster members. */
   readonly members: string[];
   ask(requestId: number): void;
 }
 
 interface Surroundings {
-  /** Throws where the stream is not to be had here. */
+  /** Runs on each stream lookup. Throws to make the stream unavailable on this node. */
   readonly find?: () => void;
   readonly calls?: ProduceSessionOptions['calls'];
 }
 
-/** A producer of node 2, whose stream the node ends with a failure. */
+/** Runs `play` with a producer connected to node 2, and expects the session to end with error `code`. */
 async function withProducer(
   context: TestContext,
   code: string,
@@ -91,7 +91,7 @@ async function withProducer(
   await ended;
 }
 
-test('a producer that no leader served is told when there is one, and to open another stream', (context) =>
+test('after NO_LEADER, a producer is notified of the new leader and its session ends', (context) =>
   withProducer(context, 'NO_LEADER', async ({ cluster, stream, told, ask }) => {
     ask(1);
     await cluster.settle();
@@ -108,7 +108,7 @@ test('a producer that no leader served is told when there is one, and to open an
     ]);
   }));
 
-test('a producer that came before the cluster has formed is to open another stream, too', (context) =>
+test('ends the session of a producer that connected before the cluster formed', (context) =>
   withProducer(
     context,
     'NOT_READY',
@@ -125,10 +125,10 @@ test('a producer that came before the cluster has formed is to open another stre
     },
   ));
 
-test('a batch for the next leader waits for the last one, and is not taken in behind a refusal', (context) =>
+test('a batch for a new leader waits for the previous batch, and fails if that one fails', (context) =>
   withProducer(context, 'NOT_LEADER', async ({ cluster, told, ask }) => {
     await cluster.elect(1);
-    // The leader takes it in, and loses the link to the others before they have it.
+    // The leader accepts the batch and is partitioned before it can replicate it.
     ask(1);
     cluster.loses = ({ from, to }) => from === 1 || to === 1;
     await cluster.settle();
@@ -145,7 +145,7 @@ test('a batch for the next leader waits for the last one, and is not taken in be
 
 const THE_END: NumberedBatch = { requestId: '9', batch: new FlotillaError('NO_LEADER', 'the test is over') };
 
-test('a leader says again and again that it leads while a batch waits for its commit', (context) =>
+test('the leader repeats its leader notice while a batch waits to commit', (context) =>
   withProducer(context, 'NO_LEADER', async ({ cluster, stream, told, ask }) => {
     const pass = mockedTime(context);
     await cluster.elect(2);
@@ -164,7 +164,7 @@ test('a leader says again and again that it leads while a batch waits for its co
     stream.ask(THE_END);
   }));
 
-test('a node does not vouch for a batch that it has forwarded, also not once it leads itself', (context) =>
+test('a node sends no busy notice for a forwarded batch, even after it becomes leader', (context) =>
   withProducer(context, 'NOT_LEADER', async ({ cluster, told, ask }) => {
     const pass = mockedTime(context);
     await cluster.elect(1);
@@ -181,14 +181,14 @@ test('a node does not vouch for a batch that it has forwarded, also not once it 
     await cluster.advance(200);
   }));
 
-test('a stream that has refused a batch ends when its replica goes, although no leader is known', (context) =>
+test('a session that rejected a batch ends when its replica is removed, with no leader known', (context) =>
   withProducer(context, 'NO_LEADER', async ({ cluster, ask }) => {
     ask(1);
     await cluster.settle();
     cluster.node(2).streams.remove(GROUP);
   }));
 
-test('a stream that has refused a batch ends although a member has joined since it named the leader', (context) =>
+test('a session that rejected a batch ends even if a member joined since the leader notice', (context) =>
   withProducer(context, 'TOO_MANY_REQUESTS', async ({ cluster, stream, members, ask }) => {
     await cluster.elect(1);
     ask(1);
@@ -197,7 +197,7 @@ test('a stream that has refused a batch ends although a member has joined since 
     stream.ask({ requestId: '2', batch: new FlotillaError('TOO_MANY_REQUESTS', 'slow down') });
   }));
 
-test('a batch is not taken in here behind one that was passed on and refused', (context) => {
+test('a batch is not accepted locally after an earlier relayed batch was rejected', (context) => {
   const other = { isAsked: true, say: (_: unknown): unknown => undefined, end: (): void => undefined };
   const open = (): OutboundCall => ({
     send: () => undefined,
@@ -213,7 +213,7 @@ test('a batch is not taken in here behind one that was passed on and refused', (
     await cluster.elect(2);
     ask(1);
     await cluster.settle();
-    // This node has got a replica.
+    // This node now has a replica.
     other.isAsked = false;
     ask(2);
     await cluster.settle();

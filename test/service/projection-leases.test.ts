@@ -8,7 +8,7 @@ import { Projections } from '../../src/stream/projections.js';
 
 const HOUR_MS = 3_600_000;
 
-/** As release 0.2.0 stores it. */
+/** A projection as release 0.2.0 stores it. */
 const STORED: Projection = {
   name: 'p',
   filter: { globs: [], exclude: [], types: [], where: [], ignoreCase: false },
@@ -47,7 +47,7 @@ function leaderOf(isSecured = true) {
   return { world, group, stored, callBy };
 }
 
-test('a silent lease with an unknown owner expires early, but only in a secured cluster', async () => {
+test('an unrenewed lease with an unknown owner expires early, but only in a secured cluster', async () => {
   for (const isSecured of [true, false]) {
     const { world, stored, callBy } = leaderOf(isSecured);
     const standby = await callBy('second');

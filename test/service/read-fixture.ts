@@ -9,24 +9,24 @@ import { eventsOf, GatheredEvents, packBody } from '../../src/wire/index.js';
 import { newReadResources } from '../support/fakes/read-resources.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
-/** An event as a plain list of all of them would hold it. */
+/** An event in the reference model, which is a plain array of all events. */
 export interface ModelEvent {
   readonly counter: number;
   readonly namespace: string;
   readonly timestampMs: number;
-  /** The latest timestamp so far. */
+  /** The highest timestamp up to this event. */
   readonly logTimeMs: number;
 }
 
 export interface ModelBatch {
   readonly namespaces: readonly string[];
-  /** How far the leader's time of day moves before it, back or forth. */
+  /** How far the leader's wall clock jumps before this batch. May be negative. */
   readonly movesMs: number;
-  /** Goes into the same record as the batch before. */
+  /** Whether the batch shares a record with the previous one. */
   readonly joins: boolean;
 }
 
-/** A stream on a node of its own, with most of its log not in memory, and the plain list of what it holds. */
+/** Creates a single-node stream whose log mostly does not fit the cache, and the reference model of its events. */
 export async function streamOf(
   batches: readonly ModelBatch[],
   cacheBytes = 400,
@@ -53,18 +53,21 @@ export async function streamOf(
 }
 
 export interface ReadResult {
-  /** In the order in which a reader gets them. */
+  /** The event counters in delivery order. */
   readonly counters: number[];
   readonly timestampsMs: number[];
   readonly parts: ReadPart[];
 }
 
-/** Carries a read out; a tail ends when it has caught up. `parts` holds what came before a failure. */
+/**
+ * Runs a read to completion, or a tail until it has caught up. If it fails, `parts` holds the parts sent before the
+ * failure.
+ */
 export async function readWith(
   stream: Stream,
   request: Partial<ReadRequest>,
   parts: ReadPart[] = [],
-  /** The reader is as slow as this. */
+  /** Called for each part. Return a promise to simulate a slow reader. */
   onPart: () => Promise<void> | undefined = () => undefined,
   reading = newReadResources(),
   whenOpen: () => Promise<void> | undefined = () => undefined,

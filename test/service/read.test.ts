@@ -23,7 +23,7 @@ const batches: fc.Arbitrary<ModelBatch[]> = fc.array(
   { minLength: 1, maxLength: 25 },
 );
 
-/** Places are shares of the stream, so that a smaller stream keeps them. */
+/** Positions are fractions of the stream's length, so they stay valid when a failing case is shrunk. */
 const share = fc.double({ min: 0, max: 1, noNaN: true });
 const maybe = <T>(arbitrary: fc.Arbitrary<T>): fc.Arbitrary<T | undefined> => fc.option(arbitrary, { nil: undefined });
 const asks = fc.record({
@@ -32,7 +32,7 @@ const asks = fc.record({
   end: maybe(fc.record({ at: share, included: fc.boolean() })),
   since: maybe(share),
   until: maybe(share),
-  /** Only what has this timestamp or a later one. */
+  /** Selects only events with this timestamp or a later one. */
   notBefore: maybe(share),
   mode: fc.constantFrom('forward', 'backwards', 'tail'),
   limit: fc.constantFrom(0, 0, 1, 3, 10),
@@ -47,7 +47,7 @@ function timeAt(events: readonly ModelEvent[], at: number): number {
   return Math.round(first - 20 + at * (last - first + 40));
 }
 
-/** The request, and what the plain list says to it. */
+/** Builds the read request and the counters that the reference model expects. */
 function translate(ask: Ask, events: readonly ModelEvent[]): { request: Partial<ReadRequest>; expected: number[] } {
   const idAt = (at: number): number => 1 + Math.min(events.length - 1, Math.floor(at * events.length));
   const tail = ask.mode === 'tail';
@@ -88,7 +88,7 @@ function translate(ask: Ask, events: readonly ModelEvent[]): { request: Partial<
   return { request, expected: counters.slice(0, ask.limit === 0 ? counters.length : ask.limit) };
 }
 
-test('a read is what the plain list of all events says, whatever is asked for', async () => {
+test('reads with random options match the reference model', async () => {
   await fc.assert(
     fc.asyncProperty(
       batches,
@@ -106,7 +106,7 @@ test('a read is what the plain list of all events says, whatever is asked for', 
   );
 });
 
-test('since T and until T part the stream at every T, though timestamps go back', async () => {
+test('since T and until T partition the stream for every T, even if timestamps decrease', async () => {
   const moves = [0, 50, -200, 10, 120, -30, 60, 0, 5];
   const { stream, events } = await streamOf(
     moves.map((movesMs) => ({ namespaces: ['/a', '/b'], movesMs, joins: false })),
@@ -124,7 +124,7 @@ test('since T and until T part the stream at every T, though timestamps go back'
   }
 });
 
-test('where log time lies in the future, a read until now has all there is, and one since the past', async () => {
+test('if log time is in the future, until now returns all events and since now the later ones', async () => {
   const DAY_MS = 86_400_000;
   const moves = [0, 30 * DAY_MS, -30 * DAY_MS + 1000, 1000];
   const { cluster, stream, events } = await streamOf(
@@ -138,7 +138,7 @@ test('where log time lies in the future, a read until now has all there is, and 
   assert.deepEqual((await readWith(stream, { sinceMs: nowMs })).counters, all.slice(1));
 });
 
-test('the newest ten of many are read without reading the others', async () => {
+test('reads the last ten events without scanning the rest of the log', async () => {
   const { cluster, stream, events } = await streamOf(
     Array.from({ length: 500 }, () => ({ namespaces: ['/a'], movesMs: 1, joins: false })),
     1,
@@ -151,7 +151,7 @@ test('the newest ten of many are read without reading the others', async () => {
   assert.ok(storage.readRequests - before < 20, `${storage.readRequests - before} reads of the storage`);
 });
 
-test('large records are not collected in memory, and none is left out', async () => {
+test('a backwards read over large records skips no event', async () => {
   const small = Array.from({ length: 40 }, () => ({ namespaces: ['/small'], movesMs: 1, joins: false }));
   const { cluster, stream } = await streamOf([], 1);
   for (let large = 0; large < 8; large++) {
@@ -171,7 +171,7 @@ test('large records are not collected in memory, and none is left out', async ()
   );
 });
 
-test('what stands before damage is given out, in either direction, and then the read fails', async () => {
+test('a read in either direction returns the events up to a corrupt record, then fails', async () => {
   const { stream } = await streamOf(
     Array.from({ length: 40 }, () => ({ namespaces: ['/a'], movesMs: 1, joins: false })),
     1,
@@ -192,7 +192,7 @@ test('what stands before damage is given out, in either direction, and then the 
   }
 });
 
-test('what is appended while a backwards read goes on is not part of it', async () => {
+test('a backwards read excludes events appended after it started', async () => {
   const { stream, cluster } = await streamOf([{ namespaces: ['/a', '/a', '/a'], movesMs: 0, joins: false }]);
   const reading = readWith(stream, { backwards: true });
   void stream.submit(packBody([{ namespace: '/late', data: new Uint8Array(0) }]));
@@ -200,12 +200,12 @@ test('what is appended while a backwards read goes on is not part of it', async 
   assert.deepEqual((await reading).counters, [3, 2, 1]);
 });
 
-test('a tail from now on leaves out what there is', async () => {
+test('a tail with fromNow skips existing events', async () => {
   const { stream } = await streamOf([{ namespaces: ['/a', '/b'], movesMs: 0, joins: false }]);
   assert.deepEqual((await readWith(stream, { tail: true, fromNow: true })).counters, []);
 });
 
-test('a tail from now on begins at the end, and reads nothing of what stands before it', async (t) => {
+test('a filtered tail with fromNow reads no earlier records', async (t) => {
   const { stream } = await streamOf(
     Array.from({ length: 50 }, () => ({ namespaces: ['/a', '/b'], movesMs: 0, joins: false })),
   );
@@ -214,7 +214,7 @@ test('a tail from now on begins at the end, and reads nothing of what stands bef
   for (const { arguments: read } of reads.mock.calls) assert.equal(read[0], stream.group.commitIndex);
 });
 
-test('contradictory bounds, and times and counts that are none, are refused by field', async () => {
+test('rejects conflicting bounds and invalid times or counts, naming the field', async () => {
   const { stream } = await streamOf([{ namespaces: ['/a', '/b'], movesMs: 0, joins: false }]);
   const refused: readonly (readonly [Partial<ReadRequest>, ErrorCode, RegExp])[] = [
     [{ startAfter: '1.1', startAt: '1.1' }, 'INVALID_ARGUMENT', /^start_at: /],
@@ -240,7 +240,7 @@ test('contradictory bounds, and times and counts that are none, are refused by f
     await assert.rejects(readWith(stream, request), code(expected, message), JSON.stringify(request));
 });
 
-test('below where the log begins, every bound is told the first event that there is', async () => {
+test('a bound before the start of the log fails and names the first retained event', async () => {
   const { cluster, stream } = await streamOf(
     Array.from({ length: 9 }, () => ({ namespaces: ['/a', '/b'], movesMs: 100, joins: false })),
     1,
@@ -264,7 +264,7 @@ test('below where the log begins, every bound is told the first event that there
   assert.deepEqual((await readWith(stream, { last: 100 })).counters[0], 7);
 });
 
-test('a backwards read that retention overtakes ends where the stream begins; a forward one is told', async () => {
+test('when retention overtakes a read, a backwards read ends and a forward read fails', async () => {
   for (const backwards of [true, false]) {
     const { cluster, stream } = await streamOf(
       Array.from({ length: 100 }, () => ({ namespaces: ['/a', '/b'], movesMs: 0, joins: false })),
@@ -286,7 +286,7 @@ test('a backwards read that retention overtakes ends where the stream begins; a 
   }
 });
 
-test('that there is no such event is said only where a majority confirms it', async () => {
+test('reports that an event does not exist only after a majority confirms it', async () => {
   const cluster = new TestCluster();
   await cluster.elect(1);
   cluster.cut(3);
@@ -312,7 +312,7 @@ test('that there is no such event is said only where a majority confirms it', as
   await beyond;
 });
 
-test('get gives the event of an id, and says what is wrong with another', async () => {
+test('get returns an event by id, and rejects unknown or malformed ids', async () => {
   const { stream } = await streamOf([
     { namespaces: ['/a', '/b'], movesMs: 0, joins: false },
     { namespaces: ['/c'], movesMs: 0, joins: false },
@@ -327,7 +327,7 @@ test('get gives the event of an id, and says what is wrong with another', async 
   await assert.rejects(get('1.1', 'f'.repeat(32)), code('POSITION_MISMATCH', /^incarnation: /));
 });
 
-test('a reader that stalls holds nothing meanwhile, and gets every event once', async () => {
+test('a stalled reader releases its memory and still gets every event once', async () => {
   const { cluster, stream } = await streamOf([{ namespaces: ['/a'], movesMs: 0, joins: false }]);
   const data = Buffer.alloc(50 * 1024);
   for (let at = 0; at < 12; at++) {
@@ -349,7 +349,7 @@ test('a reader that stalls holds nothing meanwhile, and gets every event once', 
         let steps = 0;
         const pace = (): Promise<void> | undefined => {
           if (steps++ === 0 || steps > 4) return undefined;
-          // Once the reader counts as stalled, its records are not held any more: all of the memory is there.
+          // A stalled reader must release its records, so the whole memory budget is available.
           return new Promise((resolve, reject) => {
             setTimeout(() => {
               const all = reading.records.take(LIMITS.readRecordsBytes);

@@ -1,4 +1,4 @@
-/** The log of a new stream, made of the copy of another one. */
+/** Tests restoring the log of a new stream from a backup of another stream. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { actorId, groupId, logIndex } from '../../src/base/index.js';
@@ -11,7 +11,7 @@ import { copyOf, newNode, openNode, RecordChain, scratchDirectory } from '../sto
 const ENTRY = { group: groupId(7), incarnation: 'e'.repeat(32) };
 const SELF = { actor: actorId(3), instance: 'three' };
 
-/** A log that begins behind 500 records, with a change of members in it. */
+/** Builds a log that starts after record 500 and includes a membership change. */
 function copied(): StreamLog {
   const earlier = new RecordChain();
   earlier.addMany(500, { term: 2, events: 2 });
@@ -40,7 +40,7 @@ const batchesIn = (records: readonly LogRecord[]): Buffer[] =>
     .filter(({ kind }) => kind === 'events')
     .flatMap((record) => batchesOf(record).map(({ bytes }) => Buffer.from(bytes)));
 
-/** What the group holds after another start. */
+/** Reopens the node and asserts that the Raft group has the complete restored log. */
 async function requireWhole(t: TestContext, dataDir: string, log: StreamLog): Promise<void> {
   const { storage, close } = await openNode(t, dataDir);
   const group = storage.group(ENTRY.group);
@@ -63,7 +63,7 @@ async function requireWhole(t: TestContext, dataDir: string, log: StreamLog): Pr
   await close();
 }
 
-test('a restored log has the batches and counters of the copy, and its node as the only member', async (t) => {
+test('a restored log keeps its batches and counters, with this node as the only member', async (t) => {
   const log = copied();
   const dataDir = await scratchDirectory(t);
   const { storage, close } = await newNode(t, dataDir);
@@ -76,7 +76,7 @@ test('a restored log has the batches and counters of the copy, and its node as t
   await requireWhole(t, dataDir, log);
 });
 
-test('a restore that is interrupted anywhere leaves the whole group or none, and the node goes on', async (t) => {
+test('an interrupted restore leaves a complete Raft group or none, and does not stop the node', async (t) => {
   const log = copied();
   const seen = new Set<boolean>();
   for (let changes = 0, ended = false; !ended; changes += 4) {
@@ -92,7 +92,7 @@ test('a restore that is interrupted anywhere leaves the whole group or none, and
         () => false,
       );
     assert.deepEqual(failures, []);
-    // What a failed disk leaves open stays locked in this process.
+    // This process still holds locks on the files that the failed disk left open, so inspect a copy.
     const left = await copyOf(t, dataDir);
     disk.changesLeft = Number.POSITIVE_INFINITY;
     await restored.abandon();

@@ -14,13 +14,15 @@ import { streamOf } from './read-fixture.js';
 
 interface TailOptions {
   readonly globs?: readonly string[];
-  /** What its caller may see. */
+  /** The globs that the caller is permitted to read. */
   readonly scope?: readonly string[];
   readonly onEvents?: () => Promise<void> | undefined;
   readonly whenOpen?: () => Promise<void> | undefined;
 }
 
-/** A stream in which `/a` has the odd counters and `/b` the even ones, and tails on it. */
+/**
+ * Creates a stream in which `/a` has the odd counters and `/b` the even ones. Returns functions to tail it and append.
+ */
 async function tailedStream(context: TestContext) {
   const { cluster, stream } = await streamOf([], 2 ** 24);
   const [tails, reading] = [new SharedTails(), newReadResources()];
@@ -61,7 +63,7 @@ async function tailedStream(context: TestContext) {
 
 const many = <Each>(make: () => Each): Each[] => Array.from({ length: 10 }, make);
 
-test('tails share events only with those that have the same filter and may see the same', async (context) => {
+test('tails share events only if they have the same filter and permission scope', async (context) => {
   const { tail, append } = await tailedStream(context);
   const [all, odd, even] = [many(tail), many(() => tail({ globs: ['/a'] })), many(() => tail({ scope: ['/b'] }))];
   for (let round = 0; round < 3; round++) {
@@ -73,7 +75,7 @@ test('tails share events only with those that have the same filter and may see t
   for (const alike of [all, odd, even]) assert.equal(new Set(alike.map(({ arrays }) => arrays.at(-1))).size, 1);
 });
 
-test('tails that come, stall and go, and large events between them, cost no tail an event', async (context) => {
+test('no tail misses an event when tails join, stall or leave, or events are large', async (context) => {
   const { tail, append } = await tailedStream(context);
   let goOn = (): void => undefined;
   const taken = new Promise<void>((resolve) => {
@@ -91,7 +93,7 @@ test('tails that come, stall and go, and large events between them, cost no tail
   await stalled.hasAll();
 });
 
-test('readers that have waited together for the memory of responses all go on', async (context) => {
+test('all readers that wait for response memory resume when it is released', async (context) => {
   const { tail, append } = await tailedStream(context);
   const unsent = new UnsentResponses(1);
   const { signal } = new AbortController();

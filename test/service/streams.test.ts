@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { requireIncarnation } from '../../src/service/streams/streams.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
-test('a node that hears no leader does not call another incarnation wrong: its own may be the old one', async () => {
+test('a node without a leader returns NO_LEADER for another incarnation, as it may be stale', async () => {
   const cluster = new TestCluster();
   await cluster.elect(1);
   await cluster.commitIsKnown();

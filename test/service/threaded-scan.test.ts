@@ -22,7 +22,7 @@ import { TestCluster } from '../support/fakes/test-cluster.js';
 
 type Behavior = (task: ScanTask, number: number) => ScanResult | undefined;
 
-/** A clock on which a scan's time is up after this many readings. */
+/** Returns a clock that exhausts a scan's time slice after `readings` calls. */
 function ticking(readings: number): () => number {
   let count = 0;
   return () => (count++ * LIMITS.scanSliceMs) / readings;

@@ -21,7 +21,7 @@ function useCases(): (address: string, password: string) => Promise<unknown> {
   return (address, password) => tokens.createToken(UNAUTHENTICATED_CALLER, { user: 'ann', password }, address);
 }
 
-test('passwords are not guessed from one address for long, nor from one network of IPv6', async () => {
+test('limits failed logins per IPv4 address and per IPv6 network', async () => {
   for (const [address, same, other] of [
     ['10.0.0.1', '::ffff:10.0.0.1', '10.0.0.2'],
     ['2001:db8:0:1::5', '2001:db8:0:1:9:8:7:6', '2001:db8:0:2::5'],
@@ -35,7 +35,7 @@ test('passwords are not guessed from one address for long, nor from one network 
   }
 });
 
-test('whoever knows the password may log in as often as it likes', async () => {
+test('does not limit successful logins', async () => {
   const logIn = useCases();
   for (let tries = 0; tries <= LIMITS.failedLogIns; tries++) await logIn('10.0.0.1', 'right');
 });

@@ -1,4 +1,4 @@
-/** What events caused, and what caused them, by what their producers said. */
+/** Tests tracing an event's descendants and ancestors through the parent ids that producers set. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, type Caller, counter, LIMITS } from '../../src/base/index.js';
@@ -10,7 +10,10 @@ import { singleNodeCalls } from '../support/fakes/calls.js';
 import { newReadResources } from '../support/fakes/read-resources.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
-/** Parents by counter: event 1 has the first, and so on; 0 is none, and one of half a counter is of another actor. */
+/**
+ * Creates a stream in which event n has the parent counter `parents[n - 1]`. 0 means no parent, and a fraction such as
+ * 1.5 means that counter with another actor id.
+ */
 async function streamOf(parents: readonly number[], type?: string): Promise<TestCluster> {
   const cluster = new TestCluster({ founders: [1], cacheBytes: 400 });
   await cluster.elect(1);
@@ -27,7 +30,7 @@ async function streamOf(parents: readonly number[], type?: string): Promise<Test
 }
 
 interface Answer {
-  /** `COUNTER:DEPTH` of each event, and how often there was a part. */
+  /** `COUNTER:DEPTH` of each event. */
   readonly events: readonly string[];
   readonly parts: number;
   readonly truncated: boolean;
@@ -63,7 +66,7 @@ async function traceOf(
 //   4 5     7
 const TREE = [0, 1, 1, 2, 2, 3, 3, 0, 7];
 
-test('an event comes with all that it caused, in the order of the stream, as far as asked for', async () => {
+test('traces descendants in stream order, or ancestors, up to the depth and limit', async () => {
   const cluster = await streamOf(TREE);
   const eventsOf = async (request: Partial<TraceRequest>): Promise<unknown> => {
     const { events, truncated } = await traceOf(cluster, request);
@@ -80,8 +83,9 @@ test('an event comes with all that it caused, in the order of the stream, as far
   assert.deepEqual(await eventsOf({ id: '9.1', up: true, limit: 3 }), ['9:0', '7:1', '3:2', '…']);
 });
 
-test('no event is caused by itself, by a later one, by one of another node, or by one that never was', async () => {
-  // 1 names itself; 2 and 3 each other; 4 a parent of the right counter and another actor; 5 one far ahead.
+test('ignores a parent id that is the event itself, is later, has another actor or is unknown', async () => {
+  // Event 1 is its own parent, 2 and 3 are each other's, 4 has a parent id with the wrong actor, and 5 has one far
+  // beyond the end.
   const cluster = await streamOf([1, 3, 2, 1.5, 9000]);
   for (const [id, down, up] of [
     ['1.1', ['1:0'], ['1:0']],
@@ -95,7 +99,7 @@ test('no event is caused by itself, by a later one, by one of another node, or b
   }
 });
 
-test('what retention took is in no trace: the way up ends there, and what it caused stays', async () => {
+test('a trace stops at ancestors that retention deleted, but keeps their descendants', async () => {
   const cluster = await streamOf(TREE);
   void cluster.stream(1).changeSettings({ maxEvents: 7 });
   await cluster.settle();
@@ -109,7 +113,7 @@ test('what retention took is in no trace: the way up ends there, and what it cau
   });
 });
 
-test('a trace has a bound, in events and in text, and comes in parts', async () => {
+test('a trace is limited in events and text length, and is sent in parts', async () => {
   const wide = await streamOf([0, ...new Array<number>(LIMITS.tracedEvents + 500).fill(1)]);
   const all = await traceOf(wide, {});
   assert.deepEqual([all.events.length, all.truncated], [LIMITS.tracedEvents, true]);
@@ -120,7 +124,7 @@ test('a trace has a bound, in events and in text, and comes in parts', async () 
   assert.deepEqual([long.events.length, long.truncated], [Math.floor(LIMITS.tracedTextLength / 8002), true]);
 });
 
-test('a wrong request is refused by the name of its field', async () => {
+test('rejects an invalid trace request and names the field', async () => {
   const cluster = await streamOf(TREE);
   const refusals: readonly (readonly [Partial<TraceRequest>, code: string, says: RegExp])[] = [
     [{ id: '' }, 'INVALID_ARGUMENT', /^id: /],
@@ -134,9 +138,9 @@ test('a wrong request is refused by the name of its field', async () => {
   for (const [request, code, message] of refusals) await assert.rejects(traceOf(cluster, request), { code, message });
 });
 
-test('a caller that may not see all events gets the same trace of its own, after a step of time', async () => {
+test('a caller with limited scope gets the same trace of visible events, after a delay', async () => {
   const limited: Caller = { principal: 'test', permissions: [{ actions: ['read'], streams: [], namespaces: ['/n'] }] };
-  // The second one is more than is held back at a time.
+  // The second trace is larger than the service buffers at a time.
   for (const cluster of [await streamOf(TREE), await streamOf([0, ...new Array(300).fill(1)], 't'.repeat(200))]) {
     const beganMs = performance.now();
     const answer = await traceOf(cluster, {}, limited);
