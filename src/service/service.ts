@@ -37,7 +37,7 @@ export interface ServiceOptions {
   readonly metrics: Metrics;
   readonly space: DiskSpace;
   readonly storage: Pick<Storage, 'group'> & GroupRestoring;
-  /** As of the moment at which it is asked for. */
+  /** Returns the current state on each call. */
   readonly view: () => ClusterView;
   readonly askNode: AskNode;
   readonly reports: NodeReports;
@@ -47,7 +47,7 @@ export interface ServiceOptions {
   readonly observer?: ServiceObserver;
 }
 
-/** Hears what happens within calls that last: a door sees only how they end. */
+/** Observes activity within streaming calls. A transport sees only their final status. */
 export interface ServiceObserver {
   readonly onSubscribed?: OnSubscribed | undefined;
   readonly onBatchFailed?: OnBatchFailed | undefined;

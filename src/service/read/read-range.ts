@@ -15,8 +15,8 @@ import type { Reader } from './read-resources.js';
 import { ThreadedScan } from './threaded-scan.js';
 
 /**
- * Finds where a read begins and ends, of what is committed up to `end`. Bounds that are events must be events of this
- * stream: a position of another history would silently skip or repeat some.
+ * Resolves a read's bounds within the log committed up to `end`. Event ids used as bounds must belong to this stream,
+ * because a position from another history would silently skip or repeat events.
  */
 export async function resolveRange(stream: Stream, plan: ReadPlan, end: LogIndex, reader: Reader): Promise<ReadRange> {
   const { filter, sinceMs, untilMs } = plan;
@@ -28,7 +28,7 @@ export async function resolveRange(stream: Stream, plan: ReadPlan, end: LogIndex
   const until = untilMs === Number.POSITIVE_INFINITY ? undefined : await stream.group.indexOfTime(isBehind);
   const range: ReadRange = {
     filter,
-    // What is not committed may give way to something else: whether it is late enough is asked of each record again.
+    // Uncommitted records can still be overwritten, so each record's time is checked again when it is read.
     first: logIndex(Math.max(start.index, sinceMs === 0 ? 0 : Math.min(since ?? Number.POSITIVE_INFINITY, end + 1))),
     last: logIndex(Math.min(end, stop?.index ?? end, until === undefined ? end : until - 1)),
     afterCounter: start.afterCounter,
@@ -37,7 +37,7 @@ export async function resolveRange(stream: Stream, plan: ReadPlan, end: LogIndex
     isBehind,
   };
   if (plan.fromNow) {
-    // Nothing of what there is has to be looked at for what comes from now on.
+    // A `fromNow` read does not need to scan any existing record.
     const afterCounter = Math.max(range.afterCounter, await lastCounterAt(stream, end));
     return { ...range, first: logIndex(Math.max(range.first, end + 1)), afterCounter };
   }
@@ -46,8 +46,8 @@ export async function resolveRange(stream: Stream, plan: ReadPlan, end: LogIndex
 }
 
 /**
- * What is there was appended by now, also where log time lies in the future because a clock was wrong: a read that goes
- * on until now, or nearly, has all of it.
+ * Whether the read should include every existing record. If a wrong clock has pushed log time into the future, a read
+ * that ends at about the current time still includes them all, because they were appended before now.
  */
 function endsNow({ group: { tail, time } }: Stream, untilMs: number): boolean {
   const { timestampMs } = time.stamp() ?? { timestampMs: Number.POSITIVE_INFINITY };
@@ -57,13 +57,13 @@ function endsNow({ group: { tail, time } }: Stream, untilMs: number): boolean {
   );
 }
 
-/** A record's batches that may hold events of the range. */
+/** Returns the batches of a record that may contain events in the range. */
 export function batchesIn(range: ReadRange, record: LogRecord): StoredBatch[] {
   if (record.kind !== 'events' || !range.isSince(record) || range.isBehind(record)) return [];
   return batchesOf(record);
 }
 
-/** A batch's events that are of the range. */
+/** Selects the events of a batch that are in the range. */
 export function selecting(range: ReadRange, batch: StoredBatch): Work<Selection> {
   return selectingEvents(batch, range.filter, range.afterCounter, range.beforeCounter);
 }
@@ -111,7 +111,7 @@ export function* eventsIn(range: ReadRange, found: LogMatches & { readonly kind:
   return events.filter(({ id }) => id.counter < range.beforeCounter);
 }
 
-/** One step of a backward search. Returns undefined at the start of the range, or of what retention has left of it. */
+/** Runs one step of a backward search. Returns undefined at the start of the range or of the retained log. */
 export async function stepBack(
   stream: Stream,
   search: Search,

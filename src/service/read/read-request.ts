@@ -18,8 +18,9 @@ import { requireIncarnation } from '../streams/streams.js';
 import type { EventBound } from './read-position.js';
 
 /**
- * `confirmed`: up to what a majority says is the end. `local`: what this node knows of. `default`: confirmed where that
- * can be had and matters.
+ * - `confirmed`: read up to the end of the stream as confirmed by a majority.
+ * - `local`: read up to this node's commit index.
+ * - `default`: confirm the end if that is possible and affects the result.
  */
 export type Consistency = 'default' | 'confirmed' | 'local';
 
@@ -38,16 +39,16 @@ export interface ReadRequest {
   readonly startAt?: string;
   readonly endBefore?: string;
   readonly endAt?: string;
-  /** Log times, UTC milliseconds: from `sinceMs` on, and before `untilMs`. */
+  /** Log time bounds in Unix milliseconds. `sinceMs` is inclusive and `untilMs` is exclusive. */
   readonly sinceMs?: number | undefined;
   readonly untilMs?: number | undefined;
-  /** The newest event comes first. */
+  /** Return the newest event first. */
   readonly backwards?: boolean;
   /** The maximum number of events. */
   readonly limit?: number;
   /** Start with the last N matching events. */
   readonly last?: number;
-  /** Select only the newest event of each namespace. It is the newest up to `endAt` and `untilMs`, if given. */
+  /** Select only the newest event of each namespace, as of `endAt` and `untilMs` if they are given. */
   readonly latest?: boolean;
   /** Continue with new events after reaching the end of the stream. */
   readonly tail?: boolean;
@@ -56,7 +57,7 @@ export interface ReadRequest {
   readonly consistency?: Consistency;
   /** Also deliver non-durable events once a tail has caught up. */
   readonly nonDurable?: boolean;
-  /** In a tail that has caught up: see the part `checkpoint`. */
+  /** Also send `checkpoint` parts once a tail has caught up. */
   readonly checkpoints?: boolean;
   /** Deliver fully matching batches in their stored form. */
   readonly packed?: boolean;
@@ -64,16 +65,16 @@ export interface ReadRequest {
   readonly snapshotKey?: string;
 }
 
-/** What a reader asked for, checked as far as that needs no reading. No limit, and no last so many, are Infinity. */
+/** A read request, validated as far as possible without reading the log. `limit` and `last` are Infinity if unset. */
 export interface ReadPlan
   extends Required<
     Pick<ReadRequest, 'backwards' | 'limit' | 'last' | 'tail' | 'fromNow' | 'consistency' | 'nonDurable' | 'packed'>
   > {
   readonly checkpoints: boolean;
-  /** Set in a `latest` read. There, `endBefore` only drops results, so that a backward read can resume. */
+  /** Set for a `latest` read, in which `endBefore` only filters the results so that a backward read can resume. */
   readonly latest: { readonly before: EventBound | undefined } | undefined;
   readonly filter: Filter;
-  /** Equal only for filters that select the same. */
+  /** Two filters with the same key select the same events. */
   readonly filterKey: string;
   readonly hasWhere: boolean;
   readonly start: EventBound | undefined;
@@ -82,22 +83,22 @@ export interface ReadPlan
   readonly untilMs: number;
 }
 
-/** Which events a read is about: those between its bounds that a filter selects. */
+/** The resolved bounds and filter of a read. */
 export interface ReadRange {
   readonly filter: Filter;
-  /** The record to begin with. */
+  /** The first record to read. */
   readonly first: LogIndex;
-  /** The last record; a tail goes on behind it. */
+  /** The last record to read. A tail continues past it. */
   readonly last: LogIndex;
-  /** Only events with a counter between these. */
+  /** Exclusive bounds on the event counter. */
   readonly afterCounter: number;
   readonly beforeCounter: number;
-  /** Whether a record comes late enough, and whether too late, by log time. */
+  /** Test whether a record's log time has reached the start of the range (`isSince`) or its end (`isBehind`). */
   readonly isSince: TimeBound;
   readonly isBehind: TimeBound;
 }
 
-/** The filter, of which a reader that may not see all namespaces gets only what is among its own. */
+/** Compiles the filter and restricts it to the caller's scope, if there is one. */
 export function filterFor(
   terms: FilterTerms,
   scope: Scope | undefined,
@@ -108,7 +109,7 @@ export function filterFor(
   return { filter, filterKey: filterKeyOf(terms, scope?.globs), hasWhere: Boolean(terms.where?.length) };
 }
 
-/** Checks a request in full before anything is read. `scope`: the namespaces that the reader may see, if not all. */
+/** Validates a request before anything is read. `scope` is set if the caller may read only some namespaces. */
 export function planRead(request: ReadRequest, stream: Stream, scope?: Scope): ReadPlan {
   checkCombination(request);
   const { incarnation = '', filter = {}, backwards = false, tail = false, fromNow = false, packed = false } = request;
@@ -138,7 +139,7 @@ export function planRead(request: ReadRequest, stream: Stream, scope?: Scope): R
   };
 }
 
-/** What contradicts itself, with what the reader is told. */
+/** Throws INVALID_ARGUMENT if the request combines incompatible options. */
 function checkCombination(request: ReadRequest): void {
   const { startAfter = '', startAt = '', endBefore = '', endAt = '', untilMs, last = 0, latest = false } = request;
   const { backwards = false, tail = false, fromNow = false, nonDurable = false, channel = '', filter = {} } = request;
@@ -180,7 +181,7 @@ function timeOf(timeMs: number | undefined, field: string): number | undefined {
   return timeMs === undefined ? undefined : checkedTime(timeMs, field);
 }
 
-/** Throws INVALID_ARGUMENT where it is no time of an event, UTC milliseconds. */
+/** Throws INVALID_ARGUMENT unless the value is a valid event timestamp in Unix milliseconds. */
 export function checkedTime(timeMs: number, field: string): number {
   if (timeMs >= 0 && timeMs <= LATEST_TIMESTAMP_MS) return timeMs;
   throw invalidArgument(
@@ -188,7 +189,7 @@ export function checkedTime(timeMs: number, field: string): number {
   );
 }
 
-/** 0 and none are infinity. Throws INVALID_ARGUMENT. */
+/** Converts 0 or undefined to Infinity. Throws INVALID_ARGUMENT for a negative count. */
 export function countOf(count: number | undefined, field: string): number {
   if (count === undefined) return Number.POSITIVE_INFINITY;
   if (count < 0) throw invalidArgument(`${field}: ${count} is negative; 0 means no limit`);
@@ -199,21 +200,21 @@ export function countOf(count: number | undefined, field: string): number {
 export type ReadPart =
   | ReadStarted
   | { readonly kind: 'events'; readonly events: readonly Event[] }
-  /** Whole batches as they are stored, see `readBatch`; only where a reader takes them so. */
+  /** Whole batches in their stored encoding (see `readBatch`). Sent only if the request sets `packed`. */
   | { readonly kind: 'batches'; readonly batches: readonly Uint8Array[] }
-  /** Events of many batches, see `GatheredEvents`; only where a reader takes batches as they are stored. */
+  /** Events gathered from several batches (see `GatheredEvents`). Sent only if the request sets `packed`. */
   | { readonly kind: 'gathered'; readonly gathered: readonly Uint8Array[] }
   | { readonly kind: 'caught-up' }
-  /** All that is selected up to this event has been sent, and a read may go on behind it; where it is asked for. */
+  /** All matching events up to this id have been sent, so a read can resume after it. Sent only on request. */
   | { readonly kind: 'checkpoint'; readonly id: EventId }
-  /** In a tail that has caught up; only where it is asked for. */
+  /** Sent only on request, once a tail has caught up. */
   | ({ readonly kind: 'non-durable' } & ListenerDelivery);
 
-/** What a read stands on. */
+/** The state of the stream when a read starts. */
 export interface ReadStarted {
   readonly kind: 'started';
   readonly incarnation: string;
-  /** The last event that was committed when the read began; undefined where there was none. */
+  /** The last committed event when the read started, or undefined if there was none. */
   readonly endId: EventId | undefined;
   /** Whether a majority confirmed that end. */
   readonly confirmed: boolean;
@@ -230,11 +231,13 @@ export interface SnapshotStart {
   readonly generation?: number;
 }
 
-/** The reader, which takes at its own pace. */
+/** Receives the parts of a read and applies backpressure. */
 export interface Sink<Part> {
-  /** A promise where the next part has to wait. Rejects with CANCELLED when the reader is gone. */
+  /** Returns a promise if the next part must wait. It rejects with CANCELLED if the reader disconnects. */
   send(part: Part): Promise<void> | undefined;
-  /** A promise where nothing can leave for now: whatever is sent even so waits, and what it consists of with it. */
+  /**
+   * Returns a promise while the sink is blocked. Parts sent in the meantime are buffered and keep their data in memory.
+   */
   whenOpen?(): Promise<void> | undefined;
   /** If present, a read may deliver events here, encoded by a worker thread, in place of an `events` part. */
   readonly encoded?: EncodedSink | undefined;
@@ -247,8 +250,8 @@ export interface EncodedSink {
 
 export type ReadSink = Sink<ReadPart>;
 /**
- * Turns what is handed to a sink into something to iterate; the next part is made while one is being looked at. Leaving
- * the loop aborts the signal that `run` is given, and waits for its end.
+ * Adapts a function that writes to a sink into an async iterator, which buffers one part ahead. Leaving the loop aborts
+ * the signal passed to `run` and waits for it to finish.
  */
 export async function* pulled<Part>(
   run: (sink: Sink<Part>, signal: AbortSignal) => Promise<void>,
@@ -261,7 +264,7 @@ export async function* pulled<Part>(
     send: (part) =>
       parts.write(part) ? undefined : once(parts, 'drain', { signal: left.signal }).then(() => undefined),
   };
-  // What was sent before a failure comes before it.
+  // Parts that were sent before a failure are yielded before it is thrown.
   const running = run(sink, ended).finally(() => parts.end());
   running.catch(() => undefined);
   try {

@@ -7,35 +7,35 @@ const clock = {
   soon: (run: () => void) => setImmediate(run),
 };
 
-/** What many share, such as memory: each takes what it needs, and gives it back. */
+/** A weighted semaphore for a shared resource such as memory. */
 export interface Allowance {
   /**
-   * Undefined where it was there at once. Rejects with TOO_MANY_REQUESTS where it is waited for in vain, and with
-   * CANCELLED when `signal` is aborted first.
+   * Acquires `amount`. Returns undefined if it is available immediately. Otherwise returns a promise, which rejects
+   * with TOO_MANY_REQUESTS if the wait fails, or with CANCELLED if `signal` is aborted first.
    */
   take(amount: number, signal?: AbortSignal): Promise<void> | undefined;
-  /** It turned out to be so much more. */
+  /** Acquires an additional amount without waiting, to correct an underestimate. */
   takeMore(amount: number): void;
   give(amount: number): void;
 }
 
-/** `refusal`: what those are told that waited in vain. */
+/** `refusal` is the error message for callers whose wait fails. */
 export type NewAllowance = (options: { readonly amount: number; readonly refusal: string }) => Allowance;
 
 /** Worker threads that filter and encode events. */
 export interface ScanThreads {
   /** Whether a scan would be accepted now. Repeated requests start the threads. */
   requestScan(): boolean;
-  /** Takes over the task's input. Resolves with undefined if the caller must do the work itself. */
+  /** Takes ownership of the task's input. Resolves with undefined if the caller must do the work itself. */
   scan(task: ScanTask): Promise<ScanResult | undefined>;
 }
 
-/** What all readers of a node share: its time, and the memory for what they go through. */
+/** The resources that all reads on a node share: CPU time slices, memory and worker threads. */
 export class ReadResources {
   readonly turns = new TimeSlicer(clock);
-  /** Bytes of log records. */
+  /** The memory budget for log records, in bytes. */
   readonly records: Allowance;
-  /** Lists of namespaces and traces that are being made. */
+  /** Slots for concurrent namespace listings and traces. */
   readonly lists: Allowance;
   readonly threads: ScanThreads | undefined;
   private open = 0;
@@ -54,7 +54,7 @@ export class ReadResources {
     });
   }
 
-  /** Runs one read, unless there are too many. */
+  /** Runs a read, subject to the limit on open reads. */
   async admit<Result>(read: () => Promise<Result>): Promise<Result> {
     this.enter();
     try {
@@ -64,7 +64,7 @@ export class ReadResources {
     }
   }
 
-  /** One read more, until it leaves. Throws TOO_MANY_REQUESTS where there are too many. */
+  /** Counts a read as open until {@link leave}. Throws TOO_MANY_REQUESTS at the limit. */
   enter(): void {
     if (this.open >= LIMITS.openReads) {
       throw new FlotillaError(
@@ -80,11 +80,11 @@ export class ReadResources {
   }
 }
 
-/** One reader, and what it takes of the node: its work ends where `signal` is aborted. */
+/** Tracks the node resources that one read uses. The read is cancelled when `signal` is aborted. */
 export class Reader implements TimeSlices {
   readonly signal: AbortSignal;
   private readonly reading: ReadResources;
-  /** Its part of the memory for records. */
+  /** This reader's share of the memory budget for records. */
   private heldBytes = 0;
   private mayReserve = false;
 
@@ -110,7 +110,7 @@ export class Reader implements TimeSlices {
     if (this.signal.aborted) throw new FlotillaError('CANCELLED', 'the reader disconnected');
   }
 
-  /** Runs one read of records with as much memory as it may need; {@link hold} reports how much it used. */
+  /** Runs a read of records with a worst-case memory reservation. {@link hold} reports the actual usage. */
   withRecords<Result>(read: () => Promise<Result>): Promise<Result> {
     return this.step(() => this.reserve()?.then(read) ?? read());
   }
@@ -126,7 +126,7 @@ export class Reader implements TimeSlices {
     }
   }
 
-  /** Takes the memory for one read of records, once per step. Returns a promise if it must wait. */
+  /** Reserves memory for one read of records, at most once per step. Returns a promise if it must wait. */
   reserve(): Promise<void> | undefined {
     if (!this.mayReserve) return undefined;
     this.mayReserve = false;
@@ -146,7 +146,7 @@ export class Reader implements TimeSlices {
     }
   }
 
-  /** The records turned out to be so large. */
+  /** Adjusts the reservation to the actual size of the records. */
   hold(bytes: number): void {
     if (bytes > this.heldBytes) this.reading.records.takeMore(bytes - this.heldBytes);
     else if (bytes < this.heldBytes) this.reading.records.give(this.heldBytes - bytes);

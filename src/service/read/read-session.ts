@@ -21,7 +21,7 @@ import type { Reader } from './read-resources.js';
 import type { FanOut, SharedTails } from './shared-tails.js';
 import { ThreadedScan } from './threaded-scan.js';
 
-/** Sends what a plan asks for, at the reader's pace; each reader has a cursor of its own. */
+/** Executes a read plan with flow control. Each reader has its own cursor. */
 export class ReadSession {
   private readonly stream: Stream;
   private readonly plan: ReadPlan;
@@ -32,11 +32,11 @@ export class ReadSession {
   private readonly matching: Search;
   /** Undefined if the read neither evaluates `where` nor encodes plain events. */
   private readonly threaded: ThreadedScan | undefined;
-  /** The record of the first event that was not sent. */
+  /** The index of the record that holds the first unsent event. */
   private at = logIndex(0);
   /** The counter of the last checkpoint that was sent. */
   private checkpoint = 0;
-  /** Bytes of batches since the last look at the time. */
+  /** The bytes processed since the last time slice check. */
   private worked = 0;
 
   constructor(options: {
@@ -90,9 +90,9 @@ export class ReadSession {
       await this.send(range, latest);
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
-      // What stands before damage is served.
+      // Send the events that precede the corruption.
       if (error.code === 'DATA_LOSS') await chunks.flush();
-      // The log speaks of records; the reader needs the event that it can go on with.
+      // The log's error refers to records, but the reader needs an event id to resume from.
       throw error.code === 'POSITION_REMOVED' ? await removed(stream, 'the next event') : error;
     }
   }
@@ -123,7 +123,7 @@ export class ReadSession {
     await (plan.nonDurable ? this.stream.listeners.with(plan.filter, follow) : follow());
   }
 
-  /** The end of the stream as of now, confirmed with a majority where that was asked for or can be had. */
+  /** Returns the current end of the stream, confirmed by a majority if the read's consistency level calls for it. */
   private async findEnd(): Promise<CommittedEnd> {
     const { plan, stream } = this;
     if (await this.isLocalEnough()) return { index: stream.group.commitIndex, confirmed: false };
@@ -132,8 +132,8 @@ export class ReadSession {
   }
 
   /**
-   * A tail has no end to be certain of. Only where it begins after an event that is not here yet, this node may be
-   * behind; and one that leaves out what there is, or most of it, has to know that.
+   * Whether the local commit index is sufficient. A plain tail has no end to confirm, unless it starts after an event
+   * that this node does not have yet. A tail that skips all or most existing events needs the true end.
    */
   private async isLocalEnough(): Promise<boolean> {
     const { consistency, tail, fromNow, last, latest, start } = this.plan;
@@ -148,7 +148,7 @@ export class ReadSession {
     return event?.id;
   }
 
-  /** Sends what is committed, from record `first` through `last`; returns the index after the last one sent. */
+  /** Sends the committed records from `first` through `last`. Returns the index after the last one sent. */
   private async sendThrough(range: ReadRange, first: LogIndex, last: LogIndex, fanOut?: FanOut): Promise<LogIndex> {
     let next = first;
     while (next <= last && !this.chunks.isDone) {
@@ -163,7 +163,7 @@ export class ReadSession {
     return next;
   }
 
-  /** One step with other tails; returns the index to go on from, or undefined where there is no such step. */
+  /** Sends one step shared with other tails. Returns the next index, or undefined if no shared step applies. */
   private async sendShared(range: ReadRange, from: LogIndex, fanOut: FanOut): Promise<LogIndex | undefined> {
     const step = await fanOut.stepFrom(from, this.reader);
     await this.tails.turn();
@@ -173,11 +173,11 @@ export class ReadSession {
     const [first] = events;
     if (first === undefined) return next;
     if (first.id.counter <= range.afterCounter) return undefined;
-    // Neither is awaited here: a reader that stalls would keep the step in memory.
+    // Do not await here, because a stalled reader would keep the step in memory.
     return this.sink.whenOpen?.()?.then(() => from) ?? this.chunks.sendWhole(events, bytes)?.then(() => next) ?? next;
   }
 
-  /** One step; returns the index to go on from. */
+  /** Sends one step and returns the next index. */
   private async sendSome(range: ReadRange, next: LogIndex, last: LogIndex): Promise<LogIndex> {
     this.at = next;
     // Events from the index carry no log time, so a tail that starts at a time checks each new record itself.
@@ -188,8 +188,8 @@ export class ReadSession {
   }
 
   /**
-   * Runs a step that sends records, and all that it has found: what would wait for the next step would keep them in
-   * memory. A reader that stalls gives them up, and goes on with the one at which it was.
+   * Runs a step and flushes its results, which would otherwise keep their records in memory until the next step. If the
+   * reader stalls, releases the records, waits for the reader and returns the index to resume from.
    */
   private async untilStalled(step: () => Promise<LogIndex>): Promise<LogIndex> {
     try {
@@ -206,7 +206,7 @@ export class ReadSession {
     }
   }
 
-  /** What is still to be sent of a range. */
+  /** Returns the unsent part of a range. */
   private restOf(range: ReadRange): ReadRange {
     const { lastCounter } = this.chunks;
     if (lastCounter === undefined) return range;
@@ -223,7 +223,7 @@ export class ReadSession {
     }
   }
 
-  /** One step; returns the index to continue from. */
+  /** Sends one backward step and returns the next index. */
   private async sendSomeBackwards(range: ReadRange, last: LogIndex): Promise<LogIndex> {
     this.at = last;
     const found = await stepBack(this.stream, this.matching, range.first, last);
@@ -270,7 +270,7 @@ export class ReadSession {
           : stream.arrivals.reached(next, reader.signal);
       if (plan.checkpoints && hasRetention(stream.state.settings)) {
         const last = logIndex(next - 1);
-        // The last record may be one of retention that has yet to take effect, and no further one may come.
+        // The last record may be a retention command that is not applied yet, and no other record may follow it.
         await Promise.race([stored, stream.group.state.reached(last)]);
         await this.sendCheckpoint(range, last);
       }
@@ -282,8 +282,8 @@ export class ReadSession {
   }
 
   /**
-   * A tail that selects few events could not go on elsewhere once retention has removed the last of them. So it hears
-   * how far it has come, whenever what it knows lies in the older half of what is kept.
+   * Reports a tail's progress whenever its last known position is in the older half of the retained events. Otherwise,
+   * a tail that matches few events could not resume on another node after retention removed its last match.
    */
   private async sendCheckpoint(range: ReadRange, last: LogIndex): Promise<void> {
     const { stream } = this;
@@ -294,12 +294,12 @@ export class ReadSession {
     const passed = await lastCounterAt(stream, last);
     if (passed <= known) return;
     this.checkpoint = passed;
-    // Any actor will do for the last event that was removed.
+    // The id of the last removed event is accepted with any actor.
     const id = (await stream.events.locate(passed))?.id ?? { counter: passed, actor: group.self };
     await this.sink.send({ kind: 'checkpoint', id });
   }
 
-  /** What is not stored goes out until there is something that is. */
+  /** Sends non-durable events until the next record is committed. */
   private async listen(listener: Listener, stored: Promise<void>): Promise<void> {
     const { sink } = this;
     for await (const heard of listener.until(stored, () => sink.whenOpen?.()))
@@ -342,5 +342,5 @@ export class ReadSession {
   }
 }
 
-/** So much of a log is selected from between two looks at the time; the worst glob takes a millisecond for it. */
+/** The bytes to filter between time slice checks. The slowest glob takes about 1 ms for this amount. */
 const BYTES_AT_ONCE = 8 * 1024;

@@ -5,33 +5,30 @@ import { runSliced, type Stream, selected } from '../../stream/index.js';
 import { type Filter, plainSizeOf } from '../../wire/index.js';
 import type { Reader } from './read-resources.js';
 
-/** What a filter selects of some consecutive records. All tails get the same array, so a door can encode it once. */
+/** The matching events of consecutive records. All tails get the same array, so a transport can encode it once. */
 export interface TailStep {
   readonly events: readonly Event[];
   readonly bytes: number;
-  /** The record behind them. */
+  /** The index of the record after this step. */
   readonly next: LogIndex;
 }
 
-/** Fewer tails than this read each by itself. */
+/** The minimum number of tails for sharing. Below it, each tail reads independently. */
 const TAILS_MIN = 8;
 const TAILS_PER_TURN = 8;
-/**
- * New events wait so long for each tail, counted from the step before: a write to each socket for each commit would
- * take all of a node's time from its producers.
- */
+/** The minimum interval between steps, per tail. Writing to every socket on every commit would starve producers. */
 const PAUSE_MS_PER_TAIL = 0.4;
 
-/** The tails of a node that have caught up, by what they select: many alike cost one read of the log, not one each. */
+/** Groups a node's caught-up tails by filter, so that tails with the same filter share one read of the log. */
 export class SharedTails {
   private readonly fanOuts = new Map<Stream, Map<string, FanOut>>();
-  /** One function for each step that is kept, which forgets it; the oldest first. */
+  /** An eviction callback for each cached step, oldest first. */
   private readonly kept: (() => void)[] = [];
   private readonly waiting = new BoundedQueue<() => void>(LIMITS.openReads);
 
   /**
-   * Resolves when a tail may send a step. All of them wake together, and what their sockets take can't be timed here:
-   * so a few go on in each turn of the event loop, and producers hardly wait for them.
+   * Resolves when a tail may send a step. All tails wake at once and their socket writes cannot be timed here, so only
+   * a few proceed per event loop iteration to keep producer latency low.
    */
   turn(): Promise<void> {
     if (this.waiting.length === 0) setImmediate(() => this.admit());
@@ -43,7 +40,7 @@ export class SharedTails {
     if (this.waiting.length > 0) setImmediate(() => this.admit());
   }
 
-  /** Runs one tail. `key` is equal only for filters that select the same. */
+  /** Runs one tail. Filters with the same `key` must select the same events. */
   async with(stream: Stream, key: string, filter: Filter, run: (fanOut: FanOut) => Promise<void>): Promise<void> {
     const ofStream = this.fanOuts.get(stream) ?? new Map<string, FanOut>();
     const fanOut = ofStream.get(key) ?? new FanOut(stream, filter, (forget) => this.keep(forget));
@@ -63,15 +60,15 @@ export class SharedTails {
   }
 }
 
-/** The latest steps of the tails that have one filter on one stream. Each tail keeps its own cursor. */
+/** Caches recent steps for the tails that share a filter on a stream. Each tail keeps its own cursor. */
 export class FanOut {
   tails = 0;
   private readonly stream: Stream;
   private readonly filter: Filter;
   private readonly keep: (forget: () => void) => void;
-  /** By their first record. */
+  /** Keyed by the index of their first record. */
   private readonly steps = new Map<LogIndex, Promise<TailStep | undefined>>();
-  /** Where the last step ended that reached the end of the log, and when. */
+  /** The end index and time of the last step that reached the end of the log. */
   private head = { index: 0, atMs: 0 };
 
   constructor(stream: Stream, filter: Filter, keep: FanOut['keep']) {
@@ -84,7 +81,7 @@ export class FanOut {
     return this.tails >= TAILS_MIN;
   }
 
-  /** The step that begins with a committed record. Undefined where the tail has to read that by itself. */
+  /** Returns the step that starts at a committed record, or undefined if the tail must read it independently. */
   stepFrom(from: LogIndex, reader: Reader): Promise<TailStep | undefined> {
     const step = this.steps.get(from) ?? this.make(from, reader);
     this.steps.set(from, step);
@@ -97,7 +94,7 @@ export class FanOut {
     try {
       return await reader.withRecords(() => this.read(from, reader));
     } catch (error) {
-      // The failure may be this reader's alone. Any other one shows again when each tail reads by itself.
+      // The failure may be specific to this reader. If not, it recurs when each tail reads independently.
       if (error instanceof FlotillaError) return undefined;
       throw error;
     } finally {
@@ -107,7 +104,7 @@ export class FanOut {
 
   private async read(from: LogIndex, reader: Reader): Promise<TailStep | undefined> {
     const { group } = this.stream;
-    // It ends where another step begins, so that tails which began at different records come together.
+    // End where another step starts, so that tails that started at different records converge.
     const starts = [...this.steps.keys(), this.head.index].filter((start) => start > from);
     const end = Math.min(group.commitIndex + 1, ...starts);
     const records = await group.read(from, logIndex(end - 1), LIMITS.readResponseBytes);
@@ -120,7 +117,7 @@ export class FanOut {
     const found = { kind: 'records', records, through: logIndex(next - 1) } as const;
     const events = await runSliced(reader, selected(found, this.filter, 0));
     const bytes = events.reduce((sum, event) => sum + sizeOf(event), 0);
-    // A record has each namespace and type once, and a message has them for each event.
+    // A message can outgrow its records, because it repeats the namespace and type for every event.
     return bytes > 2 * LIMITS.readResponseBytes ? undefined : { events, bytes, next };
   }
 }

@@ -4,18 +4,18 @@ import type { JoinRequest } from '../consumers/member-messages.js';
 import type { Sending } from '../routing/stream-calls.js';
 import type { ReadPart, ReadRequest } from './read-request.js';
 
-/** What somebody follows. */
+/** The target of a subscription. */
 export interface Subscribed {
-  /** Empty: the default one. */
+  /** Empty for the default stream. */
   readonly stream: string;
   readonly channel?: string;
   readonly group?: string;
 }
 
-/** Hears of each subscription at the node to which its caller has come; returns what hears of its end. */
+/** Called on the receiving node when a subscription starts. Returns a callback for when it ends. */
 export type OnSubscribed = (caller: Caller, to: Subscribed) => () => void;
 
-/** Tells of the tails among the reads, from when they are let in. */
+/** Wraps a read call so that each tail is reported as a subscription once it has started. */
 export function observeTails(
   onSubscribed: OnSubscribed,
   read: Sending<ReadRequest, ReadPart>,
@@ -36,7 +36,7 @@ export function observeTails(
   };
 }
 
-/** Tells of a member of a group, from when it has joined. */
+/** Runs a consumer's session and reports it as a subscription once the consumer has joined. */
 export async function tellingOfMember(
   onSubscribed: OnSubscribed,
   caller: Caller,

@@ -22,7 +22,7 @@ const SAMPLED_NAMES = 16;
 /** Sampling cannot be interrupted, and matching takes time in proportion to a name's length. */
 const SAMPLED_CHARACTERS = 4096;
 
-/** Runs the large steps of one read on worker threads. The read itself does whatever they leave undone. */
+/** Runs the large steps of one read on worker threads. Any remaining work falls back to the event loop. */
 export class ThreadedScan {
   private readonly plan: ReadPlan;
   private readonly reader: Reader;
@@ -36,14 +36,14 @@ export class ThreadedScan {
     this.options = options;
   }
 
-  /** Whether a step is worth a thread, and one is available. If so, call {@link run} without waiting. */
+  /** Whether the step is large enough for a thread and one is available. If so, call {@link run} immediately. */
   accepts(range: ReadRange, found: LogMatches, limit: number): boolean {
     const { threads } = this.reader;
     if (threads === undefined) return false;
     const records = found.kind === 'records' ? recordsIn(range, found.records) : [];
     const count = found.kind === 'events' ? found.events.length : sum(records, ({ eventCount }) => eventCount);
     const bytes = found.kind === 'events' ? found.bytes : sum(records, plainSizeOf);
-    // A condition that has not reached a small limit so far will probably examine as many events again.
+    // If a `where` filter has not reached a small limit yet, it will probably examine as many events again.
     const expected = this.plan.hasWhere ? limit + this.passed : limit;
     this.passed += count;
     const worthwhile = LIMITS.scanBytesMin / (bytes / count + LIMITS.scanEventOverheadBytes);

@@ -18,24 +18,24 @@ import { findStream, type Streams, withLeaderHint } from '../streams/streams.js'
 import { committedEnd, removed } from './read-position.js';
 import { Reader, type ReadResources } from './read-resources.js';
 
-/** The fields are those of the call: proto/flotilla/v1/trace_service.proto. */
+/** Mirrors the request in proto/flotilla/v1/trace_service.proto. */
 export type TraceRequest = Pick<proto.TraceRequest, 'stream' | 'id'> & Partial<proto.TraceRequest>;
 
 /** An event of a trace, without its data. */
 export interface TracedEvent extends Pick<Event, 'id' | 'parentId' | 'namespace' | 'type' | 'timestampMs'> {
-  /** Steps from the event that was asked for, which has 0. */
+  /** The distance from the requested event, which has depth 0. */
   readonly depth: number;
 }
 
-/** Some events of a trace. `truncated`: there are more, which do not come. */
+/** A page of a trace. `truncated` means that a limit was reached and further events are omitted. */
 export interface TracePart {
   readonly events: readonly TracedEvent[];
   readonly truncated: boolean;
 }
 
-/** What events caused, and what caused them. */
+/** Traces the causes and effects of events. */
 export class TraceUseCases {
-  /** An event, and behind it what it caused, in the order of the stream; or what caused it, step by step. */
+  /** Lists an event followed by its descendants in stream order, or by its ancestors, nearest first. */
   readonly trace: Listing<TraceRequest, TracePart>;
   private readonly streams: Streams;
   private readonly reading: ReadResources;
@@ -71,7 +71,7 @@ export class TraceUseCases {
   }
 }
 
-/** Only so many traces and lists are made at a time. */
+/** Holds one of the node's slots for concurrent traces and listings while yielding the parts. */
 async function* asOneList(
   parts: AsyncIterable<TracePart>,
   { lists }: ReadResources,
@@ -90,7 +90,7 @@ interface Trace {
   readonly maxDepth: number;
   readonly stream: Stream;
   readonly reader: Reader;
-  /** A trace ends at an event that the caller may not see, as at one that is not there. */
+  /** A trace stops at an event that the caller may not see, as if that event did not exist. */
   readonly scope: Scope | undefined;
 }
 
@@ -106,11 +106,11 @@ async function* downwards(
   } catch (error) {
     if (!(error instanceof FlotillaError && error.code === 'POSITION_REMOVED')) throw error;
   }
-  // All that it caused comes behind it: where the begin has overtaken the search, the event is gone, too.
+  // Descendants follow the event in the log, so if retention has overtaken the search, it has removed the event too.
   throw await removed(stream, `id: event ${formatEventId(id)}`);
 }
 
-/** Failures by which the way up ends: the existence of parents was never checked, and some are removed. */
+/** Errors that end an upward trace. Parent ids are not validated on append, and a parent may have been removed. */
 const NO_PARENT: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['NOT_FOUND', 'POSITION_REMOVED', 'POSITION_MISMATCH']);
 
 async function* upwards({
@@ -129,7 +129,7 @@ async function* upwards({
 }
 
 async function causeOf({ id, parentId }: Event, stream: Stream, reader: Reader): Promise<Event | undefined> {
-  // Nothing is caused by what came later, whatever its producer says: so the way up ends.
+  // Ignore a parent that is not older than its child, which also guarantees that the trace terminates.
   if (parentId === undefined || parentId.counter >= id.counter) return undefined;
   try {
     return await readEvent(parentId, stream, reader);
@@ -157,12 +157,12 @@ async function* limited(
   }
 }
 
-/** What an event of a trace takes beside its texts, about. */
+/** The approximate size of a traced event, excluding its strings. */
 const TRACED_EVENT_BYTES = 64;
 
 /**
- * A trace takes longer where it passes events that its caller may not see. So parts are held back, and leave after a
- * whole number of equal steps of time (bucketing: Köpf and Dürmuth 2009).
+ * Mitigates a timing side channel: a trace takes longer if it scans events that its caller may not see. Parts are
+ * buffered and released at multiples of a fixed interval (bucketing: Köpf and Dürmuth 2009).
  */
 async function* inTimeSteps(parts: AsyncIterable<TracePart>): AsyncGenerator<TracePart, void, undefined> {
   const held: TracePart[] = [];
@@ -182,7 +182,7 @@ async function* inTimeSteps(parts: AsyncIterable<TracePart>): AsyncGenerator<Tra
   yield* held;
 }
 
-/** Without the data, which may be large: they are views of what was read. */
+/** Omits the event's data, which may be large and is a view of the record that was read. */
 function tracedOf({ id, parentId, namespace, type, timestampMs }: Event, depth: number): TracedEvent {
   return { id, parentId, namespace, type, timestampMs, depth };
 }

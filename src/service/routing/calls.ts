@@ -4,13 +4,13 @@ import { LeaderLocator } from './leader-locator.js';
 import { type Relay, RelayedCalls } from './relayed-calls.js';
 import { StreamCalls } from './stream-calls.js';
 
-/** How use cases get to a node that can run them. */
+/** Routes use cases to a node that can run them. */
 export interface Calls {
   readonly relayed: RelayedCalls;
   readonly elsewhere: LeaderLocator;
-  /** For what only leaders can do. */
+  /** For operations that must run on the leader. */
   readonly leader: LeaderCalls;
-  /** For what any node can do that has the stream. */
+  /** For operations that any replica of the stream can run. */
   readonly anywhere: StreamCalls;
 }
 

@@ -5,18 +5,18 @@ import { findStream, type LeaderScope, type Streams, withLeaderHint } from '../s
 import type { LeaderLocator } from './leader-locator.js';
 import { asRetryable, type NewCall, type RelayedCalls } from './relayed-calls.js';
 
-/** Something that only the leader of a stream, or of the cluster, can do, and any node can be asked for. */
+/** An operation that any node accepts but that runs on the leader of a stream or of the cluster. */
 export interface LeaderUseCase<Request, Answer, What extends LeaderScope = Stream> {
-  /** By which other nodes know it. */
+  /** The name of the relayed call between nodes. */
   readonly name: string;
   readonly action: Action;
-  /** It changes nothing: it is never uncertain what became of it. */
+  /** Marks the operation as read-only, so that a failure never has an unknown outcome. */
   readonly isRead?: true;
-  /** It also serves callers that may see only some namespaces: `run` gets their scope. */
+  /** Also allows callers that are restricted to some namespaces. `run` receives their scope. */
   readonly isNarrowed?: true;
-  /** Opens the call to permissions that name consumer groups. */
+  /** Returns the request's consumer group, so that permissions limited to consumer groups can apply. */
   readonly groupOf?: (request: NoInfer<Request>) => GroupTarget;
-  /** On the leader. Request and answer are plain data. */
+  /** Runs on the leader. The request and the response must be plain data. */
   readonly run: (
     led: What,
     request: Request,
@@ -26,26 +26,25 @@ export interface LeaderUseCase<Request, Answer, What extends LeaderScope = Strea
   ) => Promise<Answer>;
 }
 
-/** Names the node that is to do it. */
+/** A request addressed to a specific node. */
 export interface NodeRequest {
   readonly stream: string;
   readonly actor: ActorId;
 }
 
-/** `signal`: nobody waits for the answer any more. */
+/** `signal` is aborted when the caller stops waiting for the response. */
 export type LeaderCall<Request, Answer> = (caller: Caller, request: Request, signal?: AbortSignal) => Promise<Answer>;
 
-/** What another node has done. */
+/** The result of a forwarded call. */
 interface Done<Answer> {
   readonly answer: Answer;
-  /** It holds for whoever has applied the log up to here. */
+  /** A replica reflects the result once it has applied the log up to this index. */
   readonly appliedIndex: LogIndex;
 }
 
 /**
- * Use cases that the leader of a stream, or of the cluster, runs, whichever node is asked: where this one does not
- * lead, the call goes to the leader with the identity of its caller, who is authorized there once more. It goes no
- * further than that.
+ * Runs use cases on the leader of a stream or of the cluster. Any other node forwards the call with the caller's
+ * identity, and the leader authorizes it again. A call is forwarded at most once.
  */
 export class LeaderCalls {
   private readonly streams: Streams;
@@ -58,7 +57,7 @@ export class LeaderCalls {
     this.elsewhere = elsewhere;
   }
 
-  /** Makes a use case of a stream's leader into a call that every node takes. */
+  /** Defines a call that any node accepts and that runs on the stream's leader. */
   define<Request extends { readonly stream: string }, Answer>(
     useCase: LeaderUseCase<Request, Answer>,
   ): LeaderCall<Request, Answer> {
@@ -71,7 +70,7 @@ export class LeaderCalls {
       );
   }
 
-  /** The same, where `find` says what is led. */
+  /** Like {@link define}, but `find` selects the Raft group whose leader runs the call. */
   defineOn<Request extends { readonly stream?: string }, Answer, What extends LeaderScope>(
     find: (request: Request) => Promise<What>,
     useCase: LeaderUseCase<Request, Answer, What>,
@@ -81,13 +80,14 @@ export class LeaderCalls {
       const group = groupOf?.(request);
       if (isNarrowed !== true) authorize(caller, action, request.stream, group);
       const scope = isNarrowed && namespacesFor(caller, action, request.stream, group);
-      // Only once: where the replica has gone meanwhile, what was done must not be answered with a refusal.
+      // Look up only once. If the replica is removed in the meantime, a completed call must not be reported as
+      // rejected.
       const led = await find(request);
       const answer = await withLeaderHint(this.streams, led, async () => {
         if (led.group.role === 'leader') return await run(led, request, scope, signal, caller);
         const done = await this.ask<Request, Answer>(leaderElsewhere(led, caller), useCase, caller, request, signal);
-        // Whoever asks this node next finds what has come of the call. The wait fails only where this replica has
-        // ended: then nobody can ask it, and the leader's answer holds all the same.
+        // Wait for the local apply, so that the next request to this node sees the change. The wait fails only if this
+        // replica has stopped. It then serves no reads, and the leader's response is still valid.
         if (isRead !== true) await Promise.allSettled([led.group.state.reachedByProposal(done.appliedIndex)]);
         return done.answer;
       });
@@ -99,7 +99,7 @@ export class LeaderCalls {
     return async (caller, request, signal) => (await call(caller, request, signal)).answer;
   }
 
-  /** A use case that one certain node runs, whichever is asked. */
+  /** Defines a call that any node accepts and that runs on the node named in the request. */
   defineAt<Request extends NodeRequest, Answer>(
     here: () => LeaderScope,
     {
@@ -109,7 +109,7 @@ export class LeaderCalls {
       readonly run: (request: Request) => Promise<Answer>;
     },
   ): LeaderCall<Request, Answer> {
-    // As if that node led something.
+    // Reuse leader routing by treating the target node as the leader.
     const find = async ({ actor }: Request): Promise<LeaderScope> => {
       const { self, state } = here().group;
       return { group: { self, state, leader: actor, role: actor === self ? 'leader' : 'follower' } };
@@ -133,7 +133,7 @@ export class LeaderCalls {
   }
 }
 
-/** Where to pass a call on. Throws NOT_LEADER where another node has passed it on to this one: it goes no further. */
+/** Returns the leader to forward a call to. Throws NOT_LEADER if the call has already been forwarded once. */
 export function leaderElsewhere({ group: { leader, self } }: LeaderScope, { via }: Caller): ActorId {
   if (via !== undefined || leader === self)
     throw new FlotillaError('NOT_LEADER', 'this node is no longer the leader; nothing was done: try again');

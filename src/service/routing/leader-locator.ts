@@ -6,10 +6,10 @@ import type { RelayedCalls } from './relayed-calls.js';
 
 const LEADER = 'streams.leader';
 
-/** Knows where to pass calls on that are about a stream which only other nodes have: to its leader. */
+/** Forwards a call to the stream's leader if this node has no replica. */
 export class LeaderLocator {
   private readonly calls: RelayedCalls;
-  /** Each for a moment only: nobody tells this node when another one leads. */
+  /** Cached only briefly, because this node is not notified of leader changes. */
   private readonly leaders = new Map<GroupId, Promise<ActorId>>();
 
   constructor(streams: Streams, calls: RelayedCalls) {
@@ -21,8 +21,8 @@ export class LeaderLocator {
   }
 
   /**
-   * Runs a call here. Where that is refused because only other nodes have the stream, `there` passes it on; a call that
-   * has come from another node goes no further.
+   * Runs `here`. If that fails because this node has no replica, calls `there` to forward the request. A call is
+   * forwarded at most once.
    */
   async run<Result>(
     caller: Caller,
@@ -37,7 +37,7 @@ export class LeaderLocator {
     }
   }
 
-  /** A node that leads no longer, or hands leadership over, has done nothing: its successor is asked. */
+  /** Retries on NOT_LEADER, which is safe because a deposed or transferring leader has not executed the call. */
   private async atLeader<Result>(
     caller: Caller,
     stream: NoLocalReplicaError,
@@ -54,7 +54,7 @@ export class LeaderLocator {
     }
   }
 
-  /** The leader; where none is known, a node that has the stream and answers: it may read, and refuses the rest. */
+  /** Returns the leader or, if none is known, a responsive replica, which can serve reads and rejects other calls. */
   leaderOf(caller: Caller, stream: NoLocalReplicaError): Promise<ActorId> {
     const { group } = stream;
     let leader = this.leaders.get(group);
@@ -69,9 +69,11 @@ export class LeaderLocator {
   }
 
   /**
-   * Only a node that says so itself is taken for the leader at once. The others name a silent leader for a while yet,
-   * and a call that went there would wait in vain. So they are asked again as long as one of them owes its answer, and
-   * are believed when the time for an election has passed: the leader may be silent to this node alone.
+   * Asks the replicas for the leader. Only a node that names itself is trusted immediately, because followers keep
+   * naming an unresponsive leader for a while and a call to it would hang.
+   *
+   * Followers are polled while any replica has yet to respond. They are trusted once an election has had time to
+   * finish, since the leader may be unreachable only from this node.
    */
   private async askFor(
     caller: Caller,
@@ -113,7 +115,7 @@ export class LeaderLocator {
   }
 }
 
-/** The stream's only replica is quarantined. */
+/** Whether the error means that the stream's only replica is quarantined. */
 function isDataLoss(error: unknown): boolean {
   return error instanceof FlotillaError && error.code === 'DATA_LOSS';
 }

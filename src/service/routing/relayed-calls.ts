@@ -2,13 +2,13 @@ import { type ActorId, assert, type Caller, FlotillaError, knownPermission, LIMI
 import type { InboundRelay, OutboundRelay, RelayedCall, RelayOptions } from '../../peer/index.js';
 import { permissionToProto } from '../../wire/index.js';
 
-/** The way to other nodes. */
+/** The transport for forwarding calls to other nodes. */
 export interface Relay {
-  /** The limit of streaming calls, each of which has a connection. Default: `LIMITS.relayedCalls`. */
+  /** The maximum number of streaming calls, each of which uses a connection. Default: `LIMITS.relayedCalls`. */
   readonly connections?: number;
-  /** HOST:PORT of a member. */
+  /** Returns a member's address as HOST:PORT. */
   addressOf(actor: ActorId): string | undefined;
-  /** Throws NO_LEADER where there is no way to that node. */
+  /** Throws NO_LEADER if that node is unreachable. */
   open(
     to: ActorId,
     call: RelayedCall,
@@ -16,17 +16,17 @@ export interface Relay {
   ): Pick<OutboundRelay, 'receive' | 'send' | 'cancel' | 'hasGoneOut'>;
 }
 
-/** A call that this node has passed on. */
+/** A call that this node has forwarded. */
 export interface OutboundCall extends Pick<OutboundRelay, 'receive' | 'cancel' | 'hasGoneOut'> {
   /**
-   * What the client says further, with so many bytes of events in it. As `OutboundRelay.send`. Throws
-   * TOO_MANY_REQUESTS where too much waits for the connections.
+   * Forwards another client message, which contains `bytes` bytes of events. See `OutboundRelay.send`. Throws
+   * TOO_MANY_REQUESTS if too much unsent data is queued.
    */
   send(said: unknown, bytes: number): Promise<void> | undefined;
 }
 
 export interface NewCall {
-  /** By which the other node knows it. */
+  /** The name under which the other node has registered its handler. */
   readonly name: string;
   readonly request: unknown;
 }
@@ -36,28 +36,28 @@ interface Answering {
 }
 
 /**
- * Calls that this node has taken in and others answer, and those of other nodes that this one answers. Each has the
- * identity of its caller, who is authorized at both; none goes further than that.
+ * Forwards calls to other nodes and handles the calls that they forward. Each call carries the caller's identity, is
+ * authorized on both nodes, and is forwarded at most once.
  */
 export class RelayedCalls {
   private readonly relay: Relay;
   private readonly answering = new Map<string, Answering>();
-  /** Calls that other nodes are busy with, and those that last: reads, producers and members of groups. */
+  /** The number of forwarded calls in flight. `lasting` counts streaming calls: reads, producers and consumers. */
   private readonly passedOn = { calls: 0, lasting: 0 };
-  /** Of batches that the connections have not taken. */
+  /** The size of the batches that have not been written to a connection yet. */
   private unsentBytes = 0;
 
   constructor(relay: Relay) {
     this.relay = relay;
   }
 
-  /** What this node does when another one passes a call of that name on. */
+  /** Registers the handler for forwarded calls with this name. */
   answerTo(name: string, answer: Answering['answer']): void {
     assert(!this.answering.has(name), `two calls are named ${name}`);
     this.answering.set(name, { answer });
   }
 
-  /** Answers a call that another node has passed on. */
+  /** Handles a call forwarded by another node. */
   async answer(relay: InboundRelay): Promise<void> {
     const { name, principal, permissions, accountRef } = relay.call;
     const answering = this.answering.get(name);
@@ -67,7 +67,7 @@ export class RelayedCalls {
     await answering.answer(accountRef === undefined ? caller : { accountRef, ...caller }, relay);
   }
 
-  /** One question and one answer. */
+  /** Makes a unary call to another node. */
   async ask(to: ActorId, caller: Caller, call: NewCall, signal?: AbortSignal): Promise<unknown> {
     let answer: { readonly is: unknown } | undefined;
     await this.open(to, caller, call, { isLasting: false, signal }).receive((is) => {
@@ -121,7 +121,7 @@ export class RelayedCalls {
   }
 }
 
-/** The failure of a call that had no effect in any case. */
+/** Converts an error with an unknown outcome to a retryable NO_LEADER. Use only for calls without side effects. */
 export function asRetryable(error: unknown): unknown {
   if (!(error instanceof FlotillaError) || !error.uncertain || error.code === 'INTERNAL') return error;
   return new FlotillaError('NO_LEADER', 'the leader was lost before it answered: try again', { cause: error });

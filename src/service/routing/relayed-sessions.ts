@@ -6,7 +6,7 @@ import type { NoLocalReplicaError } from '../streams/streams.js';
 import type { Calls } from './calls.js';
 import { asRetryable, type OutboundCall } from './relayed-calls.js';
 
-/** Between nodes. */
+/** The name of the relayed call between nodes. */
 export const PRODUCE = 'events.produce';
 
 interface Said {
@@ -18,14 +18,14 @@ type Answered =
   | Exclude<ProduceAnswer, { kind: 'failure' }>
   | { readonly kind: 'failure'; readonly requestId: string; readonly failure: ErrorRecord };
 
-/** What a producer sends to one stream that only other nodes have: a session at the leader settles it. */
+/** Relays a producer's batches to a session on the leader, for a stream that has no replica on this node. */
 export class RelayedProducer {
   private readonly options: {
     readonly intake: AppendAdmission;
     readonly relay: OutboundCall;
     readonly onAnswer: (answer: ProduceAnswer) => Promise<void>;
   };
-  /** The requests that are not answered. */
+  /** The ids of the requests that are awaiting a response. */
   private readonly open: string[] = [];
   private isOver = false;
 
@@ -50,7 +50,7 @@ export class RelayedProducer {
     });
   }
 
-  /** Resolves when the next batch may follow. Throws where nothing was sent. */
+  /** Relays a batch. Returns a promise if the next batch must wait. Throws only if nothing was sent. */
   take(requestId: string, batch: NewBatch): Promise<void> | undefined {
     const { intake, relay } = this.options;
     if (this.isOver) throw new FlotillaError('NOT_LEADER', 'the leader was lost; nothing was proposed: send it again');
@@ -58,11 +58,11 @@ export class RelayedProducer {
     const said: Said = { requestId, batch: passedOn };
     const sent = relay.send(said, passedOn.content.packed.body.byteLength);
     this.open.push(requestId);
-    // That the way there is gone shows where answers are awaited.
+    // Ignore send failures, because the receive loop reports a broken relay.
     return sent?.catch(() => undefined);
   }
 
-  /** Hands on what is answered. Resolves with the reason when the session is over, and every batch is answered. */
+  /** Forwards responses until the relay ends, then fails any pending batches and resolves with the reason. */
   async ended(): Promise<unknown> {
     const { relay, onAnswer } = this.options;
     let reason: unknown = new FlotillaError('NOT_LEADER', 'the leader ended the call; retry the request');
@@ -89,7 +89,7 @@ function answerFromPlain(answer: Answered): ProduceAnswer {
   return answer.kind === 'failure' ? { ...answer, failure: errorFromRecord(answer.failure) } : answer;
 }
 
-/** A producer as another node passes it on. */
+/** Adapts a call relayed by another node to a `ProducerStream`. */
 export function relayedProducer(relay: InboundRelay): ProducerStream {
   return {
     receive: (onBatch) =>

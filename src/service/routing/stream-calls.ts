@@ -7,7 +7,7 @@ interface AboutStream {
   readonly stream: string;
 }
 
-/** Hands what it finds to a sink, at that one's pace. */
+/** A streaming call that writes its results to a sink, with backpressure. */
 export type Sending<Request, Part> = (
   caller: Caller,
   request: Request,
@@ -15,7 +15,7 @@ export type Sending<Request, Part> = (
   signal: AbortSignal,
 ) => Promise<void>;
 
-/** The same, for those who iterate. */
+/** A streaming call that returns its results as an async iterator. */
 export type Listing<Request, Part> = (
   caller: Caller,
   request: Request,
@@ -25,9 +25,8 @@ export type Listing<Request, Part> = (
 export type Answering<Request, Answer> = (caller: Caller, request: Request, signal?: AbortSignal) => Promise<Answer>;
 
 /**
- * Use cases that any node with the stream can run, whichever is asked: where this one does not have it, the call is
- * passed on. Each begins by asking for its stream, and has done nothing where that is refused. Requests and answers are
- * plain data.
+ * Runs use cases on any replica of a stream, forwarding the call if this node has none. Each use case must look up its
+ * stream first, so that it has no effect if the lookup fails. Requests and responses must be plain data.
  */
 export class StreamCalls {
   private readonly calls: RelayedCalls;
@@ -38,7 +37,7 @@ export class StreamCalls {
     this.elsewhere = elsewhere;
   }
 
-  /** `name`: by which other nodes know it. */
+  /** `name` identifies the relayed call between nodes. */
   sending<Request extends AboutStream, Part>(name: string, run: Sending<Request, Part>): Sending<Request, Part> {
     this.calls.answerTo(name, (caller, relay) => run(caller, relay.call.request as Request, relay, relay.signal));
     return (caller, request, sink, signal) =>
@@ -68,7 +67,7 @@ export class StreamCalls {
     return (caller, request, signal) => pulled((sink, ended) => send(caller, request, sink, ended), signal);
   }
 
-  /** `isRead`: it changes nothing, so that it is never uncertain what became of it. */
+  /** `isRead` marks the call as read-only, so that a failure never has an unknown outcome. */
   answering<Request extends AboutStream, Answer>(
     name: string,
     run: Answering<Request, Answer>,

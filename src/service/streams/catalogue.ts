@@ -35,24 +35,23 @@ import { requireCluster } from '../cluster/members.js';
 import type { LeaderCall, LeaderCalls, NodeRequest } from '../routing/leader-calls.js';
 import { findStream, SETTING_FIELDS, type Streams } from './streams.js';
 
-/** A stream, by the catalogue of the cluster. */
+/** A stream as listed in the cluster's catalogue. */
 export interface StreamSummary {
   readonly name: string;
   /** 32 hexadecimal digits. */
   readonly incarnation: string;
-  /** The nodes that have it. */
+  /** The nodes that have a replica. */
   readonly actorIds: readonly number[];
 }
 
-/** A stream that is to be made. */
 export interface CreateStreamRequest {
   readonly stream: string;
-  /** 0 or absent: 3. */
+  /** Defaults to 3 if absent or 0. */
   readonly replicas?: number;
   readonly settings?: InitialSettings;
 }
 
-/** A stream that a node is to fill with a copy of another one. */
+/** A request to create a stream that a node will fill from a backup. */
 interface RestoreRequest extends Pick<CreateStreamRequest, 'stream' | 'replicas'> {
   readonly restoredBy: ActorId;
 }
@@ -61,22 +60,22 @@ interface DeleteRequest {
   readonly stream: string;
 }
 
-/** Of a deleted stream: the members that may have a replica, and how many replicas it was to have. */
+/** The members that may still have a replica of a deleted stream, and its assigned number of replicas. */
 interface Remains {
   readonly holders: readonly ActorId[];
   readonly replicas: number;
-  /** Some of these came later, and may not vote yet. */
+  /** Whether some replicas were added after creation and may not be voters yet. */
   readonly mayLackVoters: boolean;
 }
 
 /** Removing a quarantined replica takes a majority without it, so at least two voters remain. */
 const FEWEST_VOTERS_AFTER_QUARANTINE = 2;
 
-/** Which streams the cluster has: whoever leads it changes that, and any node knows it. */
+/** Manages the cluster's list of streams. Changes run on the metadata leader, and any node can read the list. */
 export class Catalogue {
-  /** Rejects with NOT_FOUND where the stream is not being restored any more. */
+  /** Rejects with NOT_FOUND if the stream is no longer being restored. */
   readonly endRestore: LeaderCall<RestoredStream & DeleteRequest, void>;
-  /** Answers with the incarnation. */
+  /** Resolves with the new stream's incarnation. */
   private readonly createAtLeader: LeaderCall<CreateStreamRequest | RestoreRequest, string>;
   private readonly deleteAtLeader: LeaderCall<DeleteRequest, Remains>;
   private readonly countVoters: LeaderCall<DeleteRequest, number>;
@@ -130,7 +129,7 @@ export class Catalogue {
     });
   }
 
-  /** Resolves when the stream takes events. */
+  /** Resolves once the stream accepts events. */
   async create(caller: Caller, request: CreateStreamRequest): Promise<StreamSummary> {
     await this.createAtLeader(caller, request);
     const { stream } = request;
@@ -141,9 +140,9 @@ export class Catalogue {
         await this.takesEvents(caller, { stream, actor: this.holderOf(entry) });
         return this.summaryOf(entry);
       } catch (cause) {
-        // Its replicas are being made, or have no leader yet.
+        // The replicas are still being created or have no leader yet.
         if (cause instanceof FlotillaError && cause.retryable && performance.now() < untilMs) {
-          // Some refusals come at once: without a pause this loop would hold the event loop.
+          // Some rejections are immediate, so without a pause this loop would block the event loop.
           await sleep(LIMITS.reconnectBackoffMs);
           continue;
         }
@@ -155,13 +154,13 @@ export class Catalogue {
   }
 
   /**
-   * Resolves when so many replicas are gone that the rest are no majority. Replicas that have not heard of the deletion
-   * would go on acknowledging events, which their producers mean for the next stream of that name.
+   * Resolves once the remaining replicas can no longer form a majority. Replicas that are unaware of the deletion could
+   * otherwise keep acknowledging events intended for a new stream with the same name.
    */
   async delete(caller: Caller, { stream }: DeleteRequest): Promise<void> {
     const counted = await this.votersOf(caller, stream);
     const { holders, replicas, mayLackVoters } = await this.deleteAtLeader(caller, { stream });
-    // New replicas vote only when they have caught up: until then a single old one may be a majority.
+    // New replicas vote only after they catch up. Until then, a single old replica may be a majority.
     const voters = Math.min(replicas, counted ?? (mayLackVoters ? 1 : FEWEST_VOTERS_AFTER_QUARANTINE));
     const left = new Set(holders);
     const over = new AbortController();
@@ -181,7 +180,10 @@ export class Catalogue {
     );
   }
 
-  /** The confirmed number of voters; undefined without a majority, or if the catalogue implies the majority's size. */
+  /**
+   * Returns the confirmed number of voters. Undefined if there is no quorum, or if the catalogue already implies its
+   * size.
+   */
   async votersOf(caller: Caller, stream: string): Promise<number | undefined> {
     const placement = this.cluster.streamNamed(stream)?.placement;
     if (placement === undefined) return undefined;
@@ -208,7 +210,7 @@ export class Catalogue {
     return false;
   }
 
-  /** Takes a name for a stream that this node fills from now on; nobody can use it before {@link endRestore}. */
+  /** Reserves a name for a stream that this node will restore. The stream is unusable until {@link endRestore}. */
   async beginRestore(
     caller: Caller,
     request: Pick<CreateStreamRequest, 'stream' | 'replicas'>,
@@ -226,7 +228,7 @@ export class Catalogue {
     return cluster.state.streams.map((entry) => this.summaryOf(entry));
   }
 
-  /** What runs on a group; undefined before the cluster's first leader has made the catalogue. */
+  /** Returns a Raft group's catalogue entry. Undefined until the cluster's first leader has created the catalogue. */
   entryOf(group: GroupId): CatalogueEntry | undefined {
     return streamOf(this.cluster.state, group);
   }
@@ -246,7 +248,7 @@ export class Catalogue {
     return this.cluster.state.members.filter(({ actor }) => isHeldBy(entry, actor));
   }
 
-  /** A node that has the stream: this one, or one that can be reached. */
+  /** Picks a node that has a replica: this node if possible, otherwise a reachable one. */
   private holderOf(entry: CatalogueEntry): ActorId {
     const { self, isLinked } = this.view();
     const holders = this.holdersOf(entry);
@@ -254,7 +256,7 @@ export class Catalogue {
     return (holder ?? self).actor;
   }
 
-  /** Resolves when its first leader can commit, and has given it its settings. */
+  /** Resolves once the stream's first leader can commit and its initial settings are applied. */
   private async takesEventsHere({ stream }: NodeRequest): Promise<void> {
     const { group } = await findStream(this.streams, stream);
     await group.confirmReadIndex();
@@ -273,12 +275,12 @@ export class Catalogue {
 
   private async deleteHere(cluster: Cluster, { stream: name }: DeleteRequest): Promise<Remains> {
     requireName(name);
-    // The leader may be new, and not know all of the streams yet.
+    // A newly elected leader may not have applied all stream changes yet.
     await cluster.group.confirmReadIndex();
     const { group, placement, restoredBy } = this.entryNamed(name);
     await cluster.deleteStream(group);
     if (placement === undefined || restoredBy !== undefined) return { holders: [], replicas: 0, mayLackVoters: false };
-    // The catalogue does not say from where a stream has moved, nor whether that has ended.
+    // The catalogue does not record a move's source or whether it has finished, so any member may have a replica.
     const holders = placement.later.length > 0 ? cluster.state.members.map(({ actor }) => actor) : placement.replicas;
     return {
       holders,
@@ -313,20 +315,20 @@ export class Catalogue {
   }
 }
 
-/** Whether a stream is to have a replica that it did not begin with, such as that of a node that replaced a founder. */
+/** Whether a stream was assigned a replica after its creation, for example on a node that replaced a founding one. */
 function hasNewReplicas({ replicas, founders, later }: Placement, { members }: ClusterState): boolean {
   const holders = members.filter(({ actor }) => replicas.includes(actor));
   return later.length > 0 || holders.some((holder) => !founders.some((founder) => sameInstance(founder, holder)));
 }
 
-/** What an earlier restore has left of that name: its node died, or it will find that another took its place. */
+/** Discards an unfinished restore with this name. Its node has either crashed or will detect that it was superseded. */
 async function giveUpUnfinished(cluster: Cluster, name: string): Promise<void> {
   await cluster.group.confirmReadIndex();
   const left = cluster.streamNamed(name);
   if (left?.restoredBy !== undefined) await cluster.endRestore({ group: left.group, isWhole: false });
 }
 
-/** An empty name means the default stream elsewhere; here it is more likely a variable that is not set. */
+/** Elsewhere an empty name means the default stream, but here it is more likely an unset variable. */
 function requireName(name: string): void {
   if (name === '') throw invalidArgument('stream: a name is required');
   checkStreamName(name, 'stream');

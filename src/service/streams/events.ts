@@ -52,31 +52,31 @@ export interface EventUseCasesOptions {
   readonly onBatchFailed?: OnBatchFailed | undefined;
 }
 
-/** Between nodes. */
+/** The name of the relayed call between nodes. */
 const APPEND = 'events.append';
 
-/** For those that wait as long as it takes. */
+/** A signal that is never aborted. */
 const NEVER = new AbortController().signal;
 
-/** The name of a producer, in a stream. */
+/** Identifies a named producer within a stream. */
 interface ProducerName {
   readonly stream: string;
   readonly name: string;
 }
 
-/** The fields are those of the call: proto/flotilla/v1/event_service.proto. */
+/** Mirrors the request in proto/flotilla/v1/event_service.proto. */
 export type GetRequest = Pick<proto.GetRequest, 'stream' | 'id'> & Partial<proto.GetRequest>;
 
-/** A producer that was opened, and the stream in which it was. */
+/** An opened producer, with the incarnation of its stream. */
 export interface OpenedAs extends OpenedProducer {
   readonly incarnation: string;
 }
 
-/** Appending events, and reading them. */
+/** Appends and reads events. */
 export class EventUseCases {
-  /** One event by its id. "There is none" is said only where a majority has confirmed that this node is not behind. */
+  /** Returns an event by id. An id past the local end is NOT_FOUND only after a majority confirms that end. */
   readonly get: Answering<GetRequest, Event>;
-  /** Reads a stream, and hands it to a sink at its pace; resolves at the end. */
+  /** Reads a stream into a sink, with backpressure. Resolves when the read ends. */
   readonly readInto: Sending<ReadRequest, ReadPart>;
   private readonly options: EventUseCasesOptions;
   private readonly tails = new SharedTails();
@@ -105,8 +105,8 @@ export class EventUseCases {
   }
 
   /**
-   * Appends a batch. Resolves when it is durable on a majority and this node can serve it. Rejects as `Stream.submit`
-   * does, and with INVALID_ARGUMENT or MESSAGE_TOO_LARGE, which name the field.
+   * Appends a batch. Resolves once it is durable on a majority and this node can serve it. Rejects with the errors of
+   * `Stream.submit`, or with an INVALID_ARGUMENT or MESSAGE_TOO_LARGE that names the field.
    */
   async append(caller: Caller, batch: NewBatch): Promise<Receipt> {
     authorize(caller, 'append', batch.stream);
@@ -121,17 +121,17 @@ export class EventUseCases {
   }
 
   /**
-   * Hands events that are not stored to those who are listening now. Resolves with the number of nodes that took one
-   * for somebody. Rejects as {@link append} does.
+   * Delivers non-durable events to the current listeners. Resolves with the number of nodes that had a matching
+   * listener. Rejects with the same errors as {@link append}.
    */
   async publish(caller: Caller, request: NonDurableRequest): Promise<number> {
     authorize(caller, 'append', request.stream);
     return await counting(this.options.metrics, () => this.nonDurable.publish(caller, request));
   }
 
-  /** Takes in what a producer sends, and answers each batch when it is settled; see {@link ProduceSession}. */
+  /** Runs a producer's streaming call, responding to each batch when it completes. See {@link ProduceSession}. */
   async produce(caller: Caller, call: ProducerStream): Promise<void> {
-    // Each batch is authorized anew: only the batch names its stream.
+    // Each batch is authorized again, because only the batch names its stream.
     authorize(caller, 'append');
     const { intake, metrics } = this.options;
     intake.requireOpen();
@@ -143,12 +143,12 @@ export class EventUseCases {
     }
   }
 
-  /** Opens a named producer: the one that had the name before is fenced. */
+  /** Opens a named producer and fences the previous producer with that name. */
   async openProducer(caller: Caller, request: ProducerName): Promise<OpenedAs> {
     authorize(caller, 'append', request.stream);
     this.options.intake.requireOpen();
     if (request.name !== '') checkProducerName(request.name, 'name');
-    // It is a record of the log, as an event is.
+    // Opening a producer writes a log record, so it is metered as one event.
     caller.meter?.events(1);
     return await this.openAtLeader(caller, request);
   }
@@ -230,7 +230,7 @@ export class EventUseCases {
   }
 }
 
-/** Counts what is refused. */
+/** Runs a call and counts any rejection in the metrics. */
 async function counting<Answer>({ refusals }: Metrics, run: () => Promise<Answer>): Promise<Answer> {
   try {
     return await run();
@@ -255,7 +255,7 @@ export async function getEvent(request: GetRequest, stream: Stream, reader: Read
   return event;
 }
 
-/** The committed event of this id, as this node knows it. */
+/** Reads the committed event with this id from the local replica. */
 export async function readEvent(id: EventId, stream: Stream, reader: Reader): Promise<Event> {
   if (reader.isDue) await reader.next();
   return await reader.step(() => eventAt(stream, id, 'id', reader));

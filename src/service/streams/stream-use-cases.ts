@@ -19,12 +19,12 @@ import type { Answering, Listing } from '../routing/stream-calls.js';
 import type { Catalogue, CreateStreamRequest, StreamSummary } from './catalogue.js';
 import { findStream, SETTING_FIELDS, type Streams } from './streams.js';
 
-/** A stream as this node knows it; see proto/flotilla/v1/stream_service.proto. */
+/** This node's view of a stream. See proto/flotilla/v1/stream_service.proto. */
 export interface StreamInfo extends Omit<proto.StreamInfo, 'settings' | 'firstId' | 'lastId'> {
   readonly settings: StreamSettings;
-  /** Undefined where it asks nothing of its events. */
+  /** Undefined if the stream has no validation rules. */
   readonly validation: Validation | undefined;
-  /** Id of the first event that there is; undefined where there is none. */
+  /** The id of the first retained event, or undefined if the stream is empty. */
   readonly firstId: EventId | undefined;
   readonly lastId: EventId | undefined;
 }
@@ -33,16 +33,16 @@ interface StreamName {
   readonly stream: string;
 }
 
-/** A change of a stream's settings; what is absent stays as it is. */
+/** A change to a stream's settings. Absent fields are unchanged. */
 interface StreamChange extends StreamName {
   readonly changes: SettingsChanges;
   readonly validation?: ValidationChanges | undefined;
 }
 
-/** The fields are those of the call: proto/flotilla/v1/namespace_service.proto. */
+/** Mirrors the request in proto/flotilla/v1/namespace_service.proto. */
 export type NamespacesRequest = Pick<proto.ListNamespacesRequest, 'stream'> & Partial<proto.ListNamespacesRequest>;
 
-/** A namespace that has events, and which are the first and the last of them. */
+/** A non-empty namespace, with its event count and its first and last ids. */
 export interface NamespaceSummary {
   readonly namespace: string;
   readonly count: number;
@@ -54,19 +54,19 @@ export interface StreamUseCasesOptions {
   readonly streams: Streams;
   readonly reading: ReadResources;
   readonly calls: Pick<Calls, 'leader' | 'anywhere'>;
-  /** Which streams there are, and where. */
+  /** The list of streams and their placement. */
   readonly catalogue: Catalogue;
 }
 
 /**
- * What streams there are, what they hold, and how they are set. An empty name is that of the default stream, but where
- * one is made or deleted.
+ * Creates, lists, inspects, configures and deletes streams. An empty name means the default stream, except in `create`
+ * and `delete`.
  */
 export class StreamUseCases {
   readonly show: Answering<StreamName, StreamInfo>;
-  /** The namespaces of a stream in order, some at a time. */
+  /** Lists a stream's namespaces in sorted pages. */
   readonly namespaces: Listing<NamespacesRequest, readonly NamespaceSummary[]>;
-  /** Changes settings; resolves when they are in force here, with the stream as its leader has it then. */
+  /** Changes settings. Resolves with the leader's view of the stream once this node has applied the change. */
   readonly change: LeaderCall<StreamChange, StreamInfo>;
   private readonly replicasByLeader: LeaderCall<StreamName, proto.Replica[]>;
   private readonly streams: Streams;
@@ -103,21 +103,21 @@ export class StreamUseCases {
   }
 
   /**
-   * Makes a stream; resolves when it takes events. Rejects with ALREADY_EXISTS, with LIMIT_REACHED, and with
-   * OUTCOME_UNKNOWN where it is there and takes none yet.
+   * Creates a stream and resolves once it accepts events. Rejects with ALREADY_EXISTS or LIMIT_REACHED, or with
+   * OUTCOME_UNKNOWN if the stream was created but does not accept events yet.
    */
   async create(caller: Caller, request: CreateStreamRequest): Promise<StreamSummary> {
     authorize(caller, 'manage', request.stream);
     return await this.catalogue.create(caller, request);
   }
 
-  /** All streams that the caller may read, in the order in which they were made. */
+  /** Lists the streams that the caller may read, in creation order. */
   async list(caller: Caller): Promise<readonly StreamSummary[]> {
     authorize(caller, 'read', undefined, ANY_GROUP);
     return (await this.catalogue.list()).filter(({ name }) => isPermitted(caller, 'read', name, ANY_GROUP));
   }
 
-  /** Deletes a stream with all that it holds, on every node; a node that is away does so when it is back. */
+  /** Deletes a stream and its data on every node. An offline node deletes its replica when it returns. */
   async delete(caller: Caller, name: string): Promise<void> {
     authorize(caller, 'manage', name);
     await this.catalogue.delete(caller, { stream: name });
@@ -130,7 +130,7 @@ export class StreamUseCases {
       const signal = AbortSignal.timeout(LIMITS.replicaLagMs);
       return { ...info, replicas: await this.replicasByLeader(uncounted(caller), { stream: name }, signal) };
     } catch (error) {
-      // Only the leader knows the lag. An operator needs the rest most when there is none.
+      // Only the leader knows the lag. Still return the other fields, which matter most when there is no leader.
       if (error instanceof FlotillaError) return info;
       throw error;
     }
@@ -150,7 +150,7 @@ export class StreamUseCases {
       if (limit < 0) throw invalidArgument(`limit: ${limit} is negative; 0 means no limit`);
       const glob = compileGlob(request.glob || DEFAULT_GLOB);
       const namespaces = scope === undefined ? glob : narrowed(glob, scope);
-      // A node that holds an older log than the others may list what they gave up: a majority has what is listed.
+      // Catch up with a majority first, because a lagging replica could list namespaces that the others have removed.
       await committedEnd(stream);
       await reading.lists.take(1, signal);
       try {
@@ -172,7 +172,7 @@ function infoOf(catalogue: Catalogue, stream: Stream): Promise<StreamInfo> {
     const idOf = async (sought: number): Promise<EventId | undefined> =>
       firstCounter < nextCounter ? (await stream.events.locate(counter(sought)))?.id : undefined;
     return {
-      // The cluster's first leader has to make the catalogue.
+      // The catalogue does not exist until the cluster's first leader creates it.
       name: catalogue.entryOf(stream.group.id)?.name ?? DEFAULT_STREAM,
       incarnation,
       settings,
@@ -205,8 +205,7 @@ function replicasOf({ group }: Stream): proto.Replica[] {
     .sort((one, other) => one.actorId - other.actorId);
 }
 
-/** What a caller lists that may not see all namespaces is among its own. */
-/** `limit`: of all pages together; 0: none. */
+/** `limit` applies to all pages together. 0 means no limit. */
 async function* pagesOf(
   rows: AsyncIterable<NamespaceCount>,
   limit: number,

@@ -11,7 +11,7 @@ import { type CatalogueEntry, isHeldBy } from '../../machine/cluster/index.js';
 import type { StreamSettings } from '../../machine/stream/index.js';
 import type { Stream, StreamGroup } from '../../stream/index.js';
 
-/** What one of its members leads: a stream, or the cluster. */
+/** Something that has a Raft leader: a stream or the cluster's metadata. */
 export interface LeaderScope {
   readonly group: Pick<StreamGroup, 'self' | 'role' | 'leader'> & {
     readonly state: Pick<StreamGroup['state'], 'appliedIndex' | 'reachedByProposal'>;
@@ -22,16 +22,16 @@ interface WithLeader {
   readonly group: Pick<StreamGroup, 'leader'>;
 }
 
-/** This node has no replica of the stream, or one that has not caught up, and others have. */
+/** Thrown if other nodes have the stream but this node has no replica, or its replica has not caught up. */
 export class NoLocalReplicaError extends FlotillaError {
   readonly stream: string;
   readonly group: GroupId;
-  /** The members that the catalogue names. */
+  /** The members to which the catalogue assigns the stream. */
   readonly holders: readonly ActorId[];
-  /** The rest: a stream that moves may still be there. */
+  /** The remaining members, which may still have the stream during a move. */
   readonly others: readonly ActorId[];
 
-  /** `members`: all but this node, those first that can be reached. */
+  /** `members` lists all other members, reachable ones first. */
   constructor(entry: CatalogueEntry, members: readonly Member[]) {
     const holders = members.filter(({ actor }) => isHeldBy(entry, actor));
     const named = holders.length > 0 ? holders : members;
@@ -54,43 +54,43 @@ export interface Streams {
    */
   find(name: string): Stream | undefined;
   /**
-   * The same, once this node knows all streams that there were before this call. Rejects with NOT_FOUND where there is
-   * none, and with NO_LEADER where no majority can say so.
+   * Like {@link find}, but first catches up on all streams created before this call. Rejects with NOT_FOUND if the
+   * stream does not exist, and with NO_LEADER if no majority can confirm that.
    */
   seek(name: string): Promise<Stream>;
-  /** HOST:PORT of the leader, where it is known. */
+  /** Returns the leader's address as HOST:PORT, if known. */
   leaderAddress(led: WithLeader): string | undefined;
-  /** HOST:PORT of every member. */
+  /** Returns every member's address as HOST:PORT. */
   memberAddresses(): string[];
 }
 
-/** How requests call the settings. */
+/** The request field name of each setting, for error messages. */
 export const SETTING_FIELDS: Readonly<Record<keyof StreamSettings, string>> = {
   maxEvents: 'settings.max_events',
   maxBytes: 'settings.max_bytes',
   maxAgeMs: 'settings.max_age_ms',
 };
 
-/** The stream that a request names, as `Streams.find` does; the empty name is the default one. */
+/** Validates a stream name and looks it up with `Streams.find`. An empty name means the default stream. */
 export function knownStream(streams: Streams, name: string): Stream | undefined {
   if (name === '') return streams.find(DEFAULT_STREAM);
   checkStreamName(name, 'stream');
   return streams.find(name);
 }
 
-/** The stream that a request names. That there is none is final: it is said only where a majority has confirmed it. */
+/** Finds a stream by name. Clients do not retry NOT_FOUND, so it is reported only after a majority confirms it. */
 export async function findStream(streams: Streams, name: string): Promise<Stream> {
   return knownStream(streams, name) ?? (await streams.seek(name));
 }
 
-/** A refusal that sends the client to the leader says where that is. */
+/** Adds the leader's address to a NOT_LEADER or NO_LEADER error that lacks one. */
 export function withLeader(error: unknown, streams: Streams, led: WithLeader): unknown {
   const isForLeader = error instanceof FlotillaError && (error.code === 'NOT_LEADER' || error.code === 'NO_LEADER');
   if (!isForLeader || error.leader !== undefined) return error;
   return errorFromRecord({ ...errorToRecord(error), leader: streams.leaderAddress(led) }, error);
 }
 
-/** Runs it, and adds where the leader is to its refusal. */
+/** Runs a function and adds a leader hint to its error. See {@link withLeader}. */
 export async function withLeaderHint<Result>(
   streams: Streams,
   led: WithLeader,
@@ -103,7 +103,7 @@ export async function withLeaderHint<Result>(
   }
 }
 
-/** A position of another incarnation is one of another history. The empty one is not asked for. */
+/** Rejects a position from another incarnation, which has a different history. An empty incarnation skips the check. */
 export function requireIncarnation(stream: Stream, incarnation: string, field = 'incarnation'): void {
   if (incarnation === '' || incarnation === stream.group.incarnation) return;
   if (!stream.group.hasLeaderContact)
