@@ -1,4 +1,7 @@
-/** Groups come and go while the node runs: each is on the disk whole, or not at all, wherever the process ends. */
+/**
+ * Tests creating and removing Raft groups at run time. After a crash at any point, a group is either complete or
+ * absent.
+ */
 import assert from 'node:assert/strict';
 import { cp, readdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -30,7 +33,7 @@ const HARD_STATE = { term: term(1), vote: undefined };
 
 const foldersIn = async (dir: string): Promise<string[]> => (await readdir(dirname(groupPath(dir)))).sort();
 
-test('a group goes with all its segments beside reads and writes, and the others stay as they are', async (t) => {
+test('removes a Raft group during reads and writes without affecting other groups', async (t) => {
   const dir = await scratchDirectory(t);
   const node = await newNode(t, dir, SEGMENT_BYTES);
   await node.storage.createGroup(COMING);
@@ -56,7 +59,10 @@ test('a group goes with all its segments beside reads and writes, and the others
   assert.deepEqual((await openNode(t, dir, SEGMENT_BYTES)).storage.groups(), [1]);
 });
 
-/** Ends the process after so many changes of its disk, until it comes to an end by itself; what is left each time. */
+/**
+ * Simulates a crash after 0, 1, 2, ... disk writes until `change` completes. Returns whether the Raft group exists
+ * after each restart.
+ */
 async function leftAfterEach(
   t: TestContext,
   change: (node: Awaited<ReturnType<typeof openNode>>) => Promise<unknown>,
@@ -87,7 +93,7 @@ async function leftAfterEach(
   return found;
 }
 
-test('a group that is being made is there whole or not at all, and can be made again', async (t) => {
+test('a crash while creating a Raft group leaves it complete or absent', async (t) => {
   const found = await leftAfterEach(t, ({ storage }) => storage.createGroup(COMING));
   assert.ok(found.length > 5, `${found.length} changes`);
   assert.equal(found.at(0), false);
@@ -95,7 +101,7 @@ test('a group that is being made is there whole or not at all, and can be made a
   assert.deepEqual(found, found.toSorted(), 'once it is there it stays');
 });
 
-test('a group that is being removed is there whole or not at all', async (t) => {
+test('a crash while removing a Raft group leaves it complete or absent', async (t) => {
   const found = await leftAfterEach(
     t,
     ({ storage }) => storage.removeGroup(COMING.group),
@@ -109,14 +115,14 @@ test('a group that is being removed is there whole or not at all', async (t) => 
   assert.equal(found.at(-1), false);
 });
 
-test('a replica that comes back has the vote of the one that left, and knows where its log ended', async (t) => {
+test('a recreated replica keeps the vote and last log position of the retired one', async (t) => {
   const dir = await scratchDirectory(t);
   const { group } = COMING;
   const hardState = { term: term(4), vote: actorId(2) };
   let node = await newNode(t, dir, SEGMENT_BYTES);
   await node.storage.createGroup(COMING);
   await node.storage.persist([{ group, records: new RecordChain().addMany(5), hardState }]);
-  // The second replica leaves before it has copied anything.
+  // The second replica is retired before it has replicated anything.
   for (const _ of ['first', 'second']) {
     await node.storage.retireGroup(group);
     assert.deepEqual(await foldersIn(dir), ['1', '7.tombstone']);
@@ -132,7 +138,7 @@ test('a replica that comes back has the vote of the one that left, and knows whe
   assert.deepEqual(await foldersIn(dir), ['1']);
 });
 
-test('a start refuses where the folder of a replica is lost: it must not be made anew', async (t) => {
+test('startup fails instead of recreating a replica whose directory is missing', async (t) => {
   const dir = await scratchDirectory(t);
   const node = await newNode(t, dir, SEGMENT_BYTES);
   await node.storage.createGroup(COMING);
@@ -141,7 +147,7 @@ test('a start refuses where the folder of a replica is lost: it must not be made
   await assert.rejects(openNode(t, dir, SEGMENT_BYTES), { code: 'DATA_LOSS', message: /groups\/7 is missing/ });
 });
 
-test('a write that comes while its group is being removed is refused, and stops nothing', async (t) => {
+test('rejects a write to a Raft group that is being removed, without stopping the node', async (t) => {
   const node = await newNode(t, await scratchDirectory(t), SEGMENT_BYTES);
   await node.storage.createGroup(COMING);
   const staying = new RecordChain();
@@ -158,7 +164,7 @@ test('a write that comes while its group is being removed is refused, and stops 
   assert.deepEqual(node.failures, []);
 });
 
-test('no replica is begun on a disk without space for it', async (t) => {
+test('does not create a replica if the disk lacks space for it', async (t) => {
   const dir = await scratchDirectory(t);
   await (await newNode(t, dir, SEGMENT_BYTES)).close();
   const node = await openNode(t, dir, SEGMENT_BYTES, undefined, { hasSpaceFor: () => false });

@@ -11,7 +11,7 @@ import { append, GROUP, newNode, openNode, RecordChain, readAll, scratchDirector
 
 const WRITER = fileURLToPath(new URL('./writer.ts', import.meta.url));
 
-/** Runs the writer until `enough` lines came, kills it and returns them all. */
+/** Runs the writer, kills it after `killAfter` lines of output, and returns all lines. */
 async function runWriter(t: TestContext, dir: string, options: { seed: number; killAfter: number }): Promise<string[]> {
   const child = spawn(process.execPath, [...programArguments(WRITER), dir, String(options.seed)], {
     stdio: ['ignore', 'pipe', 'inherit'],
@@ -26,7 +26,7 @@ async function runWriter(t: TestContext, dir: string, options: { seed: number; k
   return lines;
 }
 
-/** Applies what the writer said to what must be there. A last line may be cut by the kill. */
+/** Updates the acknowledged records from the writer's output. The kill may have truncated the last line. */
 function applyTo(acknowledged: Map<number, number>, lines: readonly string[]): void {
   for (const line of lines) {
     const [word, first, second] = line.split(' ');
@@ -37,7 +37,7 @@ function applyTo(acknowledged: Map<number, number>, lines: readonly string[]): v
 
 const ROUNDS = scaled(5, 30);
 
-test('killed repeatedly, a node misses nothing that it has acknowledged', async (t) => {
+test('a node that is killed repeatedly loses no acknowledged record', async (t) => {
   const dir = await scratchDirectory(t);
   await (await newNode(t, dir)).close();
   const acknowledged = new Map<number, number>();
@@ -48,19 +48,19 @@ test('killed repeatedly, a node misses nothing that it has acknowledged', async 
     const found = new Map((await readAll(node.storage)).map(({ index, checksum }) => [Number(index), checksum]));
     for (const [index, checksum] of acknowledged)
       assert.equal(found.get(index), checksum, `record ${index} in round ${round}`);
-    // What is there beyond was written and not yet acknowledged: the next life builds on it.
+    // Any further records were written but not acknowledged. The next run builds on them, so they must survive too.
     for (const [index, checksum] of found) acknowledged.set(index, checksum);
     await node.close();
   }
   assert.ok(acknowledged.size > 50 * ROUNDS, `${acknowledged.size} records`);
 });
 
-test('a full disk fails once, and keeps what was acknowledged', async (t) => {
+test('a full disk reports one failure and loses no acknowledged record', async (t) => {
   const dir = await scratchDirectory(t);
   const node = await newNode(t, dir, 1 << 20);
   await node.storage.persist(append(new RecordChain().addMany(1)));
   await node.close();
-  // A limit on the size of files stands in for the full disk: LevelDB's write fails in the middle.
+  // A file size limit simulates a full disk: LevelDB's write fails partway through.
   const child = spawn(
     'bash',
     [

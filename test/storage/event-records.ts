@@ -10,7 +10,7 @@ export interface TestBatch {
   readonly timestampMs?: number;
 }
 
-/** The record with these batches that follows `tail`; without any, one that holds no events. */
+/** Builds the record after `tail` from these batches, or a no-op record if there are none. */
 export function sealBatches(tail: LogTail, batches: readonly TestBatch[]): LogRecord {
   const bodies = batches.map(({ events }) => packBody(events));
   const kind: RecordKind = batches.length === 0 ? 'no-op' : 'events';
@@ -40,7 +40,7 @@ export function sealBatches(tail: LogTail, batches: readonly TestBatch[]): LogRe
   });
 }
 
-/** A log of `count` records, each with ten events in random namespaces of `names`. */
+/** Builds a log of `count` records, each with ten events in namespaces picked at random from `names`. */
 export function recordsOf(names: readonly string[], count: number): LogRecord[] {
   const random = seededRandom(7);
   let tail = EMPTY_LOG_TAIL;

@@ -1,10 +1,7 @@
 import type { Disk, DiskDatabase, DiskFile } from '../../src/storage/disk/disk.js';
 import { nodeDisk } from '../../src/storage/level/node-disk.js';
 
-/**
- * The machine's disk until so many changes were made to it; the next one and all that follow fail, as if the process
- * had ended there.
- */
+/** Wraps the real disk and simulates a crash: after `changesLeft` modifications, all further ones fail. */
 export class FailingDisk implements Disk {
   changesLeft: number;
   readonly readFile = nodeDisk.readFile;

@@ -47,23 +47,26 @@ export function membersOf(...actors: number[]): Member[] {
   }));
 }
 
-/** All of them vote. */
+/** Returns a membership in which all actors are voters. */
 export function membershipOf(...actors: number[]): Membership {
   const members = membersOf(...actors).map(({ actor, instance }) => ({ actor, instance }));
   return { voters: actors.map(actorId), outgoing: [], learners: [], members };
 }
 
-/** A directory of its own for one test, removed afterwards. */
+/** Creates a temporary directory that is removed after the test. */
 export async function scratchDirectory(t: TestContext): Promise<string> {
   const path = await mkdtemp(join(scratchRoot(), 'flotilla-storage-'));
-  // What was opened in it may still be closing, and making files: removing is tried again then.
+  // A database that is still closing may create files, so retry the removal.
   afterwards(t, () => rm(path, { recursive: true, force: true, maxRetries: 10, retryDelay: 50 }));
   return path;
 }
 
 const undone = new WeakMap<TestContext, (() => Promise<void>)[]>();
 
-/** After a test, what was done last first: a directory goes when what works in it is closed, and not before. */
+/**
+ * Registers a cleanup function. They run in reverse order after the test, so a directory is removed only after its
+ * users are closed.
+ */
 export function afterwards(t: TestContext, undo: () => Promise<void>): void {
   const undos = undone.get(t) ?? [];
   if (undos.length === 0) {
@@ -76,9 +79,8 @@ export function afterwards(t: TestContext, undo: () => Promise<void>): void {
 }
 
 /**
- * What a kill would leave of a directory: its files as they are at one instant.
- * Sealed segments become tables in the background, so the copy counts only where
- * nothing has changed while it was made.
+ * Copies a directory at one point in time, as a kill would leave it. Sealed segments are converted to tables in the
+ * background, so this retries if any file changed during the copy.
  */
 export async function copyOf(t: TestContext, path: string): Promise<string> {
   for (;;) {
@@ -90,7 +92,10 @@ export async function copyOf(t: TestContext, path: string): Promise<string> {
   }
 }
 
-/** Every file with its size and the time of its last change; a file that went meanwhile is told by the next listing. */
+/**
+ * Lists every file with its size and modification time. A file deleted meanwhile shows as a difference in the next
+ * listing.
+ */
 async function listingOf(path: string): Promise<string> {
   const names = (await readdir(path, { recursive: true })).sort();
   const lines = names.map(async (name) => {
@@ -112,7 +117,7 @@ export interface OpenNode {
   close(): Promise<void>;
 }
 
-/** Opens actor 1 of `dataDir`; whatever the test leaves open is closed after it. */
+/** Opens actor 1 in `dataDir`, and closes it after the test if it is still open. */
 export async function openNode(
   t: TestContext | undefined,
   dataDir: string,
@@ -146,7 +151,7 @@ export async function openNode(
   return { directory, storage, failures, close };
 }
 
-/** A node with one empty group, in its cluster. */
+/** Creates a node that has one empty Raft group and has joined a cluster. */
 export async function newNode(
   t: TestContext | undefined,
   dataDir: string,
@@ -171,7 +176,10 @@ interface RecordOptions {
   readonly bytes?: number;
   readonly membership?: Membership;
   readonly timestampMs?: number;
-  /** The byte that the payload consists of; without it, it can't be compressed, and lies on the disk as it is. */
+  /**
+   * The byte to fill the payload with. The default is random bytes, which do not compress and so appear on disk
+   * unchanged.
+   */
   readonly fill?: number;
 }
 
@@ -222,7 +230,7 @@ export class RecordChain {
   }
 }
 
-/** A write with the hard state that its records need. */
+/** Builds a persist request for the records, with a hard state in the last record's term. */
 export function append(records: readonly LogRecord[], truncateAfter?: number): PersistRequest[] {
   const last = records.at(-1);
   return [
@@ -235,7 +243,7 @@ export function append(records: readonly LogRecord[], truncateAfter?: number): P
   ];
 }
 
-/** Everything that the group's log holds, read in chunks. */
+/** Reads the whole log of `GROUP` in chunks. */
 export async function readAll(storage: LevelStorage, chunkBytes = 64 * 1024): Promise<LogRecord[]> {
   const log = storage.group(GROUP);
   const records: LogRecord[] = [];
@@ -247,7 +255,7 @@ export async function readAll(storage: LevelStorage, chunkBytes = 64 * 1024): Pr
   }
 }
 
-/** The state that these records lead to. */
+/** Returns the encoded machine state after applying these records. */
 export function stateAfter(records: readonly LogRecord[]): Uint8Array {
   const machine = StreamMachine.initial();
   for (const record of records) machine.apply(record);

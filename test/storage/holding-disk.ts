@@ -6,20 +6,22 @@ interface Call {
   readonly path: string;
 }
 
-/** A reader of a file that has gone meanwhile is told so, and looks again; a checkpoint is written again. */
+/**
+ * Whether a call tolerates a concurrent rename or removal. A reader retries if its file is gone, and a checkpoint is
+ * rewritten.
+ */
 const mayBeOvertaken = ({ method, path }: Call): boolean =>
   ['readFile', 'openFile', 'closeFile', 'list'].includes(method) || path.endsWith('/checkpoint.tmp');
 
 /**
- * A disk of which a test holds one call, and sees whether something is renamed
- * or removed while another call works in it.
+ * Wraps a disk so that a test can pause one call. Records a violation if a directory is renamed or removed while
+ * another call is using it.
  */
 export class HoldingDisk implements Disk {
-  /** Whether to hold this call; at most one is held at a time. */
+  /** Returns whether to pause this call. At most one call is paused at a time. */
   holds: (method: string, path: string) => boolean = () => false;
   /**
-   * What stands at this index and behind it, in the databases at these paths, is not what was written, until they are
-   * renamed.
+   * Maps a database path to the index from which reads return corrupt data. A rename of the database clears its entry.
    */
   readonly damaged = new Map<string, number>();
   readonly violations: string[] = [];
@@ -35,7 +37,7 @@ export class HoldingDisk implements Disk {
     return this.held !== undefined;
   }
 
-  /** Resolves when nothing goes on but what waits for the held call. */
+  /** Resolves once no disk call is in flight except the paused one. */
   async quiet(): Promise<void> {
     for (let quietTurns = 0; quietTurns < 20; quietTurns++) {
       await setImmediate();

@@ -1,4 +1,6 @@
-/** The state machine of a group comes to the storage from outside, by a name that stands in the group's files. */
+/**
+ * The storage looks up a Raft group's state machine in `MachineKinds`, by a name that is stored in the group's files.
+ */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { actorId, logIndex } from '../../src/base/index.js';
@@ -8,7 +10,7 @@ import { openNodeDirectory, openStorage, type StorageOptions } from '../../src/s
 import type { LogRecord } from '../../src/wire/index.js';
 import { append, CLUSTER, GROUP, INCARNATION, membershipOf, RecordChain, scratchDirectory } from './fixture.js';
 
-/** Knows of its records only how many events they brought. */
+/** A state machine that only counts events. */
 class EventCount {
   appliedIndex = logIndex(0);
   readonly expendableIndex = logIndex(0);
@@ -73,7 +75,7 @@ async function filled(t: TestContext): Promise<string> {
   return dataDir;
 }
 
-test('checkpoints are made and read again by the kind of state machine that the group was created with', async (t) => {
+test('checkpoints use the kind of state machine that the Raft group was created with', async (t) => {
   const dataDir = await filled(t);
   for (let start = 0; start < 2; start++) {
     await withStorage(dataDir, { count: EventCount }, async (storage) => {
@@ -87,7 +89,7 @@ test('checkpoints are made and read again by the kind of state machine that the 
   }
 });
 
-test('a group of a kind that is not known is refused, and left as it is', async (t) => {
+test('rejects a Raft group with an unknown state machine and leaves it unchanged', async (t) => {
   const dataDir = await filled(t);
   for (const machines of [{}, { toString: EventCount }])
     await assert.rejects(

@@ -58,7 +58,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 
 const SEGMENT_BYTES = 6 * 1024;
 
-/** The storage and what it should hold. */
+/** Applies each step to both the storage and an in-memory reference model. */
 class Pair {
   private readonly t: TestContext;
   private dir: string;
@@ -101,7 +101,7 @@ class Pair {
         await this.node.close();
         return this.open();
       case 'crash':
-        // What a kill leaves is what the files hold at this instant.
+        // A copy of the open files is what a kill at this instant would leave.
         this.dir = await copyOf(this.t, this.dir);
         await this.node.close();
         return this.open();
@@ -144,7 +144,7 @@ class Pair {
   }
 }
 
-test('the storage does what a list of records does', async (t) => {
+test('the storage matches a list of records under random operations and crashes', async (t) => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 40, size: 'max' }), async (steps) => {
       const dir = await scratchDirectory(t);

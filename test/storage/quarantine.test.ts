@@ -92,7 +92,7 @@ test('a replica id survives votes, restarts and moves, and changes with every lo
   assert.equal(await replaceAfterCorrupting('/groups/5.tombstone'), 3);
 });
 
-test('writes that are queued for a condemned replica fail, and those of other replicas succeed', async () => {
+test('queued writes fail for a replica marked corrupt, and succeed for other replicas', async () => {
   const node = await filledNode();
   const writes = Promise.allSettled(GROUPS.map((group) => node.write(group, [], 2)));
   node.storage.quarantine.contain(VICTIM, DAMAGE);
@@ -100,7 +100,7 @@ test('writes that are queued for a condemned replica fail, and those of other re
   assert.deepEqual(outcomes, ['fulfilled', 'fulfilled', 'fulfilled', 'rejected']);
 });
 
-test('a replica that is condemned during its removal is quarantined, and the removal can be repeated', async () => {
+test('a replica marked corrupt during its removal is quarantined, and a retry removes it', async () => {
   const node = await filledNode();
   const removal = node.storage.removeGroup(VICTIM);
   node.storage.quarantine.contain(VICTIM, DAMAGE);
@@ -110,7 +110,7 @@ test('a replica that is condemned during its removal is quarantined, and the rem
   assert.deepEqual([node.storage.groups(), node.storage.quarantine.notes.size], [[2, 3, 4], 0]);
 });
 
-test('nothing is moved if the policy forbids it', async () => {
+test('nothing is quarantined if the policy forbids it', async () => {
   const node = await filledNode(1, false);
   assert.equal(node.storage.quarantine.contain(VICTIM, DAMAGE), false);
   corrupt(node, '/groups/5/hard-state');

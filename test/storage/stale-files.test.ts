@@ -33,7 +33,10 @@ type Outcome = 'harmless' | 'unreadable' | 'quarantined' | 'refused';
 interface History {
   /** Taken during the first run. */
   readonly old: string;
-  /** The second run, after a kill while the journal was in use, and after a clean stop. */
+  /**
+   * Taken in the second run: `crashed` simulates a kill while the journal is in use, and `stopped` follows a clean
+   * stop.
+   */
   readonly crashed: string;
   readonly stopped: string;
   readonly chains: readonly RecordChain[];
@@ -96,7 +99,7 @@ async function runTwice(t: TestContext): Promise<History> {
   return { old, crashed, stopped, chains };
 }
 
-/** Changes the folder `node` with files from the folder `old`. */
+/** Modifies the directory `node` with files from the directory `old`. */
 type Change = (old: string, node: string) => Promise<unknown>;
 
 const putBack =
@@ -187,7 +190,7 @@ async function outcomeOf(t: TestContext, dataDir: string, chains: History['chain
     const log = node.storage.group(groupId(group));
     assert.deepEqual(log.recovered.hardState, { term: 2, vote: 2 });
     assert.equal(log.recovered.tail.index, records.length);
-    // One at a time, so that no neighbouring record can reveal a wrong one.
+    // Read records one at a time, so that a neighboring record cannot reveal a wrong one.
     for (const record of records) {
       const found = await unlessDataLoss(log.read(record.index, record.index, 1));
       if (found === undefined) outcome = 'unreadable';

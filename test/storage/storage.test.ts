@@ -1,4 +1,6 @@
-/** What is peculiar to `LevelStorage`; what every storage promises is in test/contract. */
+/**
+ * Tests behavior specific to `LevelStorage`. The contract for all storage implementations is tested in test/contract.
+ */
 import assert from 'node:assert/strict';
 import { readdir, rename } from 'node:fs/promises';
 import { test } from 'node:test';
@@ -18,7 +20,7 @@ import {
 
 const KiB = 1024;
 
-test('segments that are rolled continue one another', async (t) => {
+test('the log stays contiguous across segment boundaries', async (t) => {
   const dir = await scratchDirectory(t);
   const node = await newNode(t, dir, 8 * KiB);
   const chain = new RecordChain();
@@ -46,7 +48,7 @@ test('segments that are rolled continue one another', async (t) => {
   assert.deepEqual(checksums(await readAll(storage)), checksums(chain.records));
 });
 
-test('the sequence of a segment is never used again', async (t) => {
+test('segment numbers are never reused', async (t) => {
   const dir = await scratchDirectory(t);
   let node = await newNode(t, dir, 8 * KiB);
   const chain = new RecordChain();
@@ -66,7 +68,7 @@ test('the sequence of a segment is never used again', async (t) => {
   assert.ok(used.size >= 5, `only ${used.size} new segments: this showed nothing`);
 });
 
-test('waiting calls of persist share a write, and each is durable', async (t) => {
+test('concurrent persist calls resolve in order, and each is durable', async (t) => {
   const dir = await scratchDirectory(t);
   const node = await newNode(t, dir, 32 * KiB);
   const chain = new RecordChain();
@@ -83,7 +85,7 @@ test('waiting calls of persist share a write, and each is durable', async (t) =>
   assert.deepEqual(checksums(await readAll(again.storage)), checksums(chain.records));
 });
 
-test('one call of persist writes several groups', async (t) => {
+test('one persist call writes to several Raft groups', async (t) => {
   const dir = await scratchDirectory(t);
   const node = await newNode(t, dir);
   await node.storage.createGroup({
@@ -108,12 +110,12 @@ test('one call of persist writes several groups', async (t) => {
   assert.equal(again.failures.length, 0);
 });
 
-test('the first failed write ends everything', async (t) => {
+test('the first failed write fails all later ones and is reported once', async (t) => {
   const dir = await scratchDirectory(t);
   const node = await newNode(t, dir, 4 * KiB);
   const chain = new RecordChain();
   await node.storage.persist(append(chain.addMany(1)));
-  // The next segment can't be made any more.
+  // Make creating the next segment fail.
   await rename(segmentsPath(dir), `${segmentsPath(dir)}-gone`);
   let failed: unknown;
   while (failed === undefined)
@@ -124,7 +126,7 @@ test('the first failed write ends everything', async (t) => {
   assert.deepEqual(node.failures, [failed], 'onFailure is called once');
 });
 
-test('createGroup replaces a group that an interrupted formation has left', async (t) => {
+test('createGroup replaces a Raft group left by an interrupted cluster formation', async (t) => {
   const dir = await scratchDirectory(t);
   const node = await openNode(t, dir);
   await node.storage.createGroup({
@@ -154,7 +156,7 @@ test('createGroup replaces a group that an interrupted formation has left', asyn
   );
 });
 
-test('close finishes what was asked for', async (t) => {
+test('close completes pending writes and rejects later ones', async (t) => {
   const dir = await scratchDirectory(t);
   const node = await newNode(t, dir);
   const chain = new RecordChain();

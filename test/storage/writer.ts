@@ -1,8 +1,8 @@
 /**
- * Writes until it is killed or its disk is full; crash.test.ts starts it. It
- * says on stdout what it is about to truncate (`t KEEP`) and what was
- * acknowledged (`a INDEX CHECKSUM`), each line before or after the fact, so
- * that the reader never takes for acknowledged what was not.
+ * Writes until it is killed or the disk is full. Started by crash.test.ts.
+ *
+ * Prints `t KEEP` before each truncation and `a INDEX CHECKSUM` after each acknowledged record. This order ensures that
+ * the test never expects a record that may be missing.
  */
 import { writeSync } from 'node:fs';
 import { setTimeout } from 'node:timers/promises';
@@ -50,7 +50,7 @@ for (;;) {
   if (random() < 0.1) {
     committed = logIndex(Math.max(committed, chain.tail.index - 30));
     log.noteCommitted(committed);
-    // Lets the reader of stdout keep up.
+    // Let the process that reads stdout keep up.
     await setTimeout(0);
   }
 }

@@ -48,7 +48,7 @@ async function locked(t: TestContext) {
   return { directory, path, lock };
 }
 
-test('the lock survives copying, reading and refused attempts in its own process', async (t) => {
+test('the lock survives copying, reading and failed lock attempts in its own process', async (t) => {
   const { directory, path, lock } = await locked(t);
   const elsewhere = await scratchDirectory(t);
   cpSync(directory, join(elsewhere, 'copy'), { recursive: true });
@@ -111,7 +111,7 @@ test('a crash releases the lock while a child of the owner is still running', as
   await lock.release();
 });
 
-test('a reader keeps owners out, and needs neither a lock file nor permission to write', async (t) => {
+test('a read lock excludes writers, and needs neither a lock file nor write permission', async (t) => {
   const { directory, path, lock } = await locked(t);
   await lock.release();
   chmodSync(join(path, 'LOCK'), 0o400);

@@ -1,4 +1,4 @@
-/** Holds a node's directory until it is killed. Started by node-directory.test.ts. */
+/** Holds the lock on a node's directory until it is killed. Started by node-directory.test.ts. */
 import { actorId } from '../../../src/base/index.js';
 import { openNodeDirectory } from '../../../src/storage/index.js';
 

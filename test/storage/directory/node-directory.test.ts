@@ -26,7 +26,7 @@ function open(dataDir: string, actor = 1, hasPeers = false): Promise<NodeDirecto
   return openNodeDirectory({ dataDir, actor: actorId(actor), hasPeers });
 }
 
-/** Runs one life of a node that has formed a cluster. */
+/** Returns the data directory of a node that formed a cluster, wrote three records and stopped. */
 async function formed(t: TestContext): Promise<string> {
   const dir = await scratchDirectory(t);
   const node = await newNode(t, dir);
@@ -48,7 +48,7 @@ async function holdInChild(t: TestContext, dataDir: string): Promise<ReturnType<
   return child;
 }
 
-test('what is known of the members is written where the ballast gives space', async (t) => {
+test('writes known-members through the ballasted disk', async (t) => {
   const written: string[] = [];
   const ballasted: Disk = {
     ...nodeDisk,
@@ -62,7 +62,7 @@ test('what is known of the members is written where the ballast gives space', as
   assert.deepEqual(written, [join(directory.path, 'known-members.tmp')]);
 });
 
-test('the first start makes the directory, for its user alone', async (t) => {
+test('the first start creates the directory, accessible only to its owner', async (t) => {
   const dir = join(await scratchDirectory(t), 'a', 'b');
   const directory = await open(dir);
   const { actor, instance, bootCounter, clusterId, promised } = directory.identity;
@@ -75,7 +75,7 @@ test('the first start makes the directory, for its user alone', async (t) => {
   await directory.close();
 });
 
-test('nodes may make the shared directory at the same moment', async (t) => {
+test('several nodes can create a shared data directory concurrently', async (t) => {
   for (let round = 0; round < 20; round++) {
     const dir = join(await scratchDirectory(t), 'a', 'b');
     const directories = await Promise.all([1, 2, 3, 4].map((actor) => open(dir, actor, true)));
@@ -83,7 +83,7 @@ test('nodes may make the shared directory at the same moment', async (t) => {
   }
 });
 
-test('each start is counted, and the rest is kept', async (t) => {
+test('each start increments the boot counter and keeps the rest of the identity', async (t) => {
   const dir = await scratchDirectory(t);
   const first = await open(dir);
   const promised = membersOf(1, 2, 3);
@@ -96,7 +96,7 @@ test('each start is counted, and the rest is kept', async (t) => {
   await second.close();
 });
 
-test('a promise is never replaced by another set', async (t) => {
+test('the set of promised founders cannot change', async (t) => {
   const directory = await open(await scratchDirectory(t));
   t.after(() => directory.close());
   await directory.promise(membersOf(1, 2));
@@ -108,7 +108,7 @@ test('a promise is never replaced by another set', async (t) => {
   );
 });
 
-test('joining a cluster comes after making the groups', async (t) => {
+test('joining a cluster requires the Raft groups to exist', async (t) => {
   const dir = await scratchDirectory(t);
   const node = await openNode(t, dir);
   await assert.rejects(node.directory.joinCluster('a'.repeat(32)), /groups must be created before/);
@@ -125,7 +125,7 @@ test('joining a cluster comes after making the groups', async (t) => {
   assert.equal((await openNode(t, dir)).directory.identity.clusterId, 'a'.repeat(32));
 });
 
-test('opening a directory twice in one process is refused', async (t) => {
+test('rejects opening a directory twice in one process', async (t) => {
   const dir = await scratchDirectory(t);
   const directory = await open(dir);
   await assert.rejects(open(dir), { code: 'INVALID_ARGUMENT', message: /actor 1 is already running on .*/ });
@@ -135,7 +135,7 @@ test('opening a directory twice in one process is refused', async (t) => {
   await (await open(dir)).close();
 });
 
-test('a directory is refused to a second process until the first is killed', async (t) => {
+test('a second process cannot open the directory until the first is killed', async (t) => {
   const dir = await scratchDirectory(t);
   const child = await holdInChild(t, dir);
   await assert.rejects(open(dir), { code: 'INVALID_ARGUMENT', message: /actor 1 is already running on .*/ });
@@ -146,7 +146,7 @@ test('a directory is refused to a second process until the first is killed', asy
   await directory.close();
 });
 
-test("a directory that can't be written is refused", async (t) => {
+test('rejects an unwritable directory', async (t) => {
   const dir = await scratchDirectory(t);
   await writeFile(join(dir, 'file'), '');
   await assert.rejects(open(join(dir, 'file')), { code: 'INVALID_ARGUMENT' });
@@ -154,13 +154,13 @@ test("a directory that can't be written is refused", async (t) => {
   await assert.rejects(open('/proc/flotilla'), { code: 'INVALID_ARGUMENT', message: /can't be written: .*--data-dir/ });
 });
 
-test('the folder of another actor is refused', async (t) => {
+test('rejects the directory of another actor', async (t) => {
   const dir = await formed(t);
   await cp(join(dir, 'node-1'), join(dir, 'node-2'), { recursive: true });
   await assert.rejects(open(dir, 2), { code: 'FOREIGN_NODE', message: /folder of actor 1, not of actor 2/ });
 });
 
-test('a damaged identity is refused', async (t) => {
+test('rejects a corrupt identity file', async (t) => {
   const dir = await formed(t);
   const path = join(dir, 'node-1', 'identity');
   const sound = await readFile(path);
@@ -188,14 +188,14 @@ test('the identity format follows the cluster version, and concurrent changes do
   assert.deepEqual([reopened.identity.format, reopened.requiredVersion], [3, VERSION_5]);
 });
 
-test('an identity of a newer format is refused', async (t) => {
+test('rejects an identity file in a newer format', async (t) => {
   const dir = await formed(t);
   const line = '{"format":4,"actor":1}';
   await writeFile(join(dir, 'node-1', 'identity'), `${line}\n${crc32(line).toString(16).padStart(8, '0')}\n`);
   await assert.rejects(open(dir), { code: 'FOREIGN_NODE', message: /has format 4; this version reads formats 1 to 3/ });
 });
 
-test('an identity without its data, and data without its identity, are refused', async (t) => {
+test('rejects an identity without data, and data without an identity', async (t) => {
   const dir = await formed(t);
   const node = join(dir, 'node-1');
   await rename(join(node, 'groups'), join(node, 'elsewhere'));
@@ -205,7 +205,7 @@ test('an identity without its data, and data without its identity, are refused',
   await assert.rejects(open(dir), { code: 'FOREIGN_NODE', message: /identity file is missing/ });
 });
 
-test('openStorage refuses records under an identity without cluster', async (t) => {
+test('openStorage rejects existing records if the identity has no cluster id', async (t) => {
   const dir = await formed(t);
   const other = await scratchDirectory(t);
   await (await open(other)).close();
@@ -213,7 +213,7 @@ test('openStorage refuses records under an identity without cluster', async (t) 
   await assert.rejects(openNode(t, dir), { code: 'FOREIGN_NODE', message: /belongs to no cluster/ });
 });
 
-test('a node without peers is refused where only other actors are', async (t) => {
+test('rejects a new node without peers if the directory holds only other actors', async (t) => {
   const dir = await scratchDirectory(t);
   await (await open(dir, 3, true)).close();
   await (await open(dir, 2, true)).close();
@@ -226,13 +226,13 @@ test('a node without peers is refused where only other actors are', async (t) =>
   await (await open(dir, 1, true)).close();
 });
 
-test('a folder that other users may write is fine', async (t) => {
+test('accepts a directory that other users can write to', async (t) => {
   const dir = await formed(t);
   await chmod(join(dir, 'node-1'), 0o775);
   await (await open(dir)).close();
 });
 
-test('a start after a crash before the identity was written makes it anew', async (t) => {
+test('creates a new identity after a crash before the first one was written', async (t) => {
   const dir = await scratchDirectory(t);
   await mkdir(join(dir, 'node-1', 'lock'), { recursive: true });
   const directory = await open(dir);

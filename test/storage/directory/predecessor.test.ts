@@ -1,4 +1,4 @@
-/** What a node does with data that it must not vote on: as one of several, and alone. */
+/** Tests how a node handles data that is unsafe to vote with, both as a cluster member and as a single node. */
 import assert from 'node:assert/strict';
 import { copyFile, readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -16,7 +16,7 @@ function open(dataDir: string, hasPeers = false): Promise<NodeDirectory> {
   return openNodeDirectory({ dataDir, actor: actorId(1), hasPeers });
 }
 
-/** A stopped member of a cluster of three; it has seen the others. */
+/** Creates a stopped member of a three-node cluster that has recorded its peers. */
 async function memberOfThree(t: TestContext): Promise<{ dir: string; path: string; instance: string; secret: string }> {
   const dir = await scratchDirectory(t);
   const node = await newNode(t, dir);
@@ -29,7 +29,7 @@ async function memberOfThree(t: TestContext): Promise<{ dir: string; path: strin
   return { dir, path: join(dir, 'node-1'), instance: identity.instance, secret: identity.secret };
 }
 
-test('beginning anew sets the groups aside, and makes the node its own successor', async (t) => {
+test('a resync quarantines the Raft groups and records the old identity as predecessor', async (t) => {
   const { dir, path, instance, secret } = await memberOfThree(t);
   const directory = await open(dir);
   const aside = await directory.resync(new FlotillaError('DATA_LOSS', 'the marker is gone'));
@@ -52,7 +52,7 @@ test('beginning anew sets the groups aside, and makes the node its own successor
   await again.close();
 });
 
-test('beginning anew keeps what was set aside before', async (t) => {
+test('a resync keeps previously quarantined data', async (t) => {
   const { dir, path } = await memberOfThree(t);
   const directory = await open(dir);
   await directory.resync(new FlotillaError('DATA_LOSS', 'once'));
@@ -71,7 +71,7 @@ test('beginning anew keeps what was set aside before', async (t) => {
   );
 });
 
-test('a start keeps the groups that were set aside just before a crash', async (t) => {
+test('startup keeps Raft groups that were quarantined just before a crash', async (t) => {
   const { dir, path, instance } = await memberOfThree(t);
   await rename(join(path, 'groups'), join(path, 'damaged-1'));
   const { identity, close } = await opened(dir);
@@ -80,7 +80,7 @@ test('a start keeps the groups that were set aside just before a crash', async (
   assert.deepEqual(await listQuarantineDirectories(path), [{ path: join(path, 'damaged-1'), groups: [1] }]);
 });
 
-test('a node without peers does not begin anew: it changes nothing, and names the tools', async (t) => {
+test('a node without peers refuses to resync, changes nothing and suggests recovery tools', async (t) => {
   const dir = await scratchDirectory(t);
   const node = await newNode(t, dir);
   const { directory } = node;
@@ -94,7 +94,7 @@ test('a node without peers does not begin anew: it changes nothing, and names th
   assert.deepEqual(directory.identity, before);
 });
 
-test('a node begins anew without identity and groups, where it knows of other members', async (t) => {
+test('a node with known peers resyncs if it loses its identity or its Raft groups', async (t) => {
   const damages: Readonly<Record<string, (path: string) => Promise<void>>> = {
     'identity removed': (path) => rm(join(path, 'identity')),
     'identity damaged': (path) => writeFile(join(path, 'identity'), 'x'),
@@ -117,7 +117,7 @@ async function opened(dir: string): Promise<{ identity: NodeDirectory['identity'
   return { identity: directory.identity, close: () => directory.close() };
 }
 
-test('a node does not begin anew in the folder of another actor', async (t) => {
+test('a node does not resync in the directory of another actor', async (t) => {
   const { dir, path } = await memberOfThree(t);
   await rename(path, join(dir, 'node-2'));
   await rm(join(dir, 'node-2', 'identity'));
@@ -126,7 +126,7 @@ test('a node does not begin anew in the folder of another actor', async (t) => {
   });
 });
 
-test('the contents of the lock folder do not matter', async (t) => {
+test('ignores the contents of the lock directory', async (t) => {
   const { dir, path } = await memberOfThree(t);
   for (const name of ['LOCK', 'CURRENT', 'MANIFEST-000002']) await writeFile(join(path, 'lock', name), 'garbage');
   const directory = await open(dir);
@@ -134,7 +134,7 @@ test('the contents of the lock folder do not matter', async (t) => {
   await directory.close();
 });
 
-test('openStorage refuses an older copy of the hard state', async (t) => {
+test('openStorage rejects an outdated copy of the hard state', async (t) => {
   const { dir } = await memberOfThree(t);
   const copy = join(await scratchDirectory(t), 'hard-state');
   const hardState = join(groupPath(dir), 'hard-state');
@@ -146,7 +146,7 @@ test('openStorage refuses an older copy of the hard state', async (t) => {
   await assert.rejects(openNode(t, dir), { code: 'DATA_LOSS', message: /hard-state is an outdated copy/ });
 });
 
-test('starts that were seen outlive the process, and a damaged file counts as none', async (t) => {
+test('persists the boot counters of peers, and treats a corrupt known-members file as empty', async (t) => {
   const { path, instance, secret } = await memberOfThree(t);
   const [two, three] = others;
   assert.ok(two !== undefined && three !== undefined);

@@ -12,7 +12,9 @@ import { scratchDirectory } from '../fixture.js';
 const MiB = 2 ** 20;
 const FULL = Object.assign(new Error('no space left on device'), { code: 'ENOSPC' });
 
-/** A node's folder on a disk of this size, of which others take `others`, and the ballast what it holds. */
+/**
+ * Creates a ballast on a fake disk of `totalBytes`. The free space is the total minus `disk.others` and the ballast.
+ */
 async function onDisk(t: TestContext, totalBytes: number) {
   const nodePath = await scratchDirectory(t);
   const disk = { others: 0, used: 0 };
@@ -23,7 +25,10 @@ async function onDisk(t: TestContext, totalBytes: number) {
   return { disk, size, free, find, ballast: await find() };
 }
 
-/** What opening a database with such a write-ahead log does to the disk: its table comes first, then the log goes. */
+/**
+ * Simulates the space needed to open a database: LevelDB writes a table before it deletes the write-ahead log of
+ * `logBytes`.
+ */
 function opening({ disk, free }: Awaited<ReturnType<typeof onDisk>>, logBytes: number): () => Promise<string> {
   return async () => {
     if (free() < 1.1 * logBytes) throw new Error('it could not be opened', { cause: FULL });
@@ -32,7 +37,7 @@ function opening({ disk, free }: Awaited<ReturnType<typeof onDisk>>, logBytes: n
   };
 }
 
-test('the ballast covers the largest write-ahead log before it is written, and never shrinks by itself', async (t) => {
+test('the ballast grows ahead of the largest write-ahead log and never shrinks automatically', async (t) => {
   const { ballast, size, find } = await onDisk(t, 100 * MiB);
   await ballast.refill();
   assert.equal(size(), LIMITS.runningSpareBytes + bytesToOpen(MiB / 2));
@@ -46,7 +51,7 @@ test('the ballast covers the largest write-ahead log before it is written, and n
   assert.equal((await find()).missingBytes, 0);
 });
 
-test('it leaves a running node the little that it needs', async (t) => {
+test('the ballast leaves the spare space that a running node needs', async (t) => {
   const { ballast, disk, free } = await onDisk(t, 10 * MiB);
   disk.others = 9 * MiB;
   await ballast.cover(4 * MiB);
@@ -54,7 +59,7 @@ test('it leaves a running node the little that it needs', async (t) => {
   assert.ok(ballast.missingBytes > 4 * MiB, 'what it lacks is known');
 });
 
-test('opening a database on a full disk is lent what is lacking, and the ballast takes it back', async (t) => {
+test('the ballast lends space to open a database on a full disk, then reclaims it', async (t) => {
   const place = await onDisk(t, 100 * MiB);
   await place.ballast.cover(4 * MiB);
   const whole = place.size();
@@ -70,7 +75,7 @@ test('opening a database on a full disk is lent what is lacking, and the ballast
   assert.equal(place.disk.used, 3, 'told once a start');
 });
 
-test('loans come one after another: together they may ask for more than there is', async (t) => {
+test('ballast loans run one at a time, so their total may exceed the ballast', async (t) => {
   const place = await onDisk(t, 100 * MiB);
   await place.ballast.cover(2 * MiB);
   place.disk.others = 100 * MiB - place.size();
@@ -84,7 +89,7 @@ test('loans come one after another: together they may ask for more than there is
   await Promise.all([loan(), loan(), loan()]);
 });
 
-test('an opening that takes more than was thought is given twice as much, or told how much to make free', async (t) => {
+test('if a loan is too small, it is doubled, or the error states how much space to free', async (t) => {
   const place = await onDisk(t, 100 * MiB);
   await place.ballast.cover(4 * MiB);
   place.disk.others = 100 * MiB - place.size();
@@ -98,7 +103,7 @@ test('an opening that takes more than was thought is given twice as much, or tol
   assert.ok(place.size() > 4 * MiB, 'what was of no use is there for the next one');
 });
 
-test('a full quota, which the file system does not tell of, is helped by the ballast, too', async (t) => {
+test('the ballast also helps with an exceeded quota that free space does not reflect', async (t) => {
   const { ballast, size } = await onDisk(t, 100 * MiB);
   await ballast.cover(4 * MiB);
   const whole = size();
@@ -112,7 +117,7 @@ test('a full quota, which the file system does not tell of, is helped by the bal
   assert.equal(await ballast.lend(MiB, open), 'open');
 });
 
-test('enough space, and another failure, leave the ballast as it is', async (t) => {
+test('the ballast is not used if space is sufficient or a failure has another cause', async (t) => {
   const { ballast, size, disk } = await onDisk(t, 100 * MiB);
   await ballast.refill();
   const whole = size();
@@ -127,13 +132,13 @@ test('enough space, and another failure, leave the ballast as it is', async (t) 
   assert.deepEqual([size(), disk.used], [whole - MiB, 1]);
 });
 
-test('a full disk is known by its code, and by what LevelDB says', () => {
+test('recognizes a full disk by error code or by LevelDB message', () => {
   assert.ok(isDiskFull(Object.assign(new Error('x'), { code: 'EDQUOT' })));
   assert.ok(isDiskFull(new Error('x', { cause: new Error('IO error: a/MANIFEST-000004: No space left on device') })));
   assert.ok(!isDiskFull(Object.assign(new Error('x'), { code: 'EIO' })));
 });
 
-test('a journal is covered beside the largest log, and its space stays free while a start replays it', async (t) => {
+test('the ballast also covers the journal, and leaves that space free during replay', async (t) => {
   const place = await onDisk(t, 100 * MiB);
   await place.ballast.cover(4 * MiB);
   await place.ballast.coverJournal(8 * MiB);
@@ -143,7 +148,7 @@ test('a journal is covered beside the largest log, and its space stays free whil
   const ballast = await place.find();
   await ballast.freeForReplay(8 * MiB);
   assert.equal(await ballast.lend(bytesToOpen(4 * MiB), opening(place, 4 * MiB)), 'open');
-  // As before each write to a database.
+  // This call precedes every database write.
   await ballast.cover(8 * MiB);
   assert.ok(place.free() >= 8 * MiB, `${place.free()} bytes are free for the replay`);
   ballast.journalClosed();
@@ -151,7 +156,7 @@ test('a journal is covered beside the largest log, and its space stays free whil
   assert.ok(place.free() < MiB, 'the ballast takes back what is left');
 });
 
-test('a journal that was rewound needs space only for what it has taken since', async (t) => {
+test('a rewound journal needs space only for the bytes written since the rewind', async (t) => {
   const { ballast } = await onDisk(t, 100 * MiB);
   const path = join(await scratchDirectory(t), 'journal');
   writeFileSync(path, '');

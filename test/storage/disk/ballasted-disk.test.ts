@@ -14,7 +14,7 @@ import { scratchDirectory } from '../fixture.js';
 const MiB = 2 ** 20;
 const OPTIONS = { writeBufferBytes: 16 * MiB };
 
-/** A disk of which others take all but `freeBytes` and what the ballast gives free. */
+/** Creates a ballasted disk whose free space the test sets through `space.freeBytes`. */
 async function newDisk(t: TestContext) {
   const nodePath = await scratchDirectory(t);
   const space = { freeBytes: 1000 * MiB, used: 0 };
@@ -30,7 +30,7 @@ function entries(count: number, bytes: number) {
   }));
 }
 
-test('before records are written the ballast covers what opening their database again will take', async (t) => {
+test('the ballast grows before a write to cover reopening the database', async (t) => {
   const { ballast, disk, path } = await newDisk(t);
   const database = await disk.createDatabase(path, OPTIONS);
   await database.write(entries(3, MiB), 1, 0);
@@ -38,7 +38,7 @@ test('before records are written the ballast covers what opening their database 
   await database.close();
 });
 
-test('opening a database on a full disk takes as much of the ballast as its write-ahead log needs', async (t) => {
+test('opening a database on a full disk uses as much ballast as its write-ahead log needs', async (t) => {
   const { ballast, space, disk, path } = await newDisk(t);
   const database = await disk.createDatabase(path, OPTIONS);
   await database.write(entries(3, MiB), 1, 0);
@@ -57,7 +57,7 @@ test('opening a database on a full disk takes as much of the ballast as its writ
   await opened.close();
 });
 
-test('databases with large write-ahead logs are opened one after another: a whole log is in memory', async (t) => {
+test('opens databases with large write-ahead logs one at a time to limit memory use', async (t) => {
   const { ballast, path } = await newDisk(t);
   const opening = new Set<string>();
   const seen: string[][] = [];
@@ -84,7 +84,7 @@ test('databases with large write-ahead logs are opened one after another: a whol
   for (const names of seen) assert.ok(names.filter((name) => name.startsWith('-large')).length <= 1, names.join());
 });
 
-test('what is written where there was next to no space at the last look is given space', async (t) => {
+test('a write releases ballast if the last measurement found almost no free space', async (t) => {
   const { ballast, space, disk, path } = await newDisk(t);
   const database = await disk.createDatabase(path, OPTIONS);
   await database.write(entries(1, 100), 1, 0);
@@ -96,7 +96,7 @@ test('what is written where there was next to no space at the last look is given
   await database.close();
 });
 
-/** What a segment needs, on a disk on which no database opens. */
+/** Returns segment settings with a disk on which opening any database fails with `error`. */
 function failingToOpen(error: Error) {
   const failures: unknown[] = [];
   const onFailure = (failure: unknown): number => failures.push(failure);
@@ -115,7 +115,7 @@ function failingToOpen(error: Error) {
   return { settings, failures };
 }
 
-test('a sealed segment that fails to open stops the node, and sends its reader to another one', async () => {
+test('a sealed segment that fails to open stops the node, and its read gets SHUTTING_DOWN', async () => {
   const { settings, failures } = failingToOpen(new Error('EIO: fsync'));
   const read = new SegmentDatabase('sealed', settings, false).use(async () => undefined);
   await assert.rejects(read, { code: 'SHUTTING_DOWN' });

@@ -56,7 +56,7 @@ test('a failure to open releases the slot', async () => {
   assert.equal(pool.used, 0);
 });
 
-test('an operation waits for a free descriptor, and finally names the limit', async () => {
+test('retries on EMFILE, and eventually fails with a hint about ulimit', async () => {
   let failures = 3;
   const list = async (): Promise<string[]> => {
     if (failures-- > 0) throw new Error('EMFILE: too many open files, scandir');

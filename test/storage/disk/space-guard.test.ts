@@ -14,7 +14,7 @@ interface Disk {
   isIdle: boolean;
 }
 
-/** A guard over a disk that the test fills, with a threshold of 10 MiB. */
+/** Starts a guard on a fake disk whose free space the test controls. The default threshold is 10 MiB. */
 async function guarded(t: TestContext, freeBytes: number, option: number | 'none' = 10 * MiB) {
   const minFreeBytes = option === 'none' ? undefined : option;
   const disk: Disk = { freeBytes, bytesWritten: 0, isIdle: true };
@@ -39,7 +39,7 @@ async function guarded(t: TestContext, freeBytes: number, option: number | 'none
   return { guard, disk, look, told, ballast };
 }
 
-test('below the threshold the disk is low, below half of it full; it takes a quarter more to rise again', async (t) => {
+test('pressure is low below the threshold and full below half of it, with 25% hysteresis', async (t) => {
   const { guard, disk, look, told } = await guarded(t, 100 * MiB);
   const pressures: string[] = [];
   const changes: string[] = [];
@@ -54,7 +54,7 @@ test('below the threshold the disk is low, below half of it full; it takes a qua
   assert.equal(told.length, 4, 'only what has changed is told');
 });
 
-test('what is taken in counts as gone at once, and no longer when the file system says so', async (t) => {
+test('accepted bytes count as used immediately, and are not counted twice once written', async (t) => {
   const { guard, disk, look } = await guarded(t, 20 * MiB);
   const before = guard.freeBytes;
   disk.isIdle = false;
@@ -71,7 +71,7 @@ test('what is taken in counts as gone at once, and no longer when the file syste
   assert.equal(guard.freeBytes, before - MiB, 'it was truncated before it was written');
 });
 
-test('the disk is low while the records of the journal still fit into their segments', async (t) => {
+test('reports low space while the journaled records still fit into their segments', async (t) => {
   const { guard, disk, look, ballast } = await guarded(t, 100 * MiB);
   await ballast.coverJournal(12 * MiB);
   disk.freeBytes = 22 * MiB;
@@ -81,7 +81,7 @@ test('the disk is low while the records of the journal still fit into their segm
   assert.equal(guard.pressure, 'ok');
 });
 
-test('a change is told as soon as what was taken in makes it', async (t) => {
+test('notifies listeners as soon as accepted bytes change the pressure', async (t) => {
   const { guard } = await guarded(t, 12 * MiB);
   const changes: string[] = [];
   guard.onPressure((level) => changes.push(level));
@@ -89,7 +89,7 @@ test('a change is told as soon as what was taken in makes it', async (t) => {
   assert.deepEqual(changes, ['low', 'full']);
 });
 
-test('without an option the threshold is what two segments take, also where one is over its size', async (t) => {
+test('the default threshold covers two segments, even if one is oversized', async (t) => {
   const { guard, look, ballast } = await guarded(t, 100 * MiB, 'none');
   assert.equal(guard.thresholdBytes, 3 * MiB);
   await ballast.cover(5 * MiB);
@@ -97,7 +97,7 @@ test('without an option the threshold is what two segments take, also where one 
   assert.equal(guard.thresholdBytes, 13 * MiB);
 });
 
-test('what a start was given of the ballast is not for events, and comes back when there is space', async (t) => {
+test('space borrowed from the ballast is not available for events, and is reclaimed later', async (t) => {
   const { disk, look, guard, ballast } = await guarded(t, 12 * MiB);
   assert.equal(guard.pressure, 'ok');
   assert.ok(guard.ballastBytes > 0);
@@ -111,7 +111,7 @@ test('what a start was given of the ballast is not for events, and comes back wh
   assert.equal(guard.pressure, 'ok');
 });
 
-test('a disk with gigabytes to spare is measured less often, and one without them as often as before', async (t) => {
+test('polls less often only while gigabytes are free', async (t) => {
   const { guard, disk, look } = await guarded(t, 100_000 * MiB);
   assert.equal(guard['pauseMs'], 5000);
   disk.freeBytes = 1000 * MiB;

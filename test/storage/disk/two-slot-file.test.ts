@@ -27,7 +27,7 @@ async function contentOf(path: string): Promise<string> {
   return file.current;
 }
 
-/** Changes nothing. */
+/** Reads the newest slot without modifying the file. */
 const newestOf = async (path: string): Promise<unknown> => (await readSlots(nodeDisk, path))?.newest;
 
 test('the newest valid slot wins over an older one', async (t) => {
@@ -41,7 +41,7 @@ test('the newest valid slot wins over an older one', async (t) => {
   await file.close();
 });
 
-test('a torn write of the older slot leaves the one before', async (t) => {
+test('a torn write falls back to the previous value', async (t) => {
   const path = join(await scratchDirectory(t), 'slots');
   await TwoSlotFile.create(nodeDisk, path, 'zero');
   const file = await TwoSlotFile.open(nodeDisk, path);
@@ -54,13 +54,13 @@ test('a torn write of the older slot leaves the one before', async (t) => {
   await flip(path, newest + 17);
   const torn = await readFile(path);
   assert.equal(await contentOf(path), 'one');
-  // It goes on over the damaged slot, not over the only good one.
+  // Opening overwrites the corrupt slot and leaves the only valid one untouched.
   const [after, other] = [await readFile(path), 4096 - newest];
   assert.match(textAt(after, newest), /one/);
   assert.equal(textAt(after, other), textAt(torn, other));
 });
 
-test('no power cut takes back what a start has found, even after a failed fsync', async () => {
+test('a value read at startup survives a power cut, even after a failed fsync', async () => {
   for (let seed = 1; seed <= 20; seed++) {
     const disk = new SimulatedDisk(new EventQueue(), seededRandom(seed));
     const start = (): void => disk.attach((_, run) => queueMicrotask(run));
@@ -83,11 +83,11 @@ test('no power cut takes back what a start has found, even after a failed fsync'
   }
 });
 
-test('every flipped bit of a slot is noticed', async (t) => {
+test('detects a flipped bit in any byte of a slot', async (t) => {
   const path = join(await scratchDirectory(t), 'slots');
   await TwoSlotFile.create(nodeDisk, path, 'content');
   const sound = await readFile(path);
-  // All but the line end behind the checksum.
+  // Every byte except the newline after the checksum.
   for (let offset = 0; offset < sound.indexOf(0) - 1; offset++) {
     await writeFile(path, sound);
     await flip(path, offset);
@@ -101,7 +101,7 @@ test('every flipped bit of a slot is noticed', async (t) => {
   }
 });
 
-test('a missing, empty or cut file is DATA_LOSS', async (t) => {
+test('a missing, empty or truncated file fails with DATA_LOSS', async (t) => {
   const path = join(await scratchDirectory(t), 'slots');
   await TwoSlotFile.create(nodeDisk, path, 'content');
   await truncate(path, 4096);
@@ -114,7 +114,7 @@ test('a missing, empty or cut file is DATA_LOSS', async (t) => {
   await assert.rejects(TwoSlotFile.open(nodeDisk, path), { code: 'DATA_LOSS', message: /missing/ });
 });
 
-test('no single damaged slot rolls the hard state back', async (t) => {
+test('a single corrupt slot never rolls back the hard state', async (t) => {
   const path = join(await scratchDirectory(t), 'hard-state');
   await HardStateFile.create(nodeDisk, path, { term: term(0), vote: undefined });
   for (let round = 1; round <= 4; round++) {
@@ -129,7 +129,7 @@ test('no single damaged slot rolls the hard state back', async (t) => {
       const damaged = await HardStateFile.open(nodeDisk, path);
       assert.deepEqual(damaged.current, { term: round, vote: round });
       await damaged.close();
-      // Opening has made two copies of it again.
+      // Opening has restored both copies.
       await flip(path, slot === 0 ? 4096 + 16 : 16);
       const again = await HardStateFile.open(nodeDisk, path);
       assert.deepEqual(again.current, { term: round, vote: round });
@@ -138,7 +138,7 @@ test('no single damaged slot rolls the hard state back', async (t) => {
   }
 });
 
-test('a crash between the two writes of the hard state leaves one of both states', async (t) => {
+test('a crash between the two slot writes of the hard state leaves the newer state', async (t) => {
   const path = join(await scratchDirectory(t), 'hard-state');
   await HardStateFile.create(nodeDisk, path, { term: term(4), vote: undefined });
   const slots = await TwoSlotFile.open<StoredHardState>(nodeDisk, path);
@@ -149,7 +149,7 @@ test('a crash between the two writes of the hard state leaves one of both states
   await file.close();
 });
 
-test('a second vote in a term breaks an invariant', async (t) => {
+test('a second vote in a term violates an invariant', async (t) => {
   const path = join(await scratchDirectory(t), 'hard-state');
   await HardStateFile.create(nodeDisk, path, { term: term(4), vote: actorId(1) });
   const file = await HardStateFile.open(nodeDisk, path);

@@ -17,7 +17,7 @@ import { scratchDirectory } from '../fixture.js';
 /** A worker thread needs the built files. */
 const BUILT = new URL('../../../dist/src/storage/index-files/merge-thread.js', import.meta.url).href;
 
-/** A folder with four runs, of which at most two stay open. */
+/** Creates an index directory with four runs, of which at most two stay open. */
 async function withRuns(t: TestContext) {
   const directory = join(await scratchDirectory(t), 'index');
   const openFiles = new OpenFiles(nodeFiles, 2);
@@ -58,7 +58,7 @@ test('a merge on a thread writes the same run, reports a corrupt input, and can 
   await assert.rejects(stopped, { kind: 'unavailable' });
 });
 
-test('reads leave the event loop while they wait for the device, and return later', () => {
+test('reads become asynchronous after a slow read, and inline again later', () => {
   const reads = new InlineReads();
   for (let nowMs = 0; nowMs < 10_000; nowMs++) reads.record(nowMs, nowMs + 0.01);
   assert.ok(reads.areAllowed(10_000));

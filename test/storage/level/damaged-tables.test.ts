@@ -1,4 +1,4 @@
-/** LevelDB ends the process where it is shown certain damage: these tests would not fail then, but be gone. */
+/** Some corruption makes LevelDB abort the process, so a regression would crash these tests instead of failing them. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { cp, readdir, readFile, writeFile } from 'node:fs/promises';
@@ -32,7 +32,7 @@ async function tablesOf(path: string): Promise<string[]> {
     .map((name) => join(path, name));
 }
 
-/** A closed database with one table of these values. */
+/** Creates a closed database with one table that holds these values. */
 async function settled(path: string, values: Values): Promise<{ table: string; content: Buffer }> {
   const database = await createLevelDatabase(path, OPTIONS);
   await write(database, values);
@@ -43,7 +43,7 @@ async function settled(path: string, values: Values): Promise<{ table: string; c
   return { table, content: await readFile(table) };
 }
 
-/** What it gives out is right, whichever way it is asked; how many of the values it refuses. */
+/** Asserts that range reads and scans return the same, correct values. Returns the number of unreadable values. */
 async function refused(path: string, values: Values): Promise<number> {
   let database: DiskDatabase;
   try {
@@ -115,7 +115,7 @@ const PLACES = scaled(7, 20);
 
 for (const [kind, values] of Object.entries(KINDS)) {
   for (const [name, damage] of Object.entries(DAMAGES)) {
-    test(`${kind}, ${name}: what is read is right, and the rest of the table is read`, async (t) => {
+    test(`${kind}, ${name}: reads return no wrong data, and intact blocks stay readable`, async (t) => {
       const path = join(await scratchDirectory(t), 'db');
       const { table, content } = await settled(path, values);
       const sound = `${path}-sound`;
@@ -127,14 +127,14 @@ for (const [kind, values] of Object.entries(KINDS)) {
         fewest = Math.min(fewest, await refused(path, values));
         await cp(sound, path, { recursive: true });
       }
-      // Where the table ends early, so does what leads to the blocks.
+      // Truncating a table also removes its block index.
       if (name === 'the rest cut off') assert.equal(fewest, values.length);
       else assert.ok(fewest > 0 && fewest < values.length / 2, `at least ${fewest} refused`);
     });
   }
 }
 
-test('a table that is not LevelDB’s, as a crash leaves one behind, is none', async (t) => {
+test('ignores a table that the manifest does not list, as a crash may leave one', async (t) => {
   const path = join(await scratchDirectory(t), 'db');
   const values = KINDS['noise, of a few bytes'] ?? [];
   const { content } = await settled(path, values);
@@ -144,11 +144,11 @@ test('a table that is not LevelDB’s, as a crash leaves one behind, is none', a
   assert.equal((await tablesOf(path)).length, 1);
 });
 
-test('several tables: those of the others are read; as many as LevelDB would put together are refused', async (t) => {
+test('other tables stay readable next to a corrupt one, unless opening would compact them', async (t) => {
   const path = join(await scratchDirectory(t), 'db');
   const values: Buffer[] = [];
   await (await createLevelDatabase(path, OPTIONS)).close();
-  // Each opening makes a table of what was written since the one before.
+  // Each open converts the writes since the previous open into a table.
   for (let tables = 1; tables <= 3; tables++) {
     const more = Array.from({ length: 100 }, () => randomBytes(50));
     const database = await openLevelDatabase(path, OPTIONS);
@@ -174,7 +174,7 @@ test('several tables: those of the others are read; as many as LevelDB would put
   assert.equal((await tablesOf(path)).length, 3);
 });
 
-test('a database that is sound is read whole, after every number of openings', async (t) => {
+test('an intact database is fully readable after any number of reopens', async (t) => {
   const path = join(await scratchDirectory(t), 'db');
   const values: Buffer[] = [];
   await (await createLevelDatabase(path, OPTIONS)).close();
@@ -188,7 +188,7 @@ test('a database that is sound is read whole, after every number of openings', a
   }
 });
 
-test('what LevelDB would make several tables of, beside a damaged one, is taken into memory as one', async (t) => {
+test('next to a corrupt table, a large write-ahead log is recovered into a single table', async (t) => {
   const path = join(await scratchDirectory(t), 'db');
   const [before, after] = [800, 1200].map((length) => Array.from({ length }, () => Buffer.alloc(3000, 'x')));
   assert.ok(before !== undefined && after !== undefined);
@@ -212,7 +212,7 @@ test('what LevelDB would make several tables of, beside a damaged one, is taken 
   assert.ok(lost > 0 && lost <= before.length, `${lost} refused`);
 });
 
-test('what LevelDB would merge at once is not opened: four tables with logs, or too much that overlaps', () => {
+test('wouldMerge predicts compaction for four level-0 tables or an oversized, overlapping level', () => {
   const table = (level: number, megabytes: number, first: number, last: number): LiveTable => ({
     path: '',
     level,
@@ -229,7 +229,7 @@ test('what LevelDB would merge at once is not opened: four tables with logs, or 
   assert.ok(!wouldCompact([table(1, 9, 1, 10), table(2, 90, 1, 30), table(3, 1, 1, 30)], 0));
 });
 
-test('a database that does not name its manifest is damaged, whatever else it says', async (t) => {
+test('opening fails with DATA_LOSS unless CURRENT names an existing manifest', async (t) => {
   const path = join(await scratchDirectory(t), 'db');
   await settled(path, KINDS['noise, of a few bytes'] ?? []);
   const current = join(path, 'CURRENT');
@@ -249,7 +249,7 @@ test('a database that does not name its manifest is damaged, whatever else it sa
   }
 });
 
-test('what takes the place of damage is read; what is deleted behind it is none', async (t) => {
+test('records that overwrite a corrupt range are readable, and deleted ones read as absent', async (t) => {
   const path = join(await scratchDirectory(t), 'db');
   const values = Array.from({ length: 1000 }, () => randomBytes(60));
   const { table, content } = await settled(path, values);

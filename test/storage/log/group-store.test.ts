@@ -29,13 +29,13 @@ async function markerIn(dir: string): Promise<number> {
   return marker.current.index;
 }
 
-test('a truncation that stops half-way has lowered the marker and removed the newest segments first', async (t) => {
+test('a truncation lowers the marker first, then removes segments from newest to oldest', async (t) => {
   const dir = await scratchDirectory(t);
   const node = await newNode(t, dir, SEGMENT_BYTES);
   const chain = new RecordChain();
   for (let write = 0; write < 33; write++) await node.storage.persist(append(chain.addMany(2, { bytes: 400 })));
   const second = join(segmentsPath(dir), '0000000002');
-  // Removing it fails, as if the process had ended there.
+  // Make the removal of this segment fail, to simulate a crash at that point.
   await rename(second, join(dir, 'aside'));
   await assert.rejects(node.storage.persist(append([], 5)));
   await rename(join(dir, 'aside'), second);
@@ -66,7 +66,7 @@ test('the hard state is durable before the records of its term', async (t) => {
   assert.equal(recovered.tail.index, 2);
 });
 
-test('the marker is exact when a write is answered, however the process ends', async (t) => {
+test('the marker is up to date whenever a write is acknowledged', async (t) => {
   const dir = await scratchDirectory(t);
   const node = await newNode(t, dir);
   const chain = new RecordChain();
@@ -76,7 +76,7 @@ test('the marker is exact when a write is answered, however the process ends', a
   }
 });
 
-test('a read beside truncations never takes them for damage', async (t) => {
+test('concurrent reads never mistake a truncation for corruption', async (t) => {
   const node = await newNode(t, await scratchDirectory(t), SEGMENT_BYTES);
   const chain = new RecordChain();
   await node.storage.persist(append(chain.addMany(10, { bytes: 400 })));
@@ -89,7 +89,7 @@ test('a read beside truncations never takes them for damage', async (t) => {
       for (const [position, record] of records.entries()) assert.equal(record.index, from + position);
       const [first] = records;
       if (first !== undefined) await log.indexOfCounter(first.firstCounter);
-      // An empty answer comes without any I/O: let the writer have its turn.
+      // An empty read does no I/O, so yield to the writer.
       await setImmediate();
     }
   };
@@ -107,7 +107,7 @@ test('a read beside truncations never takes them for damage', async (t) => {
   assert.deepEqual(node.failures, []);
 });
 
-test('what noteCommitted is told reaches the marker only as far as the log is durable', async (t) => {
+test('the commit index in the marker never exceeds the durable end of the log', async (t) => {
   const dir = await scratchDirectory(t);
   const node = await newNode(t, dir);
   const chain = new RecordChain();

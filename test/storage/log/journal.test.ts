@@ -13,7 +13,7 @@ const SEEDS = Number(process.env['JOURNAL_SEEDS'] ?? scaled(3, 24));
 interface Started {
   readonly node: SimulatedNode;
   readonly chains: readonly RecordChain[];
-  /** Each group appends one record, all in one write. */
+  /** Appends one record to each Raft group in a single write. */
   appendToAll(bytes?: number): Promise<void>;
   requireWhole(): Promise<void>;
 }
@@ -40,7 +40,7 @@ async function started(groups: number, seed = 1): Promise<Started> {
   };
 }
 
-/** For this test the journal is full with so many bytes. */
+/** Lowers the journal's size limit for the duration of the test. */
 function shrinkJournal(context: TestContext, journalBytesMax: number): void {
   const before = { ...LIMITS };
   Object.assign(LIMITS, { journalBytesMax });
@@ -58,12 +58,12 @@ function fileAt({ disk }: SimulatedNode, path: string): SimulatedFile {
   return file;
 }
 
-test('a hundred groups that append a little share one fsync, and lose nothing in a power cut', async () => {
+test('small appends to 100 Raft groups share one fsync and survive a power cut', async () => {
   const { node, appendToAll, requireWhole } = await started(100);
   await appendToAll();
   const before = node.syncs;
   for (let write = 0; write < 20; write++) await appendToAll();
-  // That of the marker comes every 50 ms.
+  // Allow for the marker, which is fsynced every 50 ms.
   assert.ok(node.syncs - before <= 22, `${node.syncs - before} fsyncs for 20 writes`);
   await requireWhole();
   node.crash(true);
@@ -72,7 +72,7 @@ test('a hundred groups that append a little share one fsync, and lose nothing in
   assert.equal(node.disk.find(RECORDS), undefined);
 });
 
-test('two groups, large writes and a disk that is short of space do without the journal', async () => {
+test('bypasses the journal for only two Raft groups, large writes or low disk space', async () => {
   const two = await started(2);
   await two.appendToAll();
   assert.equal(two.node.disk.find(RECORDS), undefined);
@@ -83,14 +83,14 @@ test('two groups, large writes and a disk that is short of space do without the 
   assert.equal(node.disk.find(RECORDS), undefined);
 });
 
-test('whole batches share the fsync where many groups are busy, and outlive a power cut', async () => {
+test('large batches share an fsync if many Raft groups are busy, and survive a power cut', async () => {
   const { node, appendToAll, requireWhole } = await started(8);
   await appendToAll(LIMITS.journaledBatchBytes);
   assert.equal(node.disk.find(RECORDS), undefined);
   await node.step(Number.POSITIVE_INFINITY);
   await appendToAll(60_000);
   const before = node.syncs;
-  // The frames share a buffer: longer and shorter ones follow each other.
+  // Frames reuse one buffer, so alternate between long and short ones.
   for (const bytes of [70_000, 100, 50_000]) await appendToAll(bytes);
   assert.ok(node.syncs - before <= 4, `${node.syncs - before} fsyncs for 3 writes`);
   node.crash(true);
@@ -120,7 +120,7 @@ test('the journal is emptied when it is old, when it is full, and when the node 
   await requireWhole();
 });
 
-test('the journal of many groups holds more, so that each has several batches to write when it drains', async () => {
+test('the journal size limit grows with the number of Raft groups', async () => {
   const groups = (1.25 * LIMITS.journalBytes) / LIMITS.journalBytesPerGroup;
   const { node, appendToAll } = await started(groups);
   const sizes: number[] = [];
@@ -132,17 +132,17 @@ test('the journal of many groups holds more, so that each has several batches to
   assert.equal(sizes.length, Math.ceil(LIMITS.journalBytesPerGroup / 100_000));
 });
 
-test('what a rewound journal still has in its file does not come back, and the file goes in time', async (context) => {
+test('stale frames in a rewound journal are not replayed, and the file is eventually deleted', async (context) => {
   shrinkJournal(context, 5000);
   for (let seed = 1; seed <= 24; seed++) {
     const framesSince = seed % 3;
     const { node, chains, appendToAll, requireWhole } = await started(3, seed);
-    // Four fill it, and the fifth goes into the segments.
+    // Four writes fill the journal, and the fifth goes to the segments.
     for (let write = 0; write < 5; write++) await appendToAll();
     const full = journalBytes(node);
     chains[0]?.truncate(1);
     await node.until(node.write(0, [], 1, 1));
-    // Frames of equal length: an old one begins where the new ones end.
+    // All frames have the same length, so a stale one starts exactly where the new ones end.
     for (let write = 0; write < framesSince; write++) await appendToAll();
     assert.ok(full > 0 && journalBytes(node) === full);
     node.crash(true);
@@ -155,7 +155,7 @@ test('what a rewound journal still has in its file does not come back, and the f
   assert.equal(node.disk.find(RECORDS), undefined);
 });
 
-test('a journal that is always busy gets a new file in time', async (context) => {
+test('a journal that is always busy eventually gets a new file', async (context) => {
   shrinkJournal(context, 5000);
   const { node, appendToAll } = await started(3);
   const keepBusy = async (ms: number): Promise<void> => {
@@ -169,7 +169,7 @@ test('a journal that is always busy gets a new file in time', async (context) =>
   assert.ok(node.disk.find(RECORDS) !== first, 'the file has gone');
 });
 
-test('records that a group has lost do not come back from the journal, emptied or not', async () => {
+test('truncated records are not replayed from the journal, whether or not it was drained', async () => {
   for (let seed = 1; seed <= 12; seed++) {
     const { node, chains, appendToAll, requireWhole } = await started(3, seed);
     await appendToAll();
@@ -182,7 +182,7 @@ test('records that a group has lost do not come back from the journal, emptied o
   }
 });
 
-test('a start refuses a journal that has lost something, however that came about', async () => {
+test('startup rejects a journal with corrupt or missing files', async () => {
   const flip = (path: string, ...positions: number[]) => {
     return ({ disk }: SimulatedNode): void => {
       const file = disk.find(path);
@@ -218,7 +218,7 @@ test('a start refuses a journal that has lost something, however that came about
   }
 });
 
-test('a start refuses a journal or marker from before the last start, alone or as a pair', async () => {
+test('startup rejects a journal, its marker or both from before the last start', async () => {
   const MARKER = `${RECORDS}.marker`;
   for (const paths of [[RECORDS], [MARKER], [RECORDS, MARKER]]) {
     const { node, appendToAll } = await started(3);
@@ -237,7 +237,7 @@ test('a start refuses a journal or marker from before the last start, alone or a
   }
 });
 
-test('a start refuses a journal that lost its writes after a rewind', async (context) => {
+test('startup rejects a journal that lost its writes after a rewind', async (context) => {
   shrinkJournal(context, 5000);
   const { node, appendToAll } = await started(3);
   for (let write = 0; write < 4; write++) await appendToAll();
@@ -248,14 +248,14 @@ test('a start refuses a journal that lost its writes after a rewind', async (con
   await assert.rejects(node.until(node.start()), { code: 'DATA_LOSS', message: /not the journal that its marker/ });
 });
 
-/** A group that appends, loses its end, and is removed and made anew, and what a crash may leave of its log. */
+/** Randomly appends to, truncates, removes and recreates a Raft group, and checks its log after a crash. */
 class BusyGroup {
   private readonly node: SimulatedNode;
   private readonly random: Random;
   private readonly id: GroupId;
   private chain = new RecordChain();
   private term = 1;
-  /** The log before the change that is under way, and how much of it that leaves alone. */
+  /** The log before the write in flight, and the number of records that the write keeps. */
   private change: { readonly before: readonly string[]; readonly kept: number } | undefined;
   private isComingOrGoing = true;
 
@@ -265,7 +265,7 @@ class BusyGroup {
     this.id = id;
   }
 
-  /** Until the node fails; after a crash nothing is settled any more. */
+  /** Runs until the node fails. After a crash, the promise never settles. */
   async work(): Promise<void> {
     const { node, random, id } = this;
     for (;;) {
@@ -300,7 +300,7 @@ class BusyGroup {
     const { chain, random } = this;
     const kept = Math.max(0, chain.records.length - lost);
     this.change = { before: checksums(chain.records), kept };
-    // A leader's records of an old term may replace others, too.
+    // The records that replace truncated ones do not always have a new term.
     if (lost > 0 && random() < 0.5) this.term++;
     chain.truncate(kept);
     const bytes = random() < 0.01 ? LIMITS.journaledBatchBytes : 200;
@@ -310,9 +310,9 @@ class BusyGroup {
   }
 }
 
-test('whenever the power goes or an fsync fails, each log keeps what was acknowledged', crashAtRandom);
+test('every log keeps its acknowledged records after a power cut or a failed fsync', crashAtRandom);
 
-test('the same holds of a journal that is rewound again and again', async (context) => {
+test('acknowledged records survive crashes if the journal is rewound often', async (context) => {
   shrinkJournal(context, 8000);
   const rewinds = context.mock.method(JournalFile.prototype, 'rewind');
   await crashAtRandom();
@@ -336,7 +336,7 @@ async function crashAtRandom(): Promise<void> {
       node.disk.troubles.syncFails = false;
       node.crash(random() < 0.7 || isBroken);
       if (node.disk.find(RECORDS) !== undefined) journaled++;
-      // Also while it starts.
+      // Also crash during startup.
       node.start(8192).catch((error: unknown) => failures.push(error));
       await node.step(random() * 400);
       node.crash(true);

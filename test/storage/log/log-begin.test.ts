@@ -1,4 +1,4 @@
-/** Where a log begins: cut at its front, or replaced by a snapshot. */
+/** Tests moving the start of a log by deleting a prefix or installing a snapshot. */
 import assert from 'node:assert/strict';
 import { copyFile, readdir } from 'node:fs/promises';
 import { type TestContext, test } from 'node:test';
@@ -28,7 +28,7 @@ import { SimulatedNode } from './simulated-node.js';
 const SEGMENT_BYTES = 8 * 1024;
 const cutThrough = (index: number): PersistRequest[] => [{ group: GROUP, records: [], cutThrough: logIndex(index) }];
 
-/** A closed node whose log of 100 records fills several segments. */
+/** Creates a stopped node whose log of about 100 records fills several segments. */
 async function filledNode(t: TestContext): Promise<{ dir: string; chain: RecordChain; cutPoint: number }> {
   const dir = await scratchDirectory(t);
   const node = await newNode(t, dir, SEGMENT_BYTES);
@@ -41,7 +41,7 @@ async function filledNode(t: TestContext): Promise<{ dir: string; chain: RecordC
   log.noteCommitted(logIndex(90));
   await node.storage.persist(append([chain.add()]));
   await node.close();
-  // A start makes the checkpoints that are missing of what is committed.
+  // Startup creates the missing checkpoints for committed records.
   const again = await openNode(t, dir, SEGMENT_BYTES);
   const cutPoint = again.storage.group(GROUP).cutPoint(logIndex(60));
   assert.ok(cutPoint > 45 && cutPoint <= 60, `${cutPoint}`);
@@ -59,7 +59,7 @@ function snapshotAt(before: LogTail, state: Uint8Array): Checkpoint {
   };
 }
 
-/** Another history, up to its record 200, and the log that builds on that. */
+/** Builds a snapshot at index 200 of a different log, and the records that follow it. */
 function laterHistory(): { snapshot: Checkpoint; chain: RecordChain } {
   const others = new RecordChain();
   others.addMany(200, { term: 7, events: 3 });
@@ -79,7 +79,7 @@ async function assertHolds(storage: LevelStorage, chain: RecordChain, begin: num
   assert.deepEqual(checksums(await readAll(storage)), checksums(chain.records.filter(({ index }) => index > begin)));
 }
 
-test('a cut gives up whole segments, and the log goes on after a restart', async (t) => {
+test('deleting a prefix removes whole segments, and the log survives a restart', async (t) => {
   const { dir, chain, cutPoint } = await filledNode(t);
   const node = await openNode(t, dir, SEGMENT_BYTES);
   const before = (await readdir(segmentsPath(dir))).length;
@@ -101,7 +101,7 @@ test('a cut gives up whole segments, and the log goes on after a restart', async
   );
 });
 
-test('a cut that is interrupted anywhere leaves a log that begins at one of the two places', async (t) => {
+test('an interrupted prefix deletion leaves the log at its old or its new start', async (t) => {
   const { dir, chain, cutPoint } = await filledNode(t);
   const begins = await interruptedAnywhere(t, dir, cutThrough(cutPoint), async (storage) => {
     const begin = storage.group(GROUP).recovered.begin.index;
@@ -111,7 +111,7 @@ test('a cut that is interrupted anywhere leaves a log that begins at one of the 
   assert.deepEqual([...new Set(begins)], [0, cutPoint]);
 });
 
-test('a snapshot that is interrupted anywhere leaves the old log or the new', async (t) => {
+test('an interrupted snapshot install leaves the old log or the new one', async (t) => {
   const { dir, chain } = await filledNode(t);
   const later = laterHistory();
   const begins = await interruptedAnywhere(t, dir, install(later.snapshot, later.chain), async (storage) => {
@@ -120,7 +120,7 @@ test('a snapshot that is interrupted anywhere leaves the old log or the new', as
       await assertHolds(storage, chain, 0);
     } else {
       assert.equal(begin.index, 200);
-      // The records that came with it may be missing: they were not acknowledged.
+      // The records sent with the snapshot were not acknowledged, so they may be missing.
       assert.ok(tail.index === 200 || tail.index === 203, `${tail.index}`);
     }
     return begin.index;
@@ -128,7 +128,7 @@ test('a snapshot that is interrupted anywhere leaves the old log or the new', as
   assert.deepEqual([...new Set(begins)], [0, 200]);
 });
 
-test('a reader hears of no damage where a snapshot has failed to take the place of the log', async () => {
+test('after a failed snapshot install, reads fail with SHUTTING_DOWN instead of DATA_LOSS', async () => {
   const node = new SimulatedNode(seededRandom(1));
   await node.until(node.start().then(() => node.create(GROUP)));
   await node.until(node.write(GROUP, new RecordChain().addMany(5)));
@@ -140,7 +140,7 @@ test('a reader hears of no damage where a snapshot has failed to take the place 
   await assert.rejects(node.until(log.read(logIndex(1), logIndex(5), 1000)), { code: 'SHUTTING_DOWN' });
 });
 
-test('the marker of another log removes nothing', async (t) => {
+test('a marker from another log fails startup without deleting segments', async (t) => {
   const { dir } = await filledNode(t);
   const other = await filledNode(t);
   const node = await openNode(t, other.dir, SEGMENT_BYTES);
@@ -153,8 +153,8 @@ test('the marker of another log removes nothing', async (t) => {
 });
 
 /**
- * Carries out a write on copies, and lets the process end after each of the changes that it makes to the disk. What
- * `found` says of each.
+ * Runs `write` on copies of `dir`, simulating a crash after each of its disk changes. Returns the result of `found`
+ * after each restart.
  */
 async function interruptedAnywhere<Found>(
   t: TestContext,
@@ -173,12 +173,12 @@ async function interruptedAnywhere<Found>(
       () => true,
     );
     await node.close().catch((error: unknown) => assert.match(String(error), /the process has ended/));
-    // What it leaves open stays locked in this process: what it left is looked at elsewhere.
+    // This process still holds locks on the files left open, so inspect a copy.
     const left = await copyOf(t, copy);
     const again = await openNode(t, left, SEGMENT_BYTES);
     all.push(await found(again.storage));
     await again.close();
-    // A start after that finds the same.
+    // A second restart must find the same state.
     const third = await openNode(t, left, SEGMENT_BYTES);
     assert.deepEqual(await found(third.storage), all.at(-1));
     await third.close();

@@ -1,4 +1,4 @@
-/** The state of a stream at the begin of its segments. */
+/** Tests checkpoints, which store a stream's state at the start of each segment. */
 import assert from 'node:assert/strict';
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -20,7 +20,7 @@ import {
 
 const SEGMENT_BYTES = 8 * 1024;
 
-/** Several segments, all of them committed, and what they lead to at each one's begin. */
+/** Creates a stopped node with several segments of committed records. */
 async function filledNode(t: TestContext): Promise<{ dir: string; chain: RecordChain }> {
   const dir = await scratchDirectory(t);
   const node = await newNode(t, dir, SEGMENT_BYTES);
@@ -34,7 +34,7 @@ async function filledNode(t: TestContext): Promise<{ dir: string; chain: RecordC
 
 const stateAt = (chain: RecordChain, index: number): Uint8Array => stateAfter(chain.records.slice(0, index));
 
-/** Where segments begin, that of the log first. */
+/** Returns the cut points in ascending order. The first is the start of the log. */
 function cutPoints(storage: LevelStorage): number[] {
   const log = storage.group(GROUP);
   return [...new Set(Array.from({ length: 101 }, (_, index) => Number(log.cutPoint(logIndex(index)))))];
@@ -48,7 +48,7 @@ async function checkpointFiles(dir: string): Promise<string[]> {
   return present.flat();
 }
 
-test('a start has the state of what is committed, and makes the checkpoints that are missing', async (t) => {
+test('startup recovers the committed state and creates missing checkpoints', async (t) => {
   const { dir, chain } = await filledNode(t);
   assert.deepEqual(await checkpointFiles(dir), [], 'nobody has handed a state over');
   const node = await openNode(t, dir, SEGMENT_BYTES);
@@ -71,7 +71,7 @@ test('a start has the state of what is committed, and makes the checkpoints that
   }
 });
 
-test('a start makes a damaged checkpoint again, also one that it does not need', async (t) => {
+test('startup rebuilds corrupt or missing checkpoints, even those that it does not need', async (t) => {
   const { dir } = await filledNode(t);
   await (await openNode(t, dir, SEGMENT_BYTES)).close();
   const paths = await checkpointFiles(dir);
@@ -85,7 +85,7 @@ test('a start makes a damaged checkpoint again, also one that it does not need',
   assert.deepEqual(await Promise.all(paths.map((path) => readFile(path))), contents);
 });
 
-test("checkpointDue names each segment's begin in turn, and the log may be cut at a stored one", async (t) => {
+test('checkpointDue returns each segment start, which becomes a cut point once stored', async (t) => {
   const node = await newNode(t, await scratchDirectory(t), SEGMENT_BYTES);
   const log = node.storage.group(GROUP);
   const chain = new RecordChain();
@@ -111,17 +111,17 @@ for (const [damage, inflict] of Object.entries({
   'a missing end': async (path: string) => writeFile(path, (await readFile(path)).subarray(0, -5)),
   'a missing file': (path: string) => rm(path),
 })) {
-  test(`aCheckpointWith ${damage} isMadeAgain`, async (t) => {
+  test(`rebuilds a checkpoint with ${damage}`, async (t) => {
     const { dir, chain } = await filledNode(t);
     await (await openNode(t, dir, SEGMENT_BYTES)).close();
     const files = await checkpointFiles(dir);
     const whole = await Promise.all(files.map((path) => readFile(path)));
-    // One that a start needs, and the one before it.
+    // Corrupt the checkpoint that startup needs, and the one before it.
     for (const path of files.slice(-2)) await inflict(path);
     const node = await openNode(t, dir, SEGMENT_BYTES);
     assert.deepEqual(node.storage.group(GROUP).recovered.state, stateAt(chain, 100));
     assert.deepEqual(await Promise.all(files.map((path) => readFile(path))), whole);
-    // And one that a start has no need of, when the log is to begin there.
+    // Corrupt an older checkpoint while the node runs. It is rebuilt on demand.
     await inflict(files[0] ?? assert.fail('there are checkpoints'));
     const [, first = 0] = cutPoints(node.storage);
     assert.deepEqual((await node.storage.group(GROUP).checkpointAt(logIndex(first))).state, stateAt(chain, first));
@@ -129,7 +129,7 @@ for (const [damage, inflict] of Object.entries({
   });
 }
 
-test('a checkpoint of another segment is not believed', async (t) => {
+test('ignores a checkpoint copied from another segment', async (t) => {
   const { dir, chain } = await filledNode(t);
   await (await openNode(t, dir, SEGMENT_BYTES)).close();
   const files = await checkpointFiles(dir);
@@ -139,7 +139,7 @@ test('a checkpoint of another segment is not believed', async (t) => {
   assert.deepEqual(node.storage.group(GROUP).recovered.state, stateAt(chain, 100));
 });
 
-test('the checkpoint that a log begins with can not be made again', async (t) => {
+test('startup fails if the first checkpoint of a compacted log is corrupt', async (t) => {
   const { dir } = await filledNode(t);
   const node = await openNode(t, dir, SEGMENT_BYTES);
   const [, first = 0] = cutPoints(node.storage);
@@ -149,7 +149,7 @@ test('the checkpoint that a log begins with can not be made again', async (t) =>
   await assert.rejects(openNode(t, dir, SEGMENT_BYTES), { code: 'DATA_LOSS', message: /checkpoint is corrupt/ });
 });
 
-test('storing a checkpoint that is interrupted anywhere leaves a log that has the state', async (t) => {
+test('the state is recoverable after a crash at any point of storing a checkpoint', async (t) => {
   const dir = await scratchDirectory(t);
   const filling = await newNode(t, dir, SEGMENT_BYTES);
   const chain = new RecordChain();

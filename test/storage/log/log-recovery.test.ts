@@ -24,7 +24,7 @@ import {
 
 const SEGMENT_BYTES = 8 * 1024;
 
-/** A closed node whose log holds `chain`, in several segments where `writes` is large. */
+/** Creates a stopped node whose log holds `chain`. The log spans several segments if `writes` is large. */
 async function written(t: TestContext, writes: number): Promise<{ dir: string; chain: RecordChain }> {
   const dir = await scratchDirectory(t);
   const node = await newNode(t, dir, SEGMENT_BYTES);
@@ -83,7 +83,7 @@ async function opensWhole(t: TestContext, dir: string, chain: RecordChain): Prom
   await node.close();
 }
 
-test('every record of the open segment that is flipped, lost or swapped is noticed', async (t) => {
+test('detects any corrupt, missing or swapped record in the open segment', async (t) => {
   const { dir, chain } = await written(t, 4);
   const count = chain.records.length;
   for (let index = 1; index <= count; index++) {
@@ -106,7 +106,7 @@ test('every record of the open segment that is flipped, lost or swapped is notic
   }
 });
 
-test('a record of another history in the open segment is noticed', async (t) => {
+test('detects a record from a different log in the open segment', async (t) => {
   const { dir } = await written(t, 4);
   const other = new RecordChain();
   other.addMany(8, { bytes: 390 });
@@ -115,14 +115,14 @@ test('a record of another history in the open segment is noticed', async (t) => 
   await refuses(t, dir, /record 5 .* does not continue/, 'another history');
 });
 
-test('bytes in the open segment that are no record are noticed', async (t) => {
+test('detects a value in the open segment that is not a record', async (t) => {
   const { dir, chain } = await written(t, 3);
   const [segment = ''] = await segmentsOf(dir);
   await editDatabase(segment, (level) => level.put(keyOf(chain.tail.index + 1), Buffer.from('noise')));
   await refuses(t, dir, /record 7 .* corrupt/, 'LevelDB writes whole batches or none: this is no torn write');
 });
 
-test('a write-ahead log that is cut, deleted or flipped below the marker is DATA_LOSS', async (t) => {
+test('a write-ahead log that is truncated, deleted or corrupt before the marker is DATA_LOSS', async (t) => {
   const { dir } = await written(t, 4);
   const segments = await segmentsOf(dir);
   const path = await writeAheadLogOf(segments.at(-1) ?? '');
@@ -144,13 +144,13 @@ test('a write-ahead log that is cut, deleted or flipped below the marker is DATA
   await refuses(t, deleted, undefined, 'deleted');
 });
 
-test('a write-ahead log that is torn after the marker is cut there', async (t) => {
+test('discards a torn write after the marker', async (t) => {
   const { dir, chain } = await written(t, 3);
   const node = await openNode(t, dir, SEGMENT_BYTES);
   const before = await copyOf(t, dir);
   await node.storage.persist(append(chain.addMany(1)));
   await node.close();
-  // The marker as it was one write group ago, and the last write torn in the middle.
+  // Restore the marker from before the last write, and tear that write.
   await cp(join(groupPath(before), 'marker'), join(groupPath(dir), 'marker'));
   const [segment = ''] = await segmentsOf(dir);
   const path = await writeAheadLogOf(segment);
@@ -159,7 +159,7 @@ test('a write-ahead log that is torn after the marker is cut there', async (t) =
   await opensWhole(t, dir, chain);
 });
 
-test('a database without CURRENT, or without files, is not taken for an empty one', async (t) => {
+test('does not treat a missing database or CURRENT file as an empty database', async (t) => {
   const { dir } = await written(t, 3);
   for (const what of ['db/CURRENT', 'db']) {
     const copy = await copyOf(t, dir);
@@ -169,7 +169,7 @@ test('a database without CURRENT, or without files, is not taken for an empty on
   }
 });
 
-test('each segment that is missing is noticed', async (t) => {
+test('detects any missing segment', async (t) => {
   const { dir } = await written(t, 33);
   const count = (await segmentsOf(dir)).length;
   assert.ok(count >= 4);
@@ -177,14 +177,14 @@ test('each segment that is missing is noticed', async (t) => {
     const copy = await copyOf(t, dir);
     const segments = await segmentsOf(copy);
     const victim = segments[position] ?? '';
-    // The one that was opened ahead may go: it holds nothing.
+    // The segment that was opened in advance is empty, so losing it is harmless.
     if (!(await readdir(victim)).includes('header')) continue;
     await rm(victim, { recursive: true });
     await refuses(t, copy, undefined, victim);
   }
 });
 
-test('a segment that was copied over another is noticed', async (t) => {
+test('detects a segment that was copied over another', async (t) => {
   const { dir } = await written(t, 33);
   const [first = '', second = ''] = await segmentsOf(dir);
   await rm(second, { recursive: true });
@@ -192,7 +192,7 @@ test('a segment that was copied over another is noticed', async (t) => {
   await refuses(t, dir, /copied or renamed/, 'copied');
 });
 
-test('a missing or damaged footer is rebuilt', async (t) => {
+test('rebuilds a missing or corrupt footer', async (t) => {
   const { dir, chain } = await written(t, 33);
   for (const damage of ['missing', 'damaged'] as const) {
     const copy = await copyOf(t, dir);
@@ -209,7 +209,7 @@ test('a missing or damaged footer is rebuilt', async (t) => {
   }
 });
 
-test('damage in a sealed segment bars reading it, and not the start', async (t) => {
+test('corruption in a sealed segment fails reads but not startup', async (t) => {
   const { dir } = await written(t, 33);
   const [, second = ''] = await segmentsOf(dir);
   const header: { before: { index: number } } = JSON.parse(
@@ -230,7 +230,7 @@ test('damage in a sealed segment bars reading it, and not the start', async (t) 
   assert.equal(node.failures.length, 0);
 });
 
-test('a sealed segment without its database bars reading it, and not the start', async (t) => {
+test('a missing database in a sealed segment fails reads but not startup', async (t) => {
   const { dir } = await written(t, 33);
   const [, second = ''] = await segmentsOf(dir);
   await rm(join(second, 'db'), { recursive: true });
@@ -239,7 +239,7 @@ test('a sealed segment without its database bars reading it, and not the start',
   assert.equal(node.failures.length, 0);
 });
 
-test('a missing header over records is DATA_LOSS', async (t) => {
+test('a missing header in a segment with records is DATA_LOSS', async (t) => {
   const { dir } = await written(t, 33);
   for (const segment of await segmentsOf(dir)) {
     if (!(await readdir(segment)).includes('header')) continue;
@@ -257,7 +257,7 @@ test('a marker that points at another record is DATA_LOSS', async (t) => {
   await refuses(t, dir, new RegExp(`a different record ${chain.tail.index}`), 'checksum');
 });
 
-test('a marker inside a sealed segment is checked there', async (t) => {
+test('verifies a marker that points into a sealed segment', async (t) => {
   const { dir, chain } = await written(t, 33);
   const place = chain.records[6];
   assert.ok(place !== undefined);
@@ -272,7 +272,7 @@ test('a marker inside a sealed segment is checked there', async (t) => {
   }
 });
 
-test('a hard state that was rolled back behind the log is DATA_LOSS', async (t) => {
+test('a hard state that is missing or older than the log is DATA_LOSS', async (t) => {
   const { dir } = await written(t, 12);
   const path = join(groupPath(dir), 'hard-state');
   await rm(path);
@@ -281,7 +281,7 @@ test('a hard state that was rolled back behind the log is DATA_LOSS', async (t) 
   await refuses(t, dir, /term 3 and the hard state only term 2/, 'rolled back');
 });
 
-test('a start removes what a crash left', async (t) => {
+test('startup removes directories left over from a crash', async (t) => {
   const { dir, chain } = await written(t, 10);
   await mkdir(join(segmentsPath(dir), 'removed-0000000009', 'db'), { recursive: true });
   await mkdir(join(segmentsPath(dir), '0000000099', 'db'), { recursive: true });
@@ -293,7 +293,7 @@ test('a start removes what a crash left', async (t) => {
   assert.deepEqual(await readdir(join(dir, 'node-1', 'groups')), ['1']);
 });
 
-test('every step of a truncation that crashes leaves a prefix of the log', async (t) => {
+test('a crash at any step of a truncation leaves a prefix of the log', async (t) => {
   const { dir, chain } = await written(t, 33);
   const keep = 4;
   const place = chain.records[keep - 1];
@@ -307,7 +307,7 @@ test('every step of a truncation that crashes leaves a prefix of the log', async
     const records = await readAll(node.storage);
     assert.deepEqual(checksums(records), checksums(chain.records.slice(0, records.length)));
     assert.ok(records.length >= keep);
-    // The truncation comes again, with what the leader has instead.
+    // Repeat the truncation and append the leader's records.
     const other = new RecordChain();
     other.records.push(...chain.records.slice(0, keep));
     await node.storage.persist(append(other.addMany(3, { term: 90 }), keep));
@@ -333,13 +333,13 @@ test('every step of a truncation that crashes leaves a prefix of the log', async
   );
 });
 
-test('a crash in a truncation without the lowered marker is DATA_LOSS', async (t) => {
+test('missing segments are DATA_LOSS if the marker was not lowered first', async (t) => {
   const { dir } = await written(t, 33);
   for (const segment of (await segmentsOf(dir)).slice(1)) await rm(segment, { recursive: true });
   await refuses(t, dir, /the marker|its footer/, 'a shorter log');
 });
 
-test('the footer of the youngest segment vouches for its records', async (t) => {
+test('detects a missing record that the footer of the newest segment lists', async (t) => {
   const { dir, chain } = await written(t, 33);
   const segments = await segmentsOf(dir);
   const [first = ''] = segments;

@@ -7,7 +7,7 @@ import { SimulatedNode } from './simulated-node.js';
 const LARGE = { bytes: 100_000, fill: 0 };
 const CUT = logIndex(10);
 
-/** Thirteen records. The first twelve fill a segment. */
+/** Creates a log of 13 records. The first 12 fill a segment. */
 async function filledLog(seed = 1) {
   const node = new SimulatedNode(seededRandom(seed));
   await node.until(node.start());

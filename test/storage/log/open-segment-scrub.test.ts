@@ -32,7 +32,7 @@ for (const [name, pattern] of Object.entries(FILES)) {
       scrubbed: () => seen.scrubbed++,
     };
     const node = await openNode(context, dataDir, undefined, undefined, { clock, observer });
-    // Only the records of a table are not in memory.
+    // Records in a table are not in memory, so only that case needs a peer.
     const isAlone = name !== 'table';
     node.storage.heal({ isAlone, fetch: async (_, from, to) => (isAlone ? [] : records.slice(from - 1, to)) });
     for (const record of records.slice(20, 40)) await node.storage.persist(append([record]));

@@ -1,6 +1,4 @@
-/**
- * What works in segments' directories in the background, and what removes, truncates or replaces them at the same time.
- */
+/** Tests races between background work on segments and writes that remove, truncate or replace them. */
 
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
@@ -31,7 +29,7 @@ const PER_SEGMENT = 5;
 const SEGMENT_BYTES = 1024;
 const COMMITTED = 12;
 
-/** Segments of 5 records each, and a younger one with 3. */
+/** Fills four segments with 5 records each, and a fifth with 3. */
 const RECORDS = recordsOf(['/a', '/b'], 23);
 const segmentsPath = `/node/groups/${GROUP}/segments`;
 const databaseOf = (sequence: number): string => join(segmentsPath, segmentName(sequence), 'db');
@@ -42,7 +40,7 @@ interface Node {
   readonly failures: unknown[];
 }
 
-/** Time stands still, so that nothing takes too long; what is to be done later is done soon. */
+/** Opens the storage with a frozen clock, so that nothing times out. Repairs are retried without delay. */
 async function openNode(t: TestContext, disk: HoldingDisk, isNew = false): Promise<Node> {
   const failures: unknown[] = [];
   const identity = {
@@ -68,7 +66,7 @@ async function openNode(t: TestContext, disk: HoldingDisk, isNew = false): Promi
     segmentBytes: SEGMENT_BYTES,
     onFailure: (error) => failures.push(error),
   });
-  // Again, where the test has come to its end.
+  // Closing again is harmless if the test already closed the storage.
   t.after(() => {
     return storage.close();
   });
@@ -111,7 +109,7 @@ const write =
   ({ storage }) =>
     storage.persist(requests);
 
-/** Damage at the end of this segment is met, and mended from another node. */
+/** Corrupts the end of a segment and reads it, which triggers a repair from a peer. */
 const repair =
   (sequence: number): Action =>
   async ({ disk, storage }) => {
@@ -174,18 +172,21 @@ const WRITES: Readonly<Record<string, Action>> = {
   'a snapshot': write(snapshot()),
 };
 
-/** Writes come one at a time, so no two of them are tried. */
+/** Writes are serialized, so pairs of two writes are skipped. */
 const PAIRS = Object.keys({ ...BACKGROUND, ...WRITES }).flatMap((first) =>
   Object.keys({ ...BACKGROUND, ...WRITES })
     .filter((second) => first !== second && !(first in WRITES && second in WRITES))
     .map((second) => ({ first, second })),
 );
 
-/** All moments take minutes: of each pair some are tried, other ones of each, and all of them with `OVERLAP_STEP=1`. */
+/**
+ * Testing every interleaving takes minutes, so each pair tests a different sample. Set `OVERLAP_STEP=1` to test them
+ * all.
+ */
 const STEP = Number(process.env['OVERLAP_STEP'] ?? 20);
 
 for (const [position, { first, second }] of PAIRS.entries()) {
-  test(`${second} begins at any moment of ${first}`, async (t) => {
+  test(`${second} can start at any point during ${first}`, async (t) => {
     let heldCall = position % Math.min(STEP, 3);
     assert.ok(await overlap(t, { first, second, heldCall }), 'it makes calls');
     do heldCall += STEP;
@@ -200,8 +201,8 @@ interface Overlap {
 }
 
 /**
- * Begins the first, holds one of its calls, begins the second, and lets both end. False where the first makes no such
- * call.
+ * Starts the first action, pauses its disk call number `heldCall`, starts the second, and lets both finish. Returns
+ * false if the first action makes fewer calls.
  */
 async function overlap(t: TestContext, { first, second, heldCall }: Overlap): Promise<boolean> {
   const actions = { ...BACKGROUND, ...WRITES };
@@ -226,7 +227,7 @@ async function overlap(t: TestContext, { first, second, heldCall }: Overlap): Pr
   if (first in BACKGROUND && second in BACKGROUND)
     assert.deepEqual(checksums(await readAll(storage)), checksums(RECORDS));
   await storage.close();
-  // Damage that was not met, because the segment was truncated, would be found by the start.
+  // Startup would otherwise find injected corruption that was never repaired because the segment was truncated.
   disk.damaged.clear();
   const again = await openNode(t, disk);
   const records = await readAll(again.storage);
@@ -257,7 +258,7 @@ async function assertCheckpointed(disk: HoldingDisk, records: readonly LogRecord
   );
 }
 
-test('a segment that becomes a table is repaired, truncated and replaced afterwards', async (t) => {
+test('a repair, truncation or snapshot waits until a segment is converted to a table', async (t) => {
   for (const action of [repair(1), write(...truncation(3)), write(snapshot())]) {
     const node = await emptyNode(t);
     const { disk, storage, failures } = node;
@@ -275,7 +276,7 @@ test('a segment that becomes a table is repaired, truncated and replaced afterwa
   }
 });
 
-test('a checkpoint that two callers make again at once is made for both', async (t) => {
+test('two callers can rebuild the same checkpoint concurrently', async (t) => {
   const { disk, storage, failures } = await filledNode(t);
   const state = stateAfter(RECORDS.slice(0, 10));
   await disk.writeFile(join(segmentsPath, segmentName(3), 'checkpoint'), Buffer.from('damaged'));
@@ -287,7 +288,7 @@ test('a checkpoint that two callers make again at once is made for both', async 
   assert.deepEqual(failures, []);
 });
 
-test('a reader that met damage in what is removed meanwhile is told of the removal', async (t) => {
+test('a read fails with POSITION_REMOVED if the corrupt segment is deleted during repair', async (t) => {
   const { disk, storage, failures } = await filledNode(t);
   disk.damaged.set(databaseOf(1), 1);
   let cut: Promise<void> | undefined;
@@ -301,7 +302,7 @@ test('a reader that met damage in what is removed meanwhile is told of the remov
   assert.deepEqual(failures, []);
 });
 
-test('a segment that is given up is not put in its place again while the one before it is still read', async (t) => {
+test('a repair does not reinstall a deleted segment while the previous one is being read', async (t) => {
   const node = await filledNode(t);
   const { disk, storage, failures } = node;
   disk.holds = (method, path) => method === 'read' && path === databaseOf(1);

@@ -48,7 +48,7 @@ async function scrubbedNode(context: TestContext, isAlone = true) {
   await node.directory.follow(CLUSTER, members[0] ?? assert.fail(), { members, vouchers: [] });
   node.storage.heal({ isAlone, fetch: async (_, from, to) => (isAlone ? [] : chain.records.slice(from - 1, to)) });
   const segment = (number: number): string => join(segmentsPath(dataDir), String(number).padStart(10, '0'));
-  /** Requires one finding, its repair, and a restart that finds every record. */
+  /** Asserts that the scrub finds and repairs exactly one fault, and that a restart finds every record. */
   const requireRepair = async (): Promise<void> => {
     await round();
     assert.equal(seen.damaged.length, 1);

@@ -1,4 +1,4 @@
-/** Damage inside sealed segments, and what other nodes' copies do for it. */
+/** Tests repairing corrupt sealed segments with records from peers. */
 import assert from 'node:assert/strict';
 import { cp, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -26,7 +26,7 @@ import {
 
 const SEGMENT_BYTES = 8 * 1024;
 
-/** A closed node with several sealed segments, the second of which was turned into a table. */
+/** Creates a stopped node with several sealed segments, the second of which was converted to a table. */
 async function filledNode(t: TestContext): Promise<{ dir: string; chain: RecordChain }> {
   const dir = await scratchDirectory(t);
   const node = await newNode(t, dir, SEGMENT_BYTES);
@@ -35,12 +35,12 @@ async function filledNode(t: TestContext): Promise<{ dir: string; chain: RecordC
   await readAll(node.storage);
   node.storage.group(GROUP).noteCommitted(chain.tail.index);
   await node.close();
-  // A start makes the checkpoints that are missing of what is committed.
+  // Startup creates the missing checkpoints for committed records.
   await (await openNode(t, dir, SEGMENT_BYTES)).close();
   return { dir, chain };
 }
 
-/** Another node's copy. */
+/** Simulates a peer that has these records. */
 function sourceOf(records: readonly LogRecord[]): RecordSource & { readonly asked: LogIndex[] } {
   const asked: LogIndex[] = [];
   return {
@@ -89,7 +89,7 @@ const DAMAGES: Readonly<Record<string, (path: string) => Promise<void>>> = {
 };
 
 for (const [name, damage] of Object.entries(DAMAGES)) {
-  test(`${name} heals from another copy, and is refused where there is none`, async (t) => {
+  test(`${name} is repaired from a peer, and fails reads if there is none`, async (t) => {
     const { dir, chain } = await filledNode(t);
     await damage(database(dir, 2));
     const alone = await openNode(t, await copyOf(t, dir), SEGMENT_BYTES);
@@ -112,7 +112,7 @@ for (const [name, damage] of Object.entries(DAMAGES)) {
   });
 }
 
-/** What is served of records 1 to `last`, each asked for by itself, and why the others are not. */
+/** Reads records 1 to `last` one at a time. Returns the readable records and the errors for the rest. */
 async function servedOf(storage: LevelStorage, last: number): Promise<{ records: LogRecord[]; refusals: string[] }> {
   const records: LogRecord[] = [];
   const refusals: string[] = [];
@@ -127,7 +127,7 @@ async function servedOf(storage: LevelStorage, last: number): Promise<{ records:
   return { records, refusals };
 }
 
-test('a repair fetches no more than what is lost', async (t) => {
+test('a repair fetches only the lost records', async (t) => {
   const { dir, chain } = await filledNode(t);
   await DAMAGES['a segment with a flipped byte in the middle']?.(database(dir, 2));
   const node = await openNode(t, dir, SEGMENT_BYTES);
@@ -136,12 +136,12 @@ test('a repair fetches no more than what is lost', async (t) => {
   const before = node.storage.group(GROUP).cutPoint(logIndex(25));
   assert.ok(before > 0, 'the second segment begins there');
   await readAll(node.storage);
-  // What stands before the damage is sound; how much is lost behind it depends on whether LevelDB had made a table of
-  // it.
+  // Records before the corruption are intact. How many after it are lost depends on whether LevelDB had written a
+  // table.
   assert.ok(source.asked.length > 0 && source.asked.every((index) => index > before + 1), `${before}: ${source.asked}`);
 });
 
-test("a repair of the log's first segment keeps the checkpoint that could not be made again", async (t) => {
+test('repairing the first segment keeps its checkpoint, which cannot be rebuilt', async (t) => {
   const { dir, chain } = await filledNode(t);
   const cut = await openNode(t, dir, SEGMENT_BYTES);
   const begin = cut.storage.group(GROUP).cutPoint(logIndex(25));
@@ -162,7 +162,7 @@ test("a repair of the log's first segment keeps the checkpoint that could not be
   assert.deepEqual(checksums(await readAll(again.storage)), checksums(kept));
 });
 
-test('records of another history are not taken for the lost ones', async (t) => {
+test('a repair rejects records from a different log', async (t) => {
   const { dir, chain } = await filledNode(t);
   await DAMAGES['a segment without record files']?.(database(dir, 2));
   const other = new RecordChain();
@@ -189,14 +189,14 @@ test('a repair waits for disk space', async (t) => {
   assert.deepEqual([answers, node.failures], [[], []]);
 });
 
-test('the scrub finds and mends what is not read', async (t) => {
+test('the scrub finds and repairs corruption that no read has hit', async (t) => {
   const { dir, chain } = await filledNode(t);
   await DAMAGES['a segment with zeros for records']?.(database(dir, 2));
   const node = await openNode(t, dir, SEGMENT_BYTES);
   const source = sourceOf(chain.records);
   node.storage.heal(source);
   await until('the scrub has come by', () => source.asked.length > 0);
-  // A repair that is under way when the node stops is given up.
+  // Stopping the node would abort a repair in progress.
   await until(
     'what it has put together is in its place',
     async () => !(await readdir(groupPath(dir))).some((name) => name.startsWith('segments-')),
@@ -206,7 +206,7 @@ test('the scrub finds and mends what is not read', async (t) => {
   assert.deepEqual((await servedOf(again.storage, chain.records.length)).refusals, []);
 });
 
-test('a repair that is interrupted anywhere leaves the damaged segment or the whole one', async (t) => {
+test('an interrupted repair leaves the corrupt segment or the repaired one', async (t) => {
   const { dir, chain } = await filledNode(t);
   await DAMAGES['a segment without record files']?.(database(dir, 2));
   const outcomes: string[] = [];
@@ -221,7 +221,7 @@ test('a repair that is interrupted anywhere leaves the damaged segment or the wh
       () => false,
     );
     await node.close().catch((error: unknown) => assert.match(String(error), /the process has ended/));
-    // What it leaves open stays locked in this process: what it left is looked at elsewhere.
+    // This process still holds locks on the files left open, so inspect a copy.
     const left = await scratchDirectory(t);
     await cp(copy, left, { recursive: true });
     const again = await openNode(t, left, SEGMENT_BYTES);

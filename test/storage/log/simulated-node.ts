@@ -16,7 +16,7 @@ import {
 import type { LogRecord } from '../../../src/wire/index.js';
 import { CLUSTER, INCARNATION, membershipOf } from '../fixture.js';
 
-/** A node's storage on a simulated disk, which time passes for only while a test waits. */
+/** A node's storage on a simulated disk. Simulated time advances only while a test waits for it. */
 export class SimulatedNode {
   readonly disk: SimulatedDisk;
   identity: NodeIdentity = {
@@ -28,10 +28,10 @@ export class SimulatedNode {
     clusterId: CLUSTER,
   };
   isDiskOk = true;
-  /** The budget of open databases from the next start on. Default: unlimited. */
+  /** The limit on open databases, which applies from the next start. Default: unlimited. */
   databases: number | undefined;
   quarantine: QuarantinePolicy | undefined;
-  /** Of files, directories and databases. */
+  /** The number of fsyncs of files, directories and databases. */
   syncs = 0;
   private readonly queue = new EventQueue();
   private life = 0;
@@ -86,7 +86,7 @@ export class SimulatedNode {
     await this.storage.createGroup({ group, incarnation: INCARNATION, machine: 'stream', membership });
   }
 
-  /** With the hard state that the records need. */
+  /** Persists the records with a hard state in term `ofTerm`. */
   write(group: number, records: readonly LogRecord[], ofTerm = 1, truncateAfter?: number): Promise<void> {
     const hardState = { term: term(ofTerm), vote: undefined };
     const after = truncateAfter === undefined ? undefined : logIndex(truncateAfter);
@@ -103,7 +103,7 @@ export class SimulatedNode {
     }
   }
 
-  /** So many things happen, or all that are to come. */
+  /** Runs up to `count` scheduled events. */
   async step(count: number): Promise<void> {
     await setImmediate();
     for (let left = count; left > 0 && this.queue.nextMs < Number.POSITIVE_INFINITY; left--) {
@@ -116,7 +116,7 @@ export class SimulatedNode {
     return this.until(new Promise((resolve) => this.queue.after(ms, resolve)));
   }
 
-  /** Time passes until it is settled. */
+  /** Advances simulated time until `operation` settles. */
   async until<Result>(operation: Promise<Result>): Promise<Result> {
     let isOver = false;
     const end = (): void => {

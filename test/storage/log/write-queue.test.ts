@@ -17,7 +17,7 @@ function request(records: PersistRequest['records'], truncateAfter?: number): Pe
     : { group: GROUP, records, truncateAfter: logIndex(truncateAfter) };
 }
 
-test('merged requests append their records one after another', () => {
+test('merged requests append their records in order', () => {
   const chain = new RecordChain();
   assert.deepEqual(indexesOf([request(chain.addMany(2)), request(chain.addMany(3))]), {
     truncateAfter: undefined,
@@ -25,7 +25,7 @@ test('merged requests append their records one after another', () => {
   });
 });
 
-test('a merged truncation of records that still wait does not reach the disk', () => {
+test('a truncation of still queued records is merged away and never reaches the disk', () => {
   const chain = new RecordChain();
   const waiting = request(chain.addMany(5));
   chain.truncate(2);
@@ -35,7 +35,7 @@ test('a merged truncation of records that still wait does not reach the disk', (
   });
 });
 
-test('merged requests truncate what is on disk by the lowest of their truncations', () => {
+test('merged requests truncate the stored log at the lowest truncation index', () => {
   const chain = new RecordChain();
   chain.addMany(9);
   chain.truncate(7);
@@ -46,7 +46,7 @@ test('merged requests truncate what is on disk by the lowest of their truncation
   assert.deepEqual(indexesOf([first, second, request(chain.addMany(3), 4)]), { truncateAfter: 4, indexes: [5, 6, 7] });
 });
 
-test('merged requests write the last hard state of each group', () => {
+test('merged requests write the last hard state of each Raft group', () => {
   const hardState = (value: number): PersistRequest['hardState'] => ({ term: term(value), vote: actorId(1) });
   const requests: PersistRequest[] = [
     { group: groupId(1), records: [], hardState: { term: term(1), vote: undefined } },
@@ -59,7 +59,7 @@ test('merged requests write the last hard state of each group', () => {
   assert.equal(merged.get(groupId(2))?.hardState?.term, 9);
 });
 
-test('takeGroup takes as many calls as fit, at least one', () => {
+test('takeGroup dequeues as many calls as fit, and at least one', () => {
   const queue = new WriteQueue();
   const chain = new RecordChain();
   const push = (bytes: number): void => {

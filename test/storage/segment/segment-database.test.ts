@@ -28,7 +28,7 @@ test('using a database closes the least recently used ones beyond the limit', ()
   cold.stop();
 });
 
-test('using a database leaves open what is being read', () => {
+test('eviction skips databases that are in use', () => {
   const cold = new OpenDatabaseCache(systemClock, unexpected, LIMITS.segmentBytes, 1, 60_000);
   const [first, second, third] = [new Fake(), new Fake(), new Fake()];
   first.inUse = true;

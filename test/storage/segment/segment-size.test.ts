@@ -10,14 +10,14 @@ const GROUPS = 64;
 const RECORD_BYTES = 2000;
 const ROUNDS = 32;
 
-/** A segment that was begun holds a record with the next write. */
+/** Counts the non-empty segments. A new segment is counted after its first write. */
 function segmentsWithRecords(entry: unknown): number {
   if (entry instanceof SimulatedDatabase) return entry.isEmpty ? 0 : 1;
   if (!(entry instanceof SimulatedDirectory)) return 0;
   return [...entry.entries.values()].reduce((sum: number, each) => sum + segmentsWithRecords(each), 0);
 }
 
-test('groups that fill at the same pace seal their segments at different times, and none too late', async () => {
+test('Raft groups that fill at the same rate seal segments at different times, within the limit', async () => {
   const node = new SimulatedNode(seededRandom(1));
   const chains = Array.from({ length: GROUPS }, () => new RecordChain());
   await node.until(node.start(ROUNDS * RECORD_BYTES));

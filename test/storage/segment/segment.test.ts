@@ -70,7 +70,7 @@ test('a point read of a sealed segment does not open its database, and finds the
   assert.equal(opened.mock.callCount(), 0);
 });
 
-test('a sealed segment is read from again after it was closed', async (t) => {
+test('a sealed segment can be read again after it was closed', async (t) => {
   const segment = await newSegment(t);
   const chain = new RecordChain();
   await segment.write(EMPTY_LOG_TAIL, chain.addMany(5));
@@ -88,13 +88,15 @@ test('settling leaves a table and an empty write-ahead log, so that opening is c
   assert.equal(logBytes, 0);
 });
 
-test('settling compresses what can be compressed', async (t) => {
+test('settling compresses compressible records', async (t) => {
   const { tableBytes, logBytes } = await settled(t, { fill: 65 });
   assert.ok(tableBytes > 0 && tableBytes < 10_000, `${tableBytes}`);
   assert.equal(logBytes, 0);
 });
 
-/** Size of a sealed segment that holds 50 records of 1,000 bytes, which are read again besides. */
+/**
+ * Seals and settles a segment of 50 records of 1,000 bytes, and checks that they are readable. Returns its file sizes.
+ */
 async function settled(
   t: TestContext,
   payload: { readonly fill?: number },
@@ -128,7 +130,7 @@ test('settling a segment that is unsealed meanwhile leaves it open and writable'
   assert.deepEqual(checksums(await segment.read(logIndex(1), logIndex(9), 1 << 20)), checksums(chain.records));
 });
 
-test('removing a segment waits for readers, and refuses new ones', async (t) => {
+test('removing a segment waits for running reads and rejects new ones', async (t) => {
   const segment = await newSegment(t);
   const chain = new RecordChain();
   await segment.write(EMPTY_LOG_TAIL, chain.addMany(5));

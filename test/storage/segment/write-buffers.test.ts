@@ -8,7 +8,7 @@ import { WriteBuffers } from '../../../src/storage/segment/write-buffers.js';
 import { checksums, RecordChain } from '../fixture.js';
 import { SimulatedNode } from '../log/simulated-node.js';
 
-test('the largest buffers are flushed, two at a time, and writes wait only beyond the bound', async () => {
+test('flushes the largest buffers, two at a time, and blocks writes only above the limit', async () => {
   const buffers = new WriteBuffers(100);
   const flushing = new Map<number, () => void>();
   const write = (bytes: number): void =>
@@ -33,7 +33,7 @@ const SEGMENT_BYTES = 256 * 1024;
 const RECORD_BYTES = 20_000;
 const GROUPS = 40;
 
-/** What stands in write-ahead logs stands in LevelDB's memory, too. */
+/** Sums the bytes in write-ahead logs, which LevelDB also holds in memory. */
 function bufferedBytes(entry: unknown): number {
   if (entry instanceof SimulatedDatabase)
     return entry.log.flatMap(({ entries }) => entries).reduce((sum, { bytes }) => sum + bytes.byteLength, 0);
@@ -41,13 +41,13 @@ function bufferedBytes(entry: unknown): number {
   return [...entry.entries.values()].reduce((sum: number, each) => sum + bufferedBytes(each), 0);
 }
 
-test('many groups that take events hold a bounded amount in memory, and lose nothing in a power cut', async () => {
+test('many busy Raft groups buffer a bounded amount and lose nothing in a power cut', async () => {
   const node = new SimulatedNode(seededRandom(1));
   const chains = Array.from({ length: GROUPS }, () => new RecordChain());
   await node.until(node.start(SEGMENT_BYTES));
   for (const group of chains.keys()) await node.until(node.create(groupId(group)));
   let most = 0;
-  // No segment gets full: together they hold four times the bound.
+  // No segment fills up, but together they hold four times the limit.
   for (let round = 0; round < 11; round++) {
     for (const [group, chain] of chains.entries()) {
       await node.until(node.write(group, [chain.add({ bytes: RECORD_BYTES, fill: group })]));
