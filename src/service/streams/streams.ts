@@ -49,8 +49,8 @@ export class NoLocalReplicaError extends FlotillaError {
 /** The streams that this node serves. */
 export interface Streams {
   /**
-   * The stream, where this node has it; undefined where it knows of none, or not yet: see {@link seek}. Throws
-   * {@link NoLocalReplicaError}, and NOT_READY while the cluster is still forming.
+   * Returns the local replica, or undefined if this node does not know the stream yet (see {@link seek}). Throws {@link
+   * NoLocalReplicaError} if only other nodes have it, and NOT_READY while the cluster is still forming.
    */
   find(name: string): Stream | undefined;
   /**
