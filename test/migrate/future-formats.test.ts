@@ -49,7 +49,7 @@ test("a future format in any metadata file is rejected with the file's path", as
   await assert.rejects(requireKnownFormats(path), /the state in .*checkpoint has format 9/);
 });
 
-test('a node exits without changing data if it finds a future format, even if another file looks corrupt', async (context) => {
+test('a future format stops a node with no changes, even if another file looks corrupt', async (context) => {
   const fixture = new Unpacked(context, 'ad8c9e0/cluster');
   const { dataDir } = fixture;
   writeFileSync(join(dataDir, 'node-1/groups/0/hard-state'), 'a layout that is not known yet');
