@@ -18,7 +18,7 @@ async function begun(replaceAfterMs?: number): Promise<TestCluster> {
     reconciles: true,
     ...(replaceAfterMs === undefined ? {} : { replaceAfterMs }),
   });
-  await cluster.advanceUntil('group 0 is led', 20_000, () => leaderOf(cluster)?.state.clusterId !== undefined);
+  await cluster.advanceUntil('group 0 has a leader', 20_000, () => leaderOf(cluster)?.state.clusterId !== undefined);
   for (let made = 0; made < STREAMS; made++)
     await done(
       cluster,
@@ -52,7 +52,7 @@ const heldBy = (cluster: TestCluster, actor: number): number =>
 
 /** Waits until the running nodes' replicas, voters and leaders match the catalogue. */
 async function isInPlace(cluster: TestCluster): Promise<void> {
-  await cluster.advanceUntil('all streams are in their place', 60_000, () =>
+  await cluster.advanceUntil('all streams match their placement', 60_000, () =>
     placedIn(cluster).every(({ group, placement }) =>
       [...cluster.nodes.values()].every(({ actor, groups, storage }) => {
         const isHere = placement?.replicas.includes(actor) === true;
@@ -86,7 +86,7 @@ test('replaces the replicas of a long-unreachable member, and rebalances when it
 
 test('a stream without a majority is not moved until it regains one', async () => {
   const cluster = new TestCluster({ founders: [1, 2, 3, 4, 5], reconciles: true, replaceAfterMs: REPLACE_AFTER_MS });
-  await cluster.advanceUntil('group 0 is led', 20_000, () => leaderOf(cluster) !== undefined);
+  await cluster.advanceUntil('group 0 has a leader', 20_000, () => leaderOf(cluster) !== undefined);
   const leader = leaderOf(cluster) ?? assert.fail();
   const [gone = 0, late = 0, , spare = 0] = [1, 2, 3, 4, 5].filter((actor) => actor !== leader.group.self);
   const unreachable = [leader.group.self, actorId(spare)];
@@ -95,7 +95,9 @@ test('a stream without a majority is not moved until it regains one', async () =
   cluster.crash(gone, 'refused');
   await cluster.advance(REPLACE_AFTER_MS / 2);
   cluster.crash(late, 'refused');
-  await cluster.advanceUntil('one is away', REPLACE_AFTER_MS, () => leader.state.members.some(({ isAway }) => isAway));
+  await cluster.advanceUntil('a member is marked as away', REPLACE_AFTER_MS, () =>
+    leader.state.members.some(({ isAway }) => isAway),
+  );
   await cluster.advance(2000);
   assert.equal(heldBy(cluster, gone), 1);
 
@@ -112,7 +114,7 @@ test('a member that joins while streams lack a majority gets its replicas once t
   cluster.start(5);
   const voucher = { actor: member.actor, instance: member.instance, index: 1, by: 'key', signature: 'it' };
   await done(cluster, leader.takeIn(member, voucher, { unreachable }));
-  await cluster.advanceUntil('it has its share', 5000, () => heldBy(cluster, 5) === 2);
+  await cluster.advanceUntil('it has its share of replicas', 5000, () => heldBy(cluster, 5) === 2);
   await isInPlace(cluster);
 });
 
@@ -130,7 +132,7 @@ test('a rebalance that an unreachable member blocked is repeated once when it re
   assert.equal(heldBy(cluster, down), 3);
 
   cluster.start(down);
-  await cluster.advanceUntil('it has its share', 5000, () => heldBy(cluster, down) === 6);
+  await cluster.advanceUntil('it has its share of replicas', 5000, () => heldBy(cluster, down) === 6);
   await isInPlace(cluster);
   assert.equal(leader.group.state.machine.appliedIndex, appliedIndex + 1);
 });
@@ -157,7 +159,7 @@ test('a member marked as away clears that mark if it is the leader of group 0', 
     cluster,
     group.execute(clusterCommand('member-away', group.self, { actor: group.self, instance, isAway: true })),
   );
-  await cluster.advanceUntil('it has its share', 5000, () => heldBy(cluster, group.self) === 3);
+  await cluster.advanceUntil('it has its share of replicas', 5000, () => heldBy(cluster, group.self) === 3);
   assert.ok(leaderOf(cluster)?.state.members.every(({ isAway }) => isAway !== true));
 });
 
@@ -184,13 +186,13 @@ test('a drained member transfers all leaderships, including new ones, until it i
   const before = cluster.stream(drained).group.leader ?? assert.fail();
   cluster.crash(before, 'refused');
   await cluster.elect(drained);
-  await cluster.advanceUntil('it has handed over', 3000, () => ledBy(drained).length === 0);
+  await cluster.advanceUntil('it has transferred leadership', 3000, () => ledBy(drained).length === 0);
   cluster.start(before);
   await isInPlace(cluster);
 
   await done(cluster, leaderOf(cluster)?.drain({ actor: drained, instance, isDrained: false }));
   await isInPlace(cluster);
-  assert.equal(ledBy(drained).filter((group) => group > groupId(1)).length, 1, 'its share');
+  assert.equal(ledBy(drained).filter((group) => group > groupId(1)).length, 1, 'it leads its share of streams');
 });
 
 test('a drained leader of group 0 tries another member if the first transfer fails', async () => {

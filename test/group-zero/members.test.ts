@@ -34,7 +34,7 @@ async function led(cluster: TestCluster): Promise<number> {
     [...cluster.nodes.keys()].filter(
       (actor) => clusterOn(cluster, actor).group.role === 'leader' && stateOn(cluster, actor).clusterId !== '',
     );
-  await cluster.advanceUntil('group 0 is led', 10_000, () => leaders().length === 1 && cluster.allLed);
+  await cluster.advanceUntil('group 0 has a leader', 10_000, () => leaders().length === 1 && cluster.allLed);
   return leaders()[0] ?? assert.fail();
 }
 
@@ -120,7 +120,7 @@ test('the leader of group 0 can remove itself, and the next leader deletes its m
   assert.equal(removed.state, 'resolved', removed.code);
   cluster.crash(leader, 'refused');
   const others = [1, 2, 3].filter((actor) => actor !== leader);
-  await cluster.advanceUntil('it is forgotten', 10_000, () =>
+  await cluster.advanceUntil('its member record is deleted', 10_000, () =>
     others.every((actor) => stateOn(cluster, actor).members.length === 2),
   );
   for (const found of configurations(cluster, ...others))
@@ -154,7 +154,7 @@ test('a leaving leader of group 0 does not transfer to a node that is still repl
   await cluster.advance(2000);
   const lost = present(
     [1, 2, 3].find((actor) => actor !== leader),
-    'the first that could take over',
+    'another founder exists',
   );
   const successor: Member = { ...memberOf(actorId(lost)), instance: 'f'.repeat(32) };
   cluster.crash(lost, 'refused');
@@ -169,13 +169,13 @@ test('a leaving leader of group 0 does not transfer to a node that is still repl
   trackPromise(clusterOn(cluster, leader).remove(memberOf(actorId(leader))));
   await cluster.advanceUntil('another node leads', 5000, () => clusterOn(cluster, leader).group.role !== 'leader');
   cluster.loses = () => false;
-  await cluster.advanceUntil('it is forgotten', 20_000, () => stateOn(cluster, 4).members.length === 3);
+  await cluster.advanceUntil('its member record is deleted', 20_000, () => stateOn(cluster, 4).members.length === 3);
 });
 
 test('a stream leader that lags in group 0 does not remove a member that it does not know yet', async () => {
   const cluster = await founded([4]);
   const leader = await led(cluster);
-  const ofStream = present(cluster.leaders()[0], 'the stream is led');
+  const ofStream = present(cluster.leaders()[0], 'the stream has a leader');
   const lagging = present(
     [1, 2, 3].find((actor) => actor !== leader && actor !== ofStream),
     'a third node',
@@ -213,7 +213,7 @@ test('a leader of group 0 that has not joined a stream keeps members that the st
   const removed = trackPromise(clusterOn(cluster, 4).remove(memberOf(actorId(leader))));
   await cluster.advance(4000);
   const { voters } = groupOn(cluster, 4, CLUSTER_GROUP).membership;
-  assert.ok(voters.includes(actorId(leader)), 'group 0 is left last');
+  assert.ok(voters.includes(actorId(leader)), 'group 0 is reconfigured last');
   cluster.loses = () => false;
   await cluster.advanceUntil('it is removed', 6000, () => removed.state !== 'pending');
   assert.equal(removed.state, 'resolved', removed.code);
@@ -222,7 +222,9 @@ test('a leader of group 0 that has not joined a stream keeps members that the st
 test('a node stays in group 0 while an uncommitted configuration of a stream lists it', async () => {
   const cluster = await founded([4]);
   const leader = await led(cluster);
-  void cluster.stream(present(cluster.leaders()[0], 'the stream is led'), STREAM).group.handOver(1000, actorId(leader));
+  void cluster
+    .stream(present(cluster.leaders()[0], 'the stream has a leader'), STREAM)
+    .group.handOver(1000, actorId(leader));
   await cluster.advanceUntil('one node leads both', 5000, () => cluster.leaders()[0] === leader);
   // The stream keeps its leader but cannot commit anything.
   cluster.loses = (letter) =>
@@ -235,7 +237,7 @@ test('a node stays in group 0 while an uncommitted configuration of a stream lis
   void clusterOn(cluster, leader).takeIn(member, voucherOf(member));
   const named = (group: typeof STREAM): boolean =>
     groupOn(cluster, leader, group).membership.members.some(({ actor }) => actor === 4);
-  await cluster.advanceUntil('both groups name it', 5000, () => named(STREAM) && named(CLUSTER_GROUP));
+  await cluster.advanceUntil('both Raft groups list it', 5000, () => named(STREAM) && named(CLUSTER_GROUP));
   const removed = trackPromise(clusterOn(cluster, leader).remove(member));
   await cluster.advance(1000);
   assert.deepEqual([named(STREAM), named(CLUSTER_GROUP)], [true, true]);
@@ -248,7 +250,9 @@ test('a node added to a stream after its removal from group 0 does not stay its 
   const cluster = await founded([4]);
   const leader = await led(cluster);
   const lagging = (leader % 3) + 1;
-  void cluster.stream(present(cluster.leaders()[0], 'it is led'), STREAM).group.handOver(1000, actorId(lagging));
+  void cluster
+    .stream(present(cluster.leaders()[0], 'the stream has a leader'), STREAM)
+    .group.handOver(1000, actorId(lagging));
   await cluster.advanceUntil('another node leads the stream', 5000, () => cluster.leaders()[0] === lagging);
   const votes = (): boolean => groupOn(cluster, leader, CLUSTER_GROUP).membership.voters.includes(actorId(4));
   cluster.loses = (letter) => letter.message !== undefined && letter.group === CLUSTER_GROUP && letter.to === lagging;
@@ -259,7 +263,7 @@ test('a node added to a stream after its removal from group 0 does not stay its 
   await cluster.advance(200);
   cluster.holds = (letter) => letter.message !== undefined && letter.group === CLUSTER_GROUP && !votes();
   const removed = trackPromise(clusterOn(cluster, leader).remove(member));
-  await cluster.advanceUntil('group 0 lets it go', 5000, () => !votes());
+  await cluster.advanceUntil('it is removed from group 0', 5000, () => !votes());
   // Simulate a stream leader that queried group 0 before the removal and gets the response only now.
   const { group } = cluster.stream(lagging, STREAM);
   await Promise.all([group.members.change([{ actor: member.actor, to: 'learner' }], [member]), cluster.settle()]);
@@ -278,7 +282,9 @@ test('a stream leader retries its read of group 0 if it gets no response', async
   const cluster = await founded();
   const leader = await led(cluster);
   const asking = (leader % 3) + 1;
-  void cluster.stream(present(cluster.leaders()[0], 'it is led'), STREAM).group.handOver(1000, actorId(asking));
+  void cluster
+    .stream(present(cluster.leaders()[0], 'the stream has a leader'), STREAM)
+    .group.handOver(1000, actorId(asking));
   await cluster.advanceUntil('another node leads the stream', 5000, () => cluster.leaders()[0] === asking);
   const never = (): Promise<never> => new Promise(() => undefined);
   const { mock } = context.mock.method(clusterOn(cluster, asking).group, 'confirmReadIndex', never, { times: 1 });

@@ -27,7 +27,7 @@ async function withStream(created: Partial<NewStream> = {}): Promise<TestCluster
   trackPromise(
     leader.createStream({ name: 'orders', incarnation: 'b'.repeat(32), replicas: 3, unreachable: [], ...created }),
   );
-  await cluster.advanceUntil('the stream is made', WITHIN_MS, () => has(cluster, 1));
+  await cluster.advanceUntil('the stream is created', WITHIN_MS, () => has(cluster, 1));
   return cluster;
 }
 
@@ -92,7 +92,7 @@ test('a stream gets its initial settings even if all its nodes crash before it h
   }
   for (const actor of [1, 2, 3]) cluster.start(actor);
   const maxEvents = (): number | undefined => cluster.node(1).streams.get(STREAM)?.state.settings?.maxEvents;
-  await cluster.advanceUntil('the settings are in force', WITHIN_MS, () => maxEvents() === 5);
+  await cluster.advanceUntil('the settings are applied', WITHIN_MS, () => maxEvents() === 5);
 });
 
 const clusterLeader = ({ nodes }: TestCluster): Cluster | undefined =>
@@ -101,12 +101,12 @@ const clusterLeader = ({ nodes }: TestCluster): Cluster | undefined =>
 /** Creates a stream that avoids the `unreachable` members, commits one event, and returns its Raft group id. */
 async function create(cluster: TestCluster, name: string, replicas: number, unreachable: number[]): Promise<GroupId> {
   await cluster.advanceUntil('it is founded', WITHIN_MS, () => Boolean(clusterLeader(cluster)?.state.clusterId));
-  const leader = present(clusterLeader(cluster), 'it is led');
+  const leader = present(clusterLeader(cluster), 'group 0 has a leader');
   trackPromise(
     leader.createStream({ name, incarnation: 'b'.repeat(32), replicas, unreachable: unreachable.map(actorId) }),
   );
   await cluster.advance(2000);
-  const { group, placement } = present(leader.streamNamed(name), 'it is made');
+  const { group, placement } = present(leader.streamNamed(name), 'the stream exists');
   const appended = trackPromise(cluster.stream(placement?.leader ?? 0, group).submit(batch()));
   await cluster.advanceUntil('it has an event', WITHIN_MS, () => appended.state === 'resolved');
   return group;
@@ -144,7 +144,7 @@ test('a member can leave while the least loaded member, with a single-replica st
   for (const name of ['a', 'b', 'c', 'd']) await create(cluster, name, 3, [4]);
   cluster.crash(4, 'refused');
   await cluster.advance(3000);
-  const leader = present(clusterLeader(cluster), 'the cluster is led');
+  const leader = present(clusterLeader(cluster), 'group 0 has a leader');
   const removed = trackPromise(
     leader.remove(memberOf(actorId(leader.group.self === 3 ? 2 : 3)), { unreachable: [actorId(4)] }),
   );
@@ -176,7 +176,7 @@ const OBSTRUCTIONS: Record<string, (cluster: TestCluster) => () => void> = {
     cluster.node(2).groups.diskPressureChanged('full');
     return () => cluster.node(2).groups.diskPressureChanged('ok');
   },
-  'a node that can make no replica': (cluster) => {
+  'failing replica creation': (cluster) => {
     const { storage } = cluster.node(2);
     const createGroup = storage.createGroup.bind(storage);
     storage.createGroup = () => Promise.reject(new FlotillaError('DISK_NEARLY_FULL', 'not now'));
@@ -219,7 +219,7 @@ test('a replica whose deletion fails is not restarted, and its deletion is retri
     ++attempts < 4 ? Promise.reject(new FlotillaError('DISK_NEARLY_FULL', 'no space for a tombstone')) : retire(group);
   moveAwayFrom(cluster, 1);
   await cluster.advanceUntil('node 1 has deleted its replica', WITHIN_MS, () => {
-    assert.ok(attempts === 0 || streams.get(STREAM) === undefined, 'it has begun again');
+    assert.ok(attempts === 0 || streams.get(STREAM) === undefined, 'the replica was restarted');
     return !has(cluster, 1);
   });
 });

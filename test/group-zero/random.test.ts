@@ -235,5 +235,5 @@ test(`members, configurations and states converge after random faults (${SEEDS} 
   t.diagnostic(JSON.stringify(total));
   // A few seeds may not exercise every operation.
   if (SEEDS < 15) return;
-  for (const [name, count] of Object.entries(total)) assert.ok(count > 0, `nothing was ${name}`);
+  for (const [name, count] of Object.entries(total)) assert.ok(count > 0, `the run never exercised: ${name}`);
 });

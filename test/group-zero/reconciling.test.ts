@@ -75,7 +75,7 @@ test('deletes a leaving member once no configuration lists it', () => {
   assert.equal(commandFor(state, []), undefined, 'the configuration still names it');
   const { actor, instance } = member(2);
   assert.deepEqual(commandFor(state, [], votersOf(member(1))), ['member-left', { actor, instance }]);
-  assert.equal(commandFor(stateOf(...ALL), [], votersOf(member(1))), undefined, 'it is on its way in');
+  assert.equal(commandFor(stateOf(...ALL), [], votersOf(member(1))), undefined, 'it is still joining');
 });
 
 test('accepts a new address only from the member itself', () => {
@@ -88,9 +88,9 @@ test('accepts a new address only from the member itself', () => {
 test('activates a version once every member, including learners, is connected and supports it', () => {
   const state = stateOf(...ALL);
   const said = (...highest: number[]): MemberReport[] => highest.map((each, position) => speaking(position + 1, each));
-  assert.equal(commandFor(state, said(2, 2)), undefined, 'one that is away may come back as an older one');
+  assert.equal(commandFor(state, said(2, 2)), undefined, 'a disconnected member may return downgraded');
   assert.equal(commandFor(state, said(3, 2, 1)), undefined);
   assert.deepEqual(commandFor(state, said(3, 2, 4)), ['active-version', { version: 2 }]);
-  assert.equal(commandFor({ ...state, activeVersion: 2 }, said(1, 1, 1)), undefined, 'it never goes back');
+  assert.equal(commandFor({ ...state, activeVersion: 2 }, said(1, 1, 1)), undefined, 'the version never decreases');
   assert.equal(commandFor(stateOf(...ALL, member(4)), [...said(2, 2, 2), speaking(4, 1)]), undefined);
 });

@@ -62,19 +62,19 @@ interface Planted {
 }
 
 const PLANTED: Readonly<Record<string, Planted>> = {
-  'a stream is made twice: the leader does not wait for the record before': {
+  'a stream is created twice because the leader does not wait for the previous record': {
     mistakes: [[ClusterAdmission.prototype, 'appended', () => undefined]],
     showsAs: /a name has two streams/,
   },
-  'a deleted stream comes back: a node makes replicas by a catalogue that nobody has confirmed': {
+  'a deleted stream reappears because a node creates replicas from an unconfirmed catalogue': {
     mistakes: [[RaftGroup.prototype, 'confirmReadIndex', async () => 0]],
     showsAs: /a deleted stream has come back/,
   },
-  'a move counts the old replica and the new: the old one goes before the new one votes': {
+  'a move removes the old replica before the new one is a voter': {
     mistakes: [[MembershipReconciler.prototype, 'mayLeave', () => true]],
     showsAs: /a stream has too few voters/,
   },
-  'the catalogue is ahead of its groups: a node deletes its replica as soon as the catalogue has moved it': {
+  'a node deletes its replica as soon as the catalogue moves it, while it is still a voter': {
     mistakes: [
       [Replication.prototype, 'takesPart', () => false],
       [Replication.prototype, 'isDispensable', async () => true],

@@ -53,7 +53,7 @@ export class StreamHistory {
   }
 
   async begin(): Promise<void> {
-    await this.cluster.advanceUntil('group 0 is led', 20_000, () => this.leader !== undefined);
+    await this.cluster.advanceUntil('group 0 has a leader', 20_000, () => this.leader !== undefined);
     for (const name of this.names) this.create(name);
     await this.pass(ACTS_EVERY_MS);
     await this.agree();

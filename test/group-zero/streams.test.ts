@@ -43,7 +43,7 @@ class Run {
 
   async settle(): Promise<void> {
     this.heal();
-    await this.cluster.advanceUntil('all agree', 60_000, () => this.disagreement === undefined);
+    await this.cluster.advanceUntil('all nodes match the catalogue', 60_000, () => this.disagreement === undefined);
     assert.equal(this.disagreement, undefined);
   }
 

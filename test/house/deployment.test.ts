@@ -35,7 +35,7 @@ function flags(command: readonly string[]): Map<string, string[]> {
   const found = new Map<string, string[]>();
   for (let position = 1; position < command.length; ) {
     const flag = command[position] ?? '';
-    assert.match(flag, /^--?[a-z]/, `${flag} is no flag`);
+    assert.match(flag, /^--?[a-z]/, `${flag} is not a flag`);
     const value = command[position + 1];
     const takesValue = value !== undefined && !value.startsWith('-');
     found.set(flag, [...(found.get(flag) ?? []), ...(takesValue ? [value] : [])]);

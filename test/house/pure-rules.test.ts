@@ -40,11 +40,11 @@ test('the purity check ignores comments, strings and property names', () => {
 
 const PULLED: Readonly<Record<string, string>> = {
   'a field of an interface': 'export interface Wishes {\n  readonly room?: () => number;\n}\n',
-  'a method of options': 'export interface Settings {\n  room(): number;\n}\n',
+  'a method of an options interface': 'export interface Settings {\n  room(): number;\n}\n',
   'a parameter of a constructor':
     'export class Core {\n  constructor(private readonly room: undefined | (() => number)) {}\n}\n',
   'a field of a class': 'export class Core {\n  readonly room: () => number = () => 1;\n}\n',
-  'a function type by name': 'export type Room = () => number;\nexport interface Wishes {\n  readonly room: Room;\n}\n',
+  'a named function type': 'export type Room = () => number;\nexport interface Wishes {\n  readonly room: Room;\n}\n',
 };
 for (const [what, content] of Object.entries(PULLED)) {
   test(`detects a callback injected into a pure folder as ${what}`, () => {

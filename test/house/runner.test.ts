@@ -185,7 +185,7 @@ async function until<T>(condition: () => T | false): Promise<T> {
   for (;;) {
     const value = condition();
     if (value !== false) return value;
-    assert.ok(Date.now() < deadline, 'the awaited condition did not come');
+    assert.ok(Date.now() < deadline, 'timed out waiting for the condition');
     await sleep(20);
   }
 }

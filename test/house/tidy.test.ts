@@ -90,7 +90,7 @@ test('the lockfile contains no registry URLs', () => assert.ok(!lockfileText.inc
 for (const [name, floor] of Object.entries(FLOORS)) {
   test(`every ${name} in the lockfile is at least ${floor}`, () => {
     const found = Object.entries(lockfile.packages).filter(([path]) => path.endsWith(`node_modules/${name}`));
-    assert.ok(found.length > 0, `${name} is not in the lockfile: is its floor still needed?`);
+    assert.ok(found.length > 0, `${name} is not in the lockfile: is its minimum still needed?`);
     none(
       found
         .filter(([, entry]) => isBelow(entry.version ?? '0', floor))

@@ -37,7 +37,7 @@ test('the compiler rejects Node.js APIs in pure folders', async () => {
   const output = await pureCompiler();
   for (const name of Object.keys(COMPILER)) {
     const path = `src/raft/${name.replaceAll(/\W+/g, '-')}.ts`;
-    assert.ok(output.includes(`${path}(`), `${name} went unseen:\n${output}`);
+    assert.ok(output.includes(`${path}(`), `${name} was not detected:\n${output}`);
     remove(path);
   }
 });
@@ -194,7 +194,7 @@ test('the linter detects each forbidden construct and bad formatting', async () 
   const output = await lint();
   for (const rule of Object.keys(LINT)) {
     const path = `src/storage/${rule.toLowerCase()}.ts`;
-    assert.ok(new RegExp(`${path}\\S* lint/\\w+/${rule}\\b`).test(output), `${rule} went unseen:\n${output}`);
+    assert.ok(new RegExp(`${path}\\S* lint/\\w+/${rule}\\b`).test(output), `${rule} was not detected:\n${output}`);
     remove(path);
   }
   assert.match(output, /badly-formatted\.ts format/);

@@ -91,12 +91,12 @@ test('queries the peer addresses while a member is unreachable and reports the a
   const state = searching({ 'b:1': answer(member(2, 'new-two:1'), [THREE]) }, [TWO, THREE]);
   await state.round();
   assert.deepEqual(state.asked, ['a:1', 'b:1']);
-  assert.deepEqual(state.found, ['3 three:1', '2 new-two:1'], 'the one that is not there does no harm');
+  assert.deepEqual(state.found, ['3 three:1', '2 new-two:1'], 'an unreachable address is skipped');
   await state.round();
-  assert.equal(state.asked.length, 4, 'again and again');
+  assert.equal(state.asked.length, 4, 'the search is repeated');
   state.missing = [];
   await state.round();
-  assert.equal(state.asked.length, 4, 'not for its own sake');
+  assert.equal(state.asked.length, 4, 'no search while no member is missing');
 });
 
 test('ignores a node of another cluster and logs a warning once', async () => {

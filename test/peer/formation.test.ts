@@ -213,7 +213,7 @@ test('a joining node keeps waiting if the responder does not prove its identity'
       stranger.formation.waitingFor.some((reason) =>
         /failed to prove that it is actor 1.*nobody joins in this test/.test(reason),
       ),
-    'it says why it waits',
+    'it reports why it is waiting',
   );
 });
 
@@ -224,7 +224,7 @@ test('a waiting node reports that its actor id belongs to another data directory
   await clusterOf([one, two]);
   await two.stop();
   const wiped = await start(context, { actor: 2, port: p2, peers: [`127.0.0.1:${p1}`] });
-  await until(() => /actor id 2 is taken/.test(wiped.formation.waitingFor.join()), 'it says what is wrong');
+  await until(() => /actor id 2 is taken/.test(wiped.formation.waitingFor.join()), 'it reports the conflict');
 });
 
 test('peers from two different clusters fail formation with FOREIGN_NODE', async (context) => {

@@ -185,7 +185,7 @@ test(`${SCENARIOS} random histories never form two clusters that share a member`
   );
   assert.ok(
     connectedHistories > SCENARIOS / 5 && formed > SCENARIOS,
-    `too little happened: ${connectedHistories} connected, ${formed} formed`,
+    `too little coverage: ${connectedHistories} connected, ${formed} formed`,
   );
 });
 
@@ -243,5 +243,5 @@ test(`${SCENARIOS} random partitions never form two clusters, even with --withou
       if (founded.some(({ membership }) => membership.voters.length < nodes.length)) without++;
     }),
   );
-  assert.ok(without > SCENARIOS / 10, `too little happened: ${without} clusters were formed without somebody`);
+  assert.ok(without > SCENARIOS / 10, `too little coverage: ${without} clusters were formed without a node`);
 });

@@ -67,7 +67,7 @@ test('a node promises without a silent address that is marked as optional', () =
   assert.deepEqual(
     nextStep(round({ silent: [SILENT_THREE], nodes: [told] })),
     promise,
-    'the operator has told the other one',
+    'the mark was set on the other node',
   );
 });
 

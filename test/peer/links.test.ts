@@ -35,7 +35,7 @@ test("messages arrive in order, and replies use the peer's own link", async (con
   assert.ok(
     b.links.send(one.actor, GROUP, { type: 'heartbeat-result', term: term(1), round: 500, quiesced: false }, []),
   );
-  await until(() => a.received.some(({ message }) => message.type === 'heartbeat-result'), 'the answer has arrived');
+  await until(() => a.received.some(({ message }) => message.type === 'heartbeat-result'), 'the reply has arrived');
 });
 
 test('an append arrives with its records intact', async (context) => {
@@ -66,7 +66,7 @@ test('a snapshot chunk of the maximum size arrives intact', async (context) => {
   };
   assert.ok(a.links.send(two.actor, GROUP, { type: 'snapshot', ...place, data }, []));
   const find = () => b.received.find(({ message }) => message.type === 'snapshot')?.message;
-  await until(() => find() !== undefined, 'the piece has arrived');
+  await until(() => find() !== undefined, 'the chunk has arrived');
   assert.deepEqual(find(), { type: 'snapshot', ...place, data });
 });
 
@@ -97,7 +97,7 @@ test('a killed peer is reported as refused, and is reconnected after a restart',
   assert.ok(a.links.send(two.actor, GROUP, heartbeat(7), []));
   await until(
     () => again.received.some(({ message }) => message.type === 'heartbeat' && message.round === 7),
-    'it hears again',
+    'the restarted node receives it',
   );
 });
 
@@ -153,12 +153,12 @@ const strangers: readonly [
     /actor 2 has the data directory/,
   ],
   [
-    'a caller of another actor',
+    'a caller that expects another actor',
     ({ one, two, three }) => ({ members: [{ ...three, address: one.address }, two], self: two }),
     /actor 2 expected actor 3 at this address, but this is actor 1/,
   ],
   [
-    'a caller of another data directory',
+    'a caller that expects another instance',
     ({ one, two }) => ({ members: [{ ...one, instance: 'f'.repeat(32) }, two], self: two }),
     /actor 2 expected actor 1 at this address, but this is actor 1 on another data directory/,
   ],
@@ -178,9 +178,9 @@ for (const [name, options, words] of strangers) {
       onCall: () => void calls.push('deliver'),
     });
     const stranger = await startNode(context, options({ one, two, three }));
-    await until(() => errors.some(({ message }) => words.test(message)), 'the refusal is logged');
+    await until(() => errors.some(({ message }) => words.test(message)), 'the rejection is logged');
     const seen = calls.length;
-    await until(() => calls.length >= seen + 2, 'the stranger knocks again');
+    await until(() => calls.length >= seen + 2, 'the stranger retries');
     assert.equal(errors.filter(({ message }) => words.test(message)).length, 1);
     assert.ok(errors.every(({ code }) => code === (name === 'a former member' ? 'REMOVED' : 'FOREIGN_NODE')));
     assert.deepEqual(a.received, []);
@@ -199,7 +199,7 @@ test('a node without a majority never tells a caller that it was removed', async
   };
   await startNode(context, { members: [one, two], former: [three.instance], self: one, logger, confirmed });
   const removed = await startNode(context, { members: [one, three], self: three });
-  await until(() => asked >= 3, 'it knocks again and again');
+  await until(() => asked >= 3, 'it has retried several times');
   assert.deepEqual(errors, []);
   assert.ok(!removed.linkStates.some(({ state }) => state === 'open'));
 });
@@ -211,7 +211,7 @@ test('rejects a peer address that points back to the caller', async (context) =>
   const a = await startNode(context, { members: [one, { ...two, address: one.address }], self: one, logger });
   await until(
     () => errors.some(({ message }) => /actor 1 expected actor 2 at this address, but this is actor 1/.test(message)),
-    'it is refused',
+    'it is rejected',
   );
   assert.ok(!a.linkStates.some(({ state }) => state === 'open'));
 });
@@ -223,7 +223,7 @@ test('an assertion failure in a message handler is reported on the receiver', as
     },
   });
   a.links.send(two.actor, GROUP, heartbeat(1), []);
-  await until(() => b.internalErrors.some((error) => error instanceof AssertionFailure), 'the defect is reported');
+  await until(() => b.internalErrors.some((error) => error instanceof AssertionFailure), 'the error is reported');
 });
 
 test('a full bulk queue rejects appends but does not delay heartbeats', async (context) => {
@@ -239,7 +239,7 @@ test('a full bulk queue rejects appends but does not delay heartbeats', async (c
   assert.ok(a.links.send(two.actor, GROUP, heartbeat(3), []));
   await until(
     () => b.received.filter(({ message: { type } }) => type === 'append').length >= accepted,
-    'what was accepted arrives',
+    'the queued appends arrive',
     20_000,
   );
   const position = b.received.findIndex(({ message: { type } }) => type === 'heartbeat');
@@ -278,9 +278,9 @@ test('rejects a peer below the active version, and both name the node to upgrade
     errors.some(({ code, message }) => code === 'UPGRADE_NEEDED' && words.test(message));
   await until(
     () => said(upToDate.errors, /actor 2 speaks protocol 1, and version 2 is active in this cluster: upgrade actor 2/),
-    'it is refused',
+    'it is rejected',
   );
-  await until(() => said(outdated.errors, /upgrade actor 2/), 'it is told so');
+  await until(() => said(outdated.errors, /upgrade actor 2/), 'the old node logs the rejection');
   assert.deepEqual(old.received, []);
 });
 

@@ -39,7 +39,7 @@ const hears = (node: TestNode, from: Member): boolean => node.received.some((rec
 async function isLetIn(speaker: TestNode, node: TestNode): Promise<void> {
   await linked(speaker, node.member);
   speaker.links.send(node.member.actor, GROUP, heartbeat(1), []);
-  await until(() => hears(node, speaker.member), `actor ${node.member.actor} listens to ${speaker.member.actor}`);
+  await until(() => hears(node, speaker.member), `actor ${node.member.actor} receives from ${speaker.member.actor}`);
 }
 
 /** Starts a node, waits for a rejection in `lines` that matches `words`, and stops the node. */
@@ -49,7 +49,7 @@ async function isRefused(
   { words, lines }: { readonly words: RegExp; readonly lines: readonly string[] },
 ): Promise<void> {
   const node = await startNode(context, speaker);
-  await until(() => lines.some((line) => words.test(line)), `it is refused: ${words}`);
+  await until(() => lines.some((line) => words.test(line)), `it is rejected: ${words}`);
   assert.ok(!node.linkStates.some(({ state }) => state === 'open'));
   await node.kill();
 }
@@ -66,9 +66,9 @@ test('accepts a newcomer with a voucher and keeps its link when it becomes a mem
   await isLetIn(newcomer, a);
   await linked(a, three);
   a.links.setMembers([one, two, three]);
-  assert.equal(a.links.states().get(three.actor), 'open', 'it becomes a member on the link that there is');
+  assert.equal(a.links.states().get(three.actor), 'open', 'the existing link is kept');
   a.links.setMembers([one, two]);
-  await until(() => newcomer.links.states().get(one.actor) !== 'open', 'once it was a member and left it is sent away');
+  await until(() => newcomer.links.states().get(one.actor) !== 'open', 'it is disconnected after its removal');
 });
 
 test('rejects a newcomer with a missing or forged voucher', async (context) => {
@@ -99,7 +99,7 @@ test('rejects a newcomer with a missing or forged voucher', async (context) => {
       self: { ...three, address: await freeAddress() },
       vouchers: [voucher],
     });
-    await until(() => calls >= 3, `${what}: it knocks again and again`);
+    await until(() => calls >= 3, `${what}: it has retried several times`);
     assert.ok(!other.linkStates.some(({ state }) => state === 'open'), what);
     assert.deepEqual(node.received, [], what);
     await Promise.all([node.kill(), other.kill()]);
@@ -124,7 +124,7 @@ test('a newcomer replaces the member with its actor id, which is then rejected',
     vouchers: [voucherFor(replaced, 7, two)],
   });
   await isLetIn(second, a);
-  await until(() => a.links.states().get(replaced.actor) === 'open', 'it is dialled back');
+  await until(() => a.links.states().get(replaced.actor) === 'open', 'the reverse link is open');
 
   const vote = { type: 'vote-response', term: term(1), granted: true, preVote: false } as const;
   const campaign = {
@@ -136,19 +136,16 @@ test('a newcomer replaces the member with its actor id, which is then rejected',
   } as const;
   assert.ok(second.links.send(one.actor, GROUP, vote, []));
   assert.ok(second.links.send(one.actor, GROUP, { ...campaign, leadershipTransfer: false }, []));
-  await until(
-    () => a.received.some(({ message }) => message.type === 'vote-request'),
-    'it is listened to as a candidate',
-  );
+  await until(() => a.received.some(({ message }) => message.type === 'vote-request'), 'its vote request is delivered');
   assert.ok(
     !a.received.some(({ message }) => message.type === 'vote-response'),
-    'its vote would count for the one before it',
+    'its vote would count for its predecessor',
   );
-  assert.ok(a.links.send(replaced.actor, GROUP, vote, []), 'it is answered');
+  assert.ok(a.links.send(replaced.actor, GROUP, vote, []), 'responses can be sent to it');
   assert.equal(
     a.links.send(replaced.actor, GROUP, { ...campaign, leadershipTransfer: false }, []),
     false,
-    'it is not asked',
+    'no vote request is sent to it',
   );
   await second.kill();
   await isRefused(

@@ -58,7 +58,7 @@ test('a forwarded batch carries the complete producer stamp', async (context) =>
   });
   const stamp = { producer: 40, epoch: 1, sequence: 1, bornAfter: logIndex(70) };
   await a.links.forward(two.actor, GROUP, { body: bodyOf('x'), stamp });
-  assert.deepEqual(stamps, [stamp], 'without the place behind which it was born a new producer looks forgotten');
+  assert.deepEqual(stamps, [stamp], 'without bornAfter, a new producer would look expired');
 });
 
 test('the rejection of a forwarded batch keeps its code and message', async (context) => {
@@ -167,7 +167,7 @@ test('a bug on the leader is reported there, and the caller gets OUTCOME_UNKNOWN
     },
   });
   await assert.rejects(a.links.forward(two.actor, GROUP, { body: bodyOf('x') }), { code: 'OUTCOME_UNKNOWN' });
-  await until(() => b.internalErrors.length === 1, 'the defect is reported');
+  await until(() => b.internalErrors.length === 1, 'the error is reported');
   assert.ok(b.internalErrors[0] instanceof AssertionFailure);
 });
 
@@ -225,15 +225,15 @@ test("delivers a full queue of heartbeats that exceeds a frame's field limit", a
 test('a node heartbeat counts as a sign of life but delivers no Raft message', async (context) => {
   const heard: number[] = [];
   const { a, b, one, two } = await pair(context, { onHeard: (from) => void heard.push(from) });
-  await until(() => heard.length > 0, 'what found the link open has arrived');
+  await until(() => heard.length > 0, 'the probe append has arrived');
   heard.length = 0;
   b.received.length = 0;
   for (let beat = 0; beat < 3; beat++) a.links.heartbeat(two.actor);
-  await until(() => heard.length > 0, 'it is heard');
+  await until(() => heard.length > 0, 'the heartbeat has arrived');
   assert.ok(heard.every((from) => from === one.actor));
   assert.ok(
     b.received.every(({ message }) => message.type === 'append'),
-    'no message comes of it',
+    'no Raft message is delivered',
   );
   assert.deepEqual(b.internalErrors, []);
 });
@@ -248,10 +248,10 @@ test('clock checks are delivered but do not count as a sign of life', async (con
       told.push(message);
     },
   });
-  await until(() => heard.length > 0, 'what found the link open has arrived');
+  await until(() => heard.length > 0, 'the probe append has arrived');
   heard.length = 0;
   a.links.tellClock(two.actor, { type: 'clock-request', requestId: 4 });
-  await until(() => told.length > 0, 'the question has arrived');
+  await until(() => told.length > 0, 'the request has arrived');
   assert.deepEqual(told, [{ type: 'clock-request', requestId: 4 }]);
   assert.deepEqual(heard, []);
   assert.deepEqual(b.internalErrors, []);

@@ -103,8 +103,8 @@ test("a hello without the member's key is rejected and changes no state", async 
     assert.equal(ended?.code, 'FOREIGN_NODE', `${what}: ${ended?.message ?? 'let in'}`);
   }
   assert.deepEqual(node.received, []);
-  assert.equal(memory.lastBoot(two.instance), undefined, 'no start was noted');
-  assert.equal(node.links.located(two).address, two.address, 'no address was taken over');
+  assert.equal(memory.lastBoot(two.instance), undefined, 'no boot was recorded');
+  assert.equal(node.links.located(two).address, two.address, 'the address is unchanged');
 });
 
 test('only members can relay calls', async (context) => {
@@ -273,7 +273,7 @@ test('a caller that sends no proof is disconnected after a timeout', async (cont
   const begunAtMs = performance.now();
   const ended = await call.ended;
   assert.equal(ended?.code, 'FOREIGN_NODE');
-  assert.ok(performance.now() - begunAtMs >= LIMITS.peerDialTimeoutMs / 2, 'it had time to');
+  assert.ok(performance.now() - begunAtMs >= LIMITS.peerDialTimeoutMs / 2, 'it was given time to respond');
 });
 
 test('members can still communicate after repeated failed handshakes', async (context) => {
@@ -286,6 +286,6 @@ test('members can still communicate after repeated failed handshakes', async (co
     await intrude(outsider, handshake, proofBy(handshake, own));
   }
   node.received.length = 0;
-  assert.ok(other.links.send(one.actor, GROUP, makeAppend(3).message, makeAppend(3).records), 'the link stands');
-  await until(() => node.received.some(({ records }) => records.length === 3), 'what the member says arrives');
+  assert.ok(other.links.send(one.actor, GROUP, makeAppend(3).message, makeAppend(3).records), 'the link is still open');
+  await until(() => node.received.some(({ records }) => records.length === 3), 'the append arrives');
 });

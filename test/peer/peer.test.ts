@@ -17,7 +17,7 @@ test('an address that is already known is not reported as new', () => {
   assert.equal(addresses.hearOf('known:1'), false);
   assert.ok(addresses.hear('heard:1'));
   assert.equal(addresses.hear('heard:1'), false);
-  assert.ok(addresses.hear('known:1'), 'it has come back');
+  assert.ok(addresses.hear('known:1'), 'it has returned to its old address');
   assert.deepEqual(addresses.all, ['known:1']);
 });
 

@@ -46,9 +46,9 @@ test('relayed streams are independent, and the leader is notified when one ends'
   const ends = relays.map((relay) => relay.receive(() => undefined).catch((error: unknown) => error));
   // Send without waiting for the handshake.
   for (const value of [1, 2]) for (const relay of relays) void relay.send(value);
-  await until(() => said.get('ann')?.length === 2 && said.get('bob')?.length === 2, 'both are heard');
+  await until(() => said.get('ann')?.length === 2 && said.get('bob')?.length === 2, 'both streams have delivered');
   relays[0]?.cancel();
-  await until(() => gone.length === 1, 'the leader has heard of it');
+  await until(() => gone.length === 1, 'the leader is notified');
   assert.deepEqual(gone, ['ann']);
   // Stopping the leader ends the other stream.
   await b.kill();
@@ -68,5 +68,5 @@ test('relaying fails with NO_LEADER if the link to the leader is down', async (c
       assert.equal(error.code, 'NO_LEADER');
       return true;
     }
-  }, 'it is refused here');
+  }, 'it is rejected locally');
 });

@@ -33,9 +33,9 @@ async function comesBack(context: Parameters<typeof startNode>[0], second: Parti
 }
 
 for (const [what, second] of Object.entries({
-  'an older start': { bootCounter: 4, boots: BOOTS.slice(0, 1) },
-  'another start of the same number': { bootCounter: 5, boots: [BOOTS[0] ?? '', BOOTS[2] ?? ''] },
-  'a later start that knows nothing of the one that was seen': {
+  'an older boot': { bootCounter: 4, boots: BOOTS.slice(0, 1) },
+  'a different boot of the same number': { bootCounter: 5, boots: [BOOTS[0] ?? '', BOOTS[2] ?? ''] },
+  'a later boot whose history lacks the recorded one': {
     bootCounter: 6,
     boots: [BOOTS[0] ?? '', BOOTS[2] ?? '', BOOTS[3] ?? ''],
   },
@@ -44,7 +44,7 @@ for (const [what, second] of Object.entries({
     const { a, two, b } = await comesBack(context, second);
     // Node 2 must not process node 1's messages, because node 1 has not accepted its hello.
     const asking = setInterval(() => a.links.send(two.actor, GROUP, heartbeat(1), []), 1);
-    await until(() => b.fatal.length > 0, 'it hears that it was rolled back');
+    await until(() => b.fatal.length > 0, 'it gets ROLLED_BACK');
     clearInterval(asking);
     assert.equal(b.fatal[0]?.code, 'ROLLED_BACK');
     assert.deepEqual(b.received, []);
@@ -69,12 +69,12 @@ test("holds a peer's messages until that peer has accepted this node's hello", a
   const slow = { lastBoot: (instance: string) => memory.lastBoot(instance), saw: async () => await remembered };
   const a = await startNode(context, { members: [one, two], self: one, memory: slow });
   const b = await startNode(context, { members: [one, two], self: two });
-  await until(() => isOpen(a, two), 'node 1 has been let in');
+  await until(() => isOpen(a, two), 'node 1 has been accepted');
   a.links.send(two.actor, GROUP, heartbeat(1), []);
   await until(() => b.linkStates.length > 0 || a.links.send(two.actor, GROUP, heartbeat(1), []), 'it was sent');
   assert.deepEqual(b.received, []);
   remember();
-  await until(() => b.received.length > 0, 'it is taken in');
+  await until(() => b.received.length > 0, 'the message is delivered');
 });
 
 test('a member can fetch records from a peer, but a non-member cannot', async (context) => {

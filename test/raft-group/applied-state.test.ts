@@ -90,7 +90,7 @@ function recordsFrom(from: LogIndex, to: LogIndex): LogRecord[] {
 test('a checkpoint has the state at its index, even if records are applied during encoding', () => {
   const applying = new Applying(2);
   applying.commit(3);
-  assert.deepEqual(applying.stored, [], 'there is more to do than one step');
+  assert.deepEqual(applying.stored, [], 'encoding takes several steps');
   applying.clock.runSoon();
   applying.commit(5);
   assert.equal(applying.state.appliedIndex, 5);

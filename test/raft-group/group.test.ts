@@ -199,7 +199,7 @@ test('a custom state machine gets replication, admission, forwarding and confirm
   assert.deepEqual(
     fates.map(({ state, code }) => code ?? state),
     ['resolved', 'resolved', 'INVALID_ARGUMENT'],
-    'what is on its way counts',
+    'in-flight commands count',
   );
   assert.equal(forwarded.state, 'resolved');
   const confirmed = trackPromise(cluster.group(follower).confirmReadIndex());

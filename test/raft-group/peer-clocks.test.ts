@@ -31,7 +31,7 @@ class Measured {
 
   /** Responds to the latest request after `roundTripMs`, from a clock that is `aheadMs` ahead. */
   answer(aheadMs: number, roundTripMs = 0): void {
-    const asked = present(this.questions.at(-1), 'something was asked');
+    const asked = present(this.questions.at(-1), 'a request was sent');
     const utcMs = this.clock.utcMs() + roundTripMs / 2 + aheadMs;
     this.clock.stall(roundTripMs);
     this.clocks.answered(PEER, asked, utcMs);
@@ -77,7 +77,7 @@ test('discards a response whose round trip took too long, and sends a new reques
   assert.equal(measured.clocks.readingOf(PEER), undefined);
   measured.clocks.start();
   measured.answer(0);
-  assert.ok(measured.clocks.readingOf(PEER) !== undefined, 'it is asked again');
+  assert.ok(measured.clocks.readingOf(PEER) !== undefined, 'a new request is sent');
 });
 
 test("changing the local clock changes the measured skew but not the peer's reading", () => {

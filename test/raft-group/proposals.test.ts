@@ -79,7 +79,7 @@ test('settle resolves a new entry even if higher entries of an earlier term are 
   pending.add(entry(8, 4, 8, renewed.proposal));
   pending.settle(logIndex(8), termsOf({ 7: 2, 8: 4 }), ignore);
   await handled();
-  assert.equal(renewed.fate.state, 'resolved', 'committed, whatever is still open above it');
+  assert.equal(renewed.fate.state, 'resolved', 'committed despite higher pending entries');
   assert.deepEqual(
     old.map(({ state, code }) => code ?? state),
     ['resolved', 'NOT_LEADER', 'pending'],

@@ -78,7 +78,10 @@ for (const writeMs of [300, 600, 1200, 5000])
       runOnSlowDisks(cluster, 20_000, writeMsOf);
       assert.deepEqual(termsOf(cluster), [1, 1, 1]);
       for (const { core } of cluster.nodes.values())
-        assert.ok(core.nextDeadlineMs <= cluster.nowMs + 1.25 * SETTINGS.electionTimeoutMs, 'it is missed as soon');
+        assert.ok(
+          core.nextDeadlineMs <= cluster.nowMs + 1.25 * SETTINGS.electionTimeoutMs,
+          'the election timeout is back to normal',
+        );
     });
 
 test('duplicate votes do not re-elect a former leader in the same term', () => {

@@ -73,7 +73,7 @@ export interface CoreNodeOptions {
 }
 
 function replaceLog(disk: Disk, snapshot: readonly LogEntry[]): void {
-  const { index, term: lastTerm } = present(snapshot.at(-1), 'a snapshot stands for entries');
+  const { index, term: lastTerm } = present(snapshot.at(-1), 'a snapshot is not empty');
   disk.begin = { index, term: lastTerm };
   disk.entries = [...snapshot];
 }
@@ -217,7 +217,7 @@ export class CoreNode {
 
   /** Completes the in-flight write. */
   completeWrite(nowMs: number): void {
-    const write = present(this.writeUnderWay, `node ${this.self} writes nothing`);
+    const write = present(this.writeUnderWay, `node ${this.self} has no write in flight`);
     this.writeUnderWay = undefined;
     this.store(write, Number.POSITIVE_INFINITY);
     this.disk.commitIndex = logIndex(Math.min(this.core.commitIndex, this.disk.entries.length));
@@ -297,7 +297,7 @@ export class CoreNode {
       for (let plan = this.core.planAppend(peer); plan !== undefined; plan = this.core.planAppend(peer)) {
         const entries = this.entries.slice(plan.previousIndex, plan.previousIndex + this.entriesPerAppend);
         const infos = entries.map(infoOf);
-        const message = present(this.core.fillAppend(plan, infos, nowMs), 'a plan of this very turn still holds');
+        const message = present(this.core.fillAppend(plan, infos, nowMs), 'a plan from this turn is still valid');
         this.send({ from: this.self, to: peer, message, entries });
       }
     }

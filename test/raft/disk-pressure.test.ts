@@ -70,7 +70,7 @@ test('the leader rejects events while a majority of disks is full, until one rec
   assert.equal(refusal(cluster, 1), 'majority');
   cluster.diskPressure(3, 'low');
   beat(cluster);
-  assert.equal(refusal(cluster, 1), undefined, 'a follower that is only low still takes what was proposed');
+  assert.equal(refusal(cluster, 1), undefined, 'a low follower still accepts events');
 });
 
 test('a leader that is low on space transfers leadership to a server with enough space', () => {
@@ -131,14 +131,14 @@ test('a quiesced leader that runs low on space yields leadership without waiting
   const cluster = led(true);
   beat(cluster, 5);
   cluster.diskPressure(1, 'low');
-  assert.equal(refusal(cluster, 1), 'yielding', 'the others have reported their disks, and hold everything');
+  assert.equal(refusal(cluster, 1), 'yielding', 'the followers have space and are up to date');
 });
 
 test('a quiesced follower with a full disk rejects the append that wakes it', () => {
   const cluster = led(true);
   beat(cluster, 5);
   cluster.diskPressure(3, 'full');
-  assert.ok(cluster.node(3).core.isQuiesced, 'it has nothing to say yet');
+  assert.ok(cluster.node(3).core.isQuiesced, 'disk pressure alone does not wake it');
   cluster.propose(1, 'a');
   cluster.settle();
   assert.equal(cluster.logOf(3), '1:no-op');

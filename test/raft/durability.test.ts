@@ -52,7 +52,7 @@ test('entries truncated during a write do not become durable when it completes',
   const step = take(durability, 10);
   durability.truncatedAfter(logIndex(7));
   durability.stepCompleted(step);
-  assert.equal(durability.durableIndex, 7, 'entries 8 to 10 on disk are of another history');
+  assert.equal(durability.durableIndex, 7, 'entries 8 to 10 on disk are outdated');
   assert.deepEqual(take(durability, 9), {
     snapshotIndex: undefined,
     truncateAfter: 7,
@@ -100,7 +100,7 @@ test('hold delays a message until the hard state that it depends on is durable',
   assert.equal(durability.hold(message(2)), undefined);
   assert.deepEqual(durability.release(), []);
   durability.stepCompleted(first);
-  assert.deepEqual(durability.release(), [message(1)], 'the second one speaks of a state that is not on disk');
+  assert.deepEqual(durability.release(), [message(1)], 'the second depends on unwritten state');
   assert.equal(durability.hardStateIsDurable, false);
   durability.stepCompleted(take(durability, 0));
   assert.deepEqual(durability.release(), [message(2)]);

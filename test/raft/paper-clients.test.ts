@@ -125,14 +125,14 @@ test('§6.4 a deposed leader confirms no read', () => {
   cluster.settle();
   cluster.propose(2, 'new');
   cluster.settle();
-  assert.equal(cluster.node(1).core.role, 'leader', 'it does not know yet');
+  assert.equal(cluster.node(1).core.role, 'leader', 'it has not learned of the new term');
   cluster.readIndex(1, 5);
   cluster.settle();
   assert.deepEqual(cluster.node(1).reads, []);
   cluster.heal();
   cluster.tick(100, 1);
   cluster.settle();
-  assert.deepEqual(cluster.node(1).reads, [{ requestId: 5, index: 0 }], 'told as not confirmed');
+  assert.deepEqual(cluster.node(1).reads, [{ requestId: 5, index: 0 }], 'reported as unconfirmed');
 });
 
 test('§6.4 a follower gets its read index from the leader', () => {

@@ -230,7 +230,7 @@ test("§9.6 a pre-vote does not change the voter's term or vote and needs no wri
   assert.equal(
     cluster.sentBy(1, 'vote-response').filter(({ granted }) => granted).length,
     2,
-    'a pre-vote is no promise',
+    'a pre-vote is not binding',
   );
 });
 
@@ -295,7 +295,7 @@ test('§6.2 check quorum: a leader steps down after an election timeout without 
     cluster.tick(100, 1);
     cluster.settle();
   }
-  assert.equal(cluster.node(1).core.role, 'leader', 'one answering follower is enough of three');
+  assert.equal(cluster.node(1).core.role, 'leader', 'one responding follower makes a majority');
   cluster.cut(3);
   for (let beat = 0; beat < 9; beat++) cluster.tick(100, 1);
   assert.equal(cluster.node(1).core.role, 'leader');

@@ -81,7 +81,7 @@ test('§4.1 a new configuration takes effect as soon as it is appended', () => {
   for (const actor of [2, 3]) cluster.cut(actor);
   cluster.change(1, ['voter', 4], ['voter', 5]);
   cluster.settle();
-  assert.equal(cluster.node(1).core.commitIndex, 1, 'three of the five, and one of the three before');
+  assert.equal(cluster.node(1).core.commitIndex, 1, 'only one of the three old voters has it');
   assert.equal(cluster.node(4).core.configuration.outgoing.length, 3);
 });
 
@@ -95,7 +95,7 @@ test('§4.3 a single change can replace all voters', () => {
   assert.ok(leader !== undefined && leader >= 4, `the leader is ${leader}`);
   assert.deepEqual(cluster.node(4).core.configuration, { voters: [4, 5, 6], outgoing: [], learners: [] });
   for (const actor of [2, 3])
-    assert.deepEqual(cluster.node(actor).core.configuration.voters, [4, 5, 6], 'who left knows it');
+    assert.deepEqual(cluster.node(actor).core.configuration.voters, [4, 5, 6], 'removed nodes learn of it');
   cluster.propose(leader, 'a');
   cluster.settle();
   assert.match(cluster.logOf(5), /4,5,6 from 1,2,3 1:4,5,6 2:no-op 2:a$/);
@@ -108,10 +108,10 @@ test('§4.2.2 a removed leader steps down once its removal is committed', () => 
   assert.equal(cluster.node(1).core.role, 'leader');
   cluster.settle();
   assert.equal(cluster.node(1).core.role, 'follower');
-  assert.equal(cluster.leaders.length, 1, 'it has told the next one to campaign, without a time-out');
+  assert.equal(cluster.leaders.length, 1, 'it has transferred leadership without a timeout');
   const { term } = cluster.node(2).core;
   for (let turn = 0; turn < 30; turn++) beat(cluster);
-  assert.equal(cluster.node(2).core.term, term, 'the removed one campaigns no more');
+  assert.equal(cluster.node(2).core.term, term, 'the removed node does not campaign');
 });
 
 test('§4.2.3 a server that is unaware of its removal does not disrupt the leader', () => {
@@ -122,7 +122,7 @@ test('§4.2.3 a server that is unaware of its removal does not disrupt the leade
   cluster.settle();
   cluster.heal();
   for (let turn = 0; turn < 40; turn++) beat(cluster, 1, 4);
-  assert.ok(cluster.node(4).campaigns > 3, 'it tries');
+  assert.ok(cluster.node(4).campaigns > 3, 'it keeps campaigning');
   assert.deepEqual(cluster.leaders, [1]);
   assert.equal(cluster.node(1).core.term, 1);
 });
@@ -175,7 +175,7 @@ test('§4.2.2 a server whose removal is uncommitted still campaigns if no other 
   cluster.restart(1);
   cluster.campaign(2);
   cluster.settle();
-  assert.deepEqual(cluster.leaders, [], 'server 1 has more, and does not vote for it');
+  assert.deepEqual(cluster.leaders, [], 'server 1 has a longer log and rejects it');
   cluster.campaign(1);
   cluster.settle();
   beat(cluster, 1, 2);

@@ -132,7 +132,7 @@ test('§3.5 each rejected append skips a whole conflicting term', () => {
   assert.deepEqual(cluster.leaders, [1]);
   assert.deepEqual(termsOf(cluster, 2), [...leader, 8]);
   assert.deepEqual(termsOf(cluster, 3), [...leader, 8]);
-  assert.ok(refusals <= 4, `${refusals} refusals for four terms`);
+  assert.ok(refusals <= 4, `${refusals} rejections for four terms`);
 });
 
 test('§3.5 figure 3.6: repairs follower logs with missing entries, extra entries or both', () => {
@@ -217,11 +217,11 @@ test("§3.8, §10.2.1 the leader's copy counts only once durable, and followers 
   cluster.deliver(1, 2);
   cluster.persist(2);
   cluster.deliver(2, 1);
-  assert.equal(cluster.node(1).core.commitIndex, 1, "one follower and the leader's memory are no majority");
+  assert.equal(cluster.node(1).core.commitIndex, 1, "the leader's copy is not durable yet");
   cluster.deliver(1, 3);
   cluster.persist(3);
   cluster.deliver(3, 1);
-  assert.equal(cluster.node(1).core.commitIndex, 2, 'two followers are');
+  assert.equal(cluster.node(1).core.commitIndex, 2, 'two followers are a majority');
   assert.equal(cluster.node(1).core.durableIndex, 1);
 });
 
@@ -289,7 +289,7 @@ test('§4.3 joint: a commit needs a majority of both configurations', () => {
   cluster.win(1);
   for (const actor of [4, 5]) cluster.cut(actor);
   cluster.settle();
-  assert.equal(cluster.node(1).core.commitIndex, 0, 'all of the new half and one of the old');
+  assert.equal(cluster.node(1).core.commitIndex, 0, 'all new voters but only one old voter');
   cluster.heal();
   for (let beat = 0; beat < 12; beat++) {
     cluster.tick(100, 1);

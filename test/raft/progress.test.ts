@@ -55,7 +55,7 @@ test('matchIndex never decreases', () => {
   assert.equal(progress.matchIndex, 8);
   assert.equal(progress.nextIndex, 9);
   progress.probeFrom(logIndex(2));
-  assert.equal(progress.nextIndex, 9, 'what the follower holds is not sent again');
+  assert.equal(progress.nextIndex, 9, 'matched entries are not resent');
 });
 
 test('an acknowledgement beyond the last sent entry advances nextIndex', () => {
@@ -92,11 +92,11 @@ test('a pipeline is overdue after a heartbeat interval, at most once per half el
   streaming.sent(logIndex(7), 10, 150);
   assert.deepEqual(overdue(200, 201, 301, 701, 702), [201, 702]);
   streaming.acknowledged(logIndex(6), 1500);
-  assert.deepEqual(overdue(1600, 1601), [1601], 'it gets on');
+  assert.deepEqual(overdue(1600, 1601), [1601], 'progress resets the timer');
   streaming.acknowledged(logIndex(7), 2100);
   assert.deepEqual(overdue(9000), []);
   streaming.sent(logIndex(8), 10, 9000);
-  assert.deepEqual(overdue(9100), [], 'the time in which nothing was under way does not count');
+  assert.deepEqual(overdue(9100), [], 'idle time does not count');
 });
 
 test('a snapshot transfer is abandoned if the follower stops responding', () => {

@@ -47,7 +47,7 @@ function quiescedWithoutOne(lose: (cluster: Cluster) => void): Cluster {
   const cluster = quiescedCluster();
   cluster.cut(3);
   lose(cluster);
-  assert.ok(quiescedNodes(cluster).includes(1), 'a quorum is there');
+  assert.ok(quiescedNodes(cluster).includes(1), 'a quorum remains');
   return cluster;
 }
 

@@ -13,7 +13,7 @@ test('an idle leader asks its followers to quiesce, and quiesces once all have a
   cluster.deliver();
   assert.deepEqual(quiescedNodes(cluster), [2, 3]);
   cluster.deliver(2, 1);
-  assert.deepEqual(quiescedNodes(cluster), [2, 3], 'one answer is missing');
+  assert.deepEqual(quiescedNodes(cluster), [2, 3], 'one response is missing');
   cluster.deliver(3, 1);
   assert.deepEqual(quiescedNodes(cluster), [1, 2, 3]);
 });
@@ -107,7 +107,7 @@ test('a proposal during the quiesce round keeps the leader awake', () => {
   assert.deepEqual(quiescedNodes(cluster), []);
   cluster.tick(100, 1);
   cluster.settle();
-  assert.deepEqual(quiescedNodes(cluster), [1, 2, 3], 'asked again');
+  assert.deepEqual(quiescedNodes(cluster), [1, 2, 3], 'the next round succeeds');
 });
 
 test('a quiesce response to an earlier round is ignored', () => {
@@ -119,7 +119,7 @@ test('a quiesce response to an earlier round is ignored', () => {
   cluster.deliver(2, 1);
   cluster.deliver(1, 3);
   cluster.deliver(3, 1);
-  assert.ok(!quiescedNodes(cluster).includes(1), 'the answer of 2 was to the round before');
+  assert.ok(!quiescedNodes(cluster).includes(1), 'node 2 responded to the previous round');
   cluster.settle();
   assert.deepEqual(quiescedNodes(cluster), [1, 2, 3]);
 });
@@ -154,7 +154,7 @@ test('a proposal wakes the leader and its followers, and all quiesce again after
   assert.deepEqual(quiescedNodes(cluster), []);
   assert.equal(cluster.node(2).core.commitIndex, 2);
   cluster.tick(100, 1);
-  assert.equal(cluster.node(1).core.role, 'leader', 'followers that had quiesced are not blamed for their silence');
+  assert.equal(cluster.node(1).core.role, 'leader', 'quiesced time does not count as silence');
   cluster.settle();
   assert.deepEqual(quiescedNodes(cluster), [1, 2, 3]);
 });
@@ -164,14 +164,14 @@ test('a woken leader gives its followers time to respond before it checks the qu
   cluster.tick(60_000);
   cluster.propose(1, 'a');
   cluster.tick(100, 1);
-  assert.equal(cluster.node(1).core.role, 'leader', 'no server was to speak while the group was quiesced');
+  assert.equal(cluster.node(1).core.role, 'leader', 'quiesced time does not count as silence');
 });
 
 test('a read on a quiesced leader starts a new heartbeat round', () => {
   const cluster = quiescedCluster();
   cluster.tick(60_000);
   cluster.readIndex(1, 7);
-  assert.deepEqual(cluster.node(1).reads, [], 'not before a majority has answered');
+  assert.deepEqual(cluster.node(1).reads, [], 'not before a majority has responded');
   assert.equal(cluster.sentBy(1, 'heartbeat').length, 2);
   cluster.settle();
   assert.deepEqual(cluster.node(1).reads, [{ requestId: 7, index: 1 }]);

@@ -59,7 +59,7 @@ test('a snapshot is acknowledged only when it is durable', () => {
   }
   for (let turn = 0; turn < 5; turn++) cluster.deliver();
   assert.equal(cluster.node(3).core.beginIndex, 5);
-  assert.ok((matchOf(cluster, 1, 3) ?? 0) <= 1, 'it has promised nothing of it');
+  assert.ok((matchOf(cluster, 1, 3) ?? 0) <= 1, 'the snapshot is not acknowledged yet');
   cluster.settle();
   assert.equal(matchOf(cluster, 1, 3), 6);
 });

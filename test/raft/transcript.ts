@@ -174,7 +174,7 @@ function describeNode({ self, core, entries }: CoreNode): string {
 }
 
 function describeWrite({ self, writeUnderWay }: CoreNode): string {
-  const { step, entries } = present(writeUnderWay, 'a write has begun');
+  const { step, entries } = present(writeUnderWay, 'a write has started');
   const parts = [
     step.hardState === undefined ? '' : `term=${step.hardState.term} vote=${step.hardState.vote ?? 'none'}`,
     step.snapshotIndex === undefined ? '' : `snapshot ${step.snapshotIndex}`,

@@ -43,7 +43,7 @@ test('a new request never overtakes waiters, however small it is', async () => {
   shared.give(1);
   noting(order, 'third', shared.take(0));
   await settled();
-  assert.deepEqual(order, ['first'], 'three are still owed');
+  assert.deepEqual(order, ['first'], 'three units are still outstanding');
   shared.give(3);
   await settled();
   assert.deepEqual(order, ['first', 'second']);
@@ -64,13 +64,13 @@ test('rejects and removes waiters that time out or are aborted', async (context:
   gone.abort();
   await settled();
   assert.deepEqual(order, ['holder', 'gone: CANCELLED']);
-  assert.equal(stopped.callCount(), 1, 'its timer went with it');
+  assert.equal(stopped.callCount(), 1, 'its timer was cleared');
   context.mock.timers.tick(LIMITS.readWaitMs);
   await settled();
   assert.deepEqual(order.slice(2), ['patient: TOO_MANY_REQUESTS']);
   shared.give(1);
   noting(order, 'next', shared.take(1));
-  assert.deepEqual(order.slice(3), ['next'], 'nothing was given to those that had left');
+  assert.deepEqual(order.slice(3), ['next'], 'removed waiters got nothing');
   noting(order, 'too late', shared.take(1, gone.signal));
   await settled();
   assert.deepEqual(order.slice(4), ['too late: CANCELLED']);

@@ -35,7 +35,7 @@ test('runs slow work in order and yields to the event loop in between', async ()
     seen.filter((each) => each !== 'others'),
     ['first', 'second', 'third'],
   );
-  assert.notEqual(seen.indexOf('third') - seen.indexOf('second'), 1, 'others have their turn in between');
+  assert.notEqual(seen.indexOf('third') - seen.indexOf('second'), 1, 'other work runs in between');
 });
 
 test('schedules connections round-robin, so a busy one does not starve another', async () => {
@@ -97,7 +97,7 @@ test("handles one packet's messages in order across iterations, followed by the 
     seen.filter((each) => each !== 'others'),
     [...ids, 'end'],
   );
-  assert.ok(seen.indexOf('others') < seen.indexOf('3'), `others have their turn in between: ${seen}`);
+  assert.ok(seen.indexOf('others') < seen.indexOf('3'), `other work runs in between: ${seen}`);
 });
 
 for (const stalls of [false, true])
@@ -123,5 +123,5 @@ for (const stalls of [false, true])
     await until('all have sent', () => begun === calls);
     over.abort();
     await until('all have ended', () => seen.length === 2 * calls);
-    assert.ok(seen.indexOf('others') < calls / 2, `others have their turn in between: ${seen}`);
+    assert.ok(seen.indexOf('others') < calls / 2, `other work runs in between: ${seen}`);
   });

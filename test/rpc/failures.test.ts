@@ -334,7 +334,7 @@ test('a handler that stops reading applies backpressure to the caller', async (c
     if ((await Promise.race([room, new Promise((resolve) => setTimeout(resolve, 200, blocked))])) === blocked) break;
   }
   assert.ok(sent > LIMITS.streamWindowBytes, `the server's window lets only ${sent} bytes through`);
-  assert.ok(sent < LIMITS.streamWindowBytes + 4 * 1024 * 1024, `${sent} bytes went to a handler that takes nothing in`);
+  assert.ok(sent < LIMITS.streamWindowBytes + 4 * 1024 * 1024, `${sent} bytes went to a handler that does not read`);
   call.cancel();
 });
 

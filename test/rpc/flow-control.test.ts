@@ -20,7 +20,7 @@ class Call {
     this.sender = new ResponseSender<number>({
       sink: {
         write: (message, written) => {
-          assert.ok(message instanceof Uint8Array, 'what is handed over is encoded');
+          assert.ok(message instanceof Uint8Array, 'written messages are encoded');
           this.written.push(message.byteLength);
           this.callbacks.push(written);
         },
@@ -76,7 +76,7 @@ test('a call blocks at its byte or message limit and resumes as writes complete'
   assert.equal(small.written.length, LIMITS.unsentMessagesPerStream);
   const lone = new Call(unsent);
   const taken = lone.fill(LIMITS.eventDataBytesMax);
-  assert.equal(lone.written.length, 1, 'one response may be larger than the bound');
+  assert.equal(lone.written.length, 1, 'one response may exceed the limit');
   assert.equal(await isPending(taken), true);
   lone.take();
   await taken;
@@ -95,7 +95,7 @@ test('stalled calls together exceed the shared limit by at most one response', a
     assert.equal(unsent.holders, 0);
     const next = new Call(unsent);
     void next.fill(1 * MiB);
-    assert.equal(next.bytes, LIMITS.unsentBytesPerStream, 'what those that left had held is there at once');
+    assert.equal(next.bytes, LIMITS.unsentBytesPerStream, 'released capacity is available immediately');
     next.leave();
   }
 });
@@ -108,7 +108,7 @@ test('released capacity resumes only as many waiting calls as fit', async () => 
   for (const call of calls) void call.fill(1 * MiB).catch(() => undefined);
   holder.leave();
   const held = (): number => calls.reduce((sum, call) => sum + call.bytes, 0);
-  await until('the next ones have gone on', () => held() >= LIMITS.unsentBytes);
+  await until('the next calls have resumed', () => held() >= LIMITS.unsentBytes);
   await settled();
   assert.ok(held() <= LIMITS.unsentBytes + 1 * MiB, `${held() / MiB} MiB`);
   for (const call of calls) call.leave();
@@ -125,7 +125,7 @@ test('a child budget limits its calls and leaves the rest of the parent budget t
   assert.ok(held <= 49 * MiB, `${held / MiB} MiB`);
   const other = new Call(whole);
   void other.fill(100 * 1024);
-  assert.ok(other.bytes > 0, 'a call elsewhere is sent to at once');
+  assert.ok(other.bytes > 0, 'a call outside the child budget is not blocked');
   for (const call of [...calls, other]) call.leave();
   assert.deepEqual([part.holders, whole.holders], [0, 0]);
 });
@@ -193,6 +193,6 @@ test('a server ends a stalled call if other calls are waiting for its memory', a
   let messages = 0;
   for await (const { content } of client.serverStream('read', readRequest({}), { timeoutMs: 30_000 }))
     if (content !== undefined) messages++;
-  assert.equal(messages, 3, 'one that reads is served');
+  assert.equal(messages, 3, 'a reading client is served');
   assert.equal((await Promise.race(ends)).code, GrpcStatus.RESOURCE_EXHAUSTED);
 });

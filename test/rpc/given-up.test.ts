@@ -89,12 +89,12 @@ test('close does not wait for a peer that accepts connections but never responds
   const all = openResources();
   const client = new RpcClient(SERVICE, mute.address);
   const call = assert.rejects(client.unary('get', GET, { timeoutMs: 1000 }));
-  await until('it was dialled', () => mute.sockets.size === 1);
+  await until('the client has connected', () => mute.sockets.size === 1);
   await call;
   client.close();
   // The peer's socket may stay half-open until it writes or receives a reset.
   await until(
-    'the peer heard of the end',
+    'the peer has seen the close',
     () => [...mute.sockets].every((socket) => socket.readableEnded || socket.destroyed),
     {
       timeoutMs: 5000,

@@ -119,7 +119,7 @@ test('unfinished requests are limited per connection and do not block complete o
     outcomes.push(ending(stream));
     const answered = open(flood, APPEND);
     answered.end(framed(request));
-    assert.deepEqual(await ending(answered), ['0', undefined], `beside ${at} of them`);
+    assert.deepEqual(await ending(answered), ['0', undefined], `with ${at} unfinished requests`);
   }
   // The oldest requests were evicted.
   for (const outcome of outcomes.slice(0, count / 2)) assert.deepEqual(await outcome, ['8', 'TOO_MANY_REQUESTS']);

@@ -40,7 +40,7 @@ test('an unread stream buffers one large message and a window, not sixteen messa
   assert.equal((await iterator.next()).done, false);
   // One message was consumed and one is buffered. Part of the third may be in the window.
   const ahead = (await untilStill(sent)) - LIMITS.unsentMessagesPerStream;
-  assert.ok(ahead <= 4, `${ahead} messages of 4 MiB came to a reader that took one`);
+  assert.ok(ahead <= 4, `${ahead} messages of 4 MiB were sent to a reader that consumed one`);
   let rest = 0;
   for (;;) {
     const next = await iterator.next();

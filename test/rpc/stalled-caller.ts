@@ -31,7 +31,7 @@ caller.write(frame(FRAME.settings, 0, 0, Buffer.concat([INITIAL_WINDOW_SIZE, WIN
 caller.write(frame(FRAME.windowUpdate, 0, 0, WINDOW));
 for (let call = 0; call < CALLS; call++)
   caller.write(frame(FRAME.headers, END_STREAM | END_HEADERS, 2 * call + 1, HEADER_BLOCK));
-await until('all calls are there', () => streams.length === CALLS);
+await until('all calls have arrived', () => streams.length === CALLS);
 
 for (const stream of streams) {
   stream.write(Buffer.alloc(MORE_THAN_BUFFERS_TAKE));

@@ -99,11 +99,7 @@ test('data whose fsync failed does not become durable with a later fsync', async
   disk.troubles.syncFails = true;
   await assert.rejects(done(file.sync()), { code: 'EIO' });
   await done(file.sync());
-  assert.equal(
-    Buffer.from((await done(disk.readFile('/a'))) ?? []).toString(),
-    'new',
-    'as the operating system remembers it',
-  );
+  assert.equal(Buffer.from((await done(disk.readFile('/a'))) ?? []).toString(), 'new', 'the page cache still has it');
   disk.crash(true);
   assert.equal(await textOf(disk, '/a'), 'old');
 });

@@ -34,7 +34,7 @@ for (const [name, planted] of Object.entries(PLANTED_BUGS)) {
     assert.doesNotMatch(
       failure.message,
       /Cannot (read|destructure|set)|is not (a function|defined|iterable)|on non-object/,
-      'the plant itself is broken',
+      'the planted bug itself is broken',
     );
     context.diagnostic(`${failure.property}: ${failure.message.split('\n')[0]}`);
     // The same seed must pass without the bug.

@@ -29,7 +29,7 @@ function retainByAgeOnly(stream: Stream): void {
 /** Well-known Raft and storage bugs, injected one at a time. The simulator must detect every one. */
 export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   /** Section 3.6.2, figure 3.7: omits the rule that a leader counts replicas only for entries of its own term. */
-  'an old term is committed by counting': {
+  'an entry of an old term is committed by counting replicas': {
     foundWith: 2,
     bug: { afterInput: (stream) => commit(stream, coreOf(stream).configuration, () => true) },
   },
@@ -53,7 +53,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
         ),
     },
   },
-  'the vote leaves before it is durable': {
+  'the vote is sent before it is durable': {
     foundWith: 1,
     bug: {
       started(stream) {
@@ -111,16 +111,16 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
     },
   },
   /** Section 4.1: a new leader treats the configuration that it inherited as committed. */
-  'the members change before an entry of the own term is committed': {
+  'membership changes before an entry of the current term is committed': {
     foundWith: 5,
     bug: { afterInput: (stream) => goOnAsIfCommitted(stream, ({ index }, noopIndex) => index < noopIndex) },
   },
   /** The leader leaves a joint configuration before it is committed. */
-  'two changes of the members at once': {
+  'two membership changes run concurrently': {
     foundWith: 3,
     bug: { afterInput: (stream) => goOnAsIfCommitted(stream, () => true) },
   },
-  'a learner is counted': {
+  'a learner counts toward the quorum': {
     foundWith: 10,
     bug: {
       afterInput(stream) {
@@ -130,11 +130,11 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
     },
   },
   /** Section 4.3: commits ignore the outgoing voters. */
-  'a joint configuration asks only the new half': {
+  'a joint configuration ignores the outgoing voters': {
     foundWith: 10,
     bug: { afterInput: (stream) => commit(stream, { ...stream.group.membership, outgoing: [] }) },
   },
-  'a log that is behind gets the vote': {
+  'a candidate with an outdated log gets the vote': {
     foundWith: 2,
     bug: {
       started(stream) {
@@ -143,7 +143,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
     },
   },
   /** Section 9.6: a server that was isolated can depose a healthy leader. */
-  'a pre-vote is granted while a leader is heard': {
+  'a pre-vote is granted while a leader is active': {
     foundWith: 1,
     bug: {
       started(stream) {
@@ -152,7 +152,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
     },
   },
   /** Section 6.4, first step: a new leader does not know the commit index yet. */
-  'reads are answered before the no-op is committed': {
+  'reads are confirmed before the no-op is committed': {
     foundWith: 19,
     bug: {
       afterInput(stream) {
@@ -162,7 +162,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
     },
   },
   /** Section 6.4, second step: another leader may have been elected in the meantime. */
-  'a leader answers reads without asking a majority': {
+  'a leader confirms reads without a majority': {
     foundWith: 5,
     bug: {
       started(stream) {
@@ -197,7 +197,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   },
   ...PLANTED_SNAPSHOT_BUGS,
   /** The leader deletes events on the basis of an uncommitted record. */
-  'the log begins later before that is committed': {
+  'the start of the log advances before its record is committed': {
     foundWith: 4,
     bug: {
       started(stream) {
@@ -218,9 +218,9 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
   ...PLANTED_QUARANTINE_BUGS,
   ...PLANTED_STALE_FILE_BUGS,
   /** Public ids are accepted as proof of identity. */
-  'an outsider passes for a member': { foundWith: 9, bug: { letsOutsidersIn: true } },
+  'an outsider is accepted as a member': { foundWith: 9, bug: { letsOutsidersIn: true } },
   /** The leader expires events by its own clock without checking the other voters' clocks. */
-  'a leader gives up events by its own clock': {
+  'a leader expires events by its own clock': {
     foundWith: 4,
     bug: {
       started(stream) {
@@ -230,7 +230,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
       },
     },
   },
-  'a leader stamps events by its own clock': {
+  'a leader timestamps events by its own clock': {
     foundWith: 4,
     bug: {
       started(stream) {

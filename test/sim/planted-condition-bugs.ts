@@ -9,7 +9,7 @@ import type { Planted } from './planted-bug.js';
 /** Bugs in checking append conditions against the log. */
 export const PLANTED_CONDITION_BUGS: Readonly<Record<string, Planted>> = {
   /** The violating event is only in the leader's log and may never be committed. */
-  'an append is refused for an event that is not committed': {
+  'an append is rejected because of an uncommitted event': {
     foundWith: 5,
     bug: {
       concernsClients: true,
@@ -26,7 +26,7 @@ export const PLANTED_CONDITION_BUGS: Readonly<Record<string, Planted>> = {
     },
   },
   /** Two conflicting appends that arrive together both succeed. */
-  'conditions are held against what has taken effect only': {
+  'conditions are checked only against applied records': {
     foundWith: 5,
     bug: {
       concernsClients: true,

@@ -21,7 +21,7 @@ export const PLANTED_GROUP_BUGS: Readonly<Record<string, Planted>> = {
       },
     },
   },
-  'a replay is written down twice': {
+  'a replay is recorded twice': {
     foundWith: 61,
     bug: {
       concernsClients: true,
@@ -37,7 +37,7 @@ export const PLANTED_GROUP_BUGS: Readonly<Record<string, Planted>> = {
       },
     },
   },
-  'a replayed event is settled as the one that was parked': {
+  'settling a replayed event marks it as an ordinary settled event': {
     foundWith: 61,
     bug: {
       concernsClients: true,
@@ -52,7 +52,7 @@ export const PLANTED_GROUP_BUGS: Readonly<Record<string, Planted>> = {
       },
     },
   },
-  'the next of a namespace is delivered before the one before it is settled': {
+  'an event is delivered before its predecessor in the namespace is settled': {
     foundWith: 2,
     bug: {
       concernsClients: true,
@@ -83,13 +83,13 @@ export const PLANTED_GROUP_BUGS: Readonly<Record<string, Planted>> = {
       });
     }),
   },
-  'the position of a group passes an event that has no answer': {
+  'the position of a consumer group skips an unsettled event': {
     foundWith: 2,
     bug: inRunners((runner) => {
       Object.defineProperty(runner['progress'], 'position', { get: () => runner['progress']['known'] });
     }),
   },
-  'an event that waits for a retry lets the next of its namespace go': {
+  'an event that awaits a retry unblocks its namespace': {
     foundWith: 6,
     bug: inRunners((runner) => {
       const againAfter = runner['againAfter'].bind(runner);
@@ -99,7 +99,7 @@ export const PLANTED_GROUP_BUGS: Readonly<Record<string, Planted>> = {
       };
     }),
   },
-  'all leases end with the first': {
+  'all leases expire with the first one': {
     foundWith: 6,
     bug: inRunners((runner) => {
       const takeBack = runner['takeBack'].bind(runner);

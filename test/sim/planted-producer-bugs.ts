@@ -7,7 +7,7 @@ import type { Planted } from './planted-bug.js';
 /** Bugs in producer deduplication and in the outcomes reported to producers. */
 export const PLANTED_PRODUCER_BUGS: Readonly<Record<string, Planted>> = {
   /** The batch that has the same sequence is only in the leader's log and may never be committed. */
-  'a refusal rests on an uncommitted event': {
+  'a rejection is based on an uncommitted batch': {
     foundWith: 13,
     bug: {
       started(stream) {
@@ -75,7 +75,7 @@ export const PLANTED_PRODUCER_BUGS: Readonly<Record<string, Planted>> = {
     },
   },
   /** In-flight batches are ignored, so a batch that is sent twice concurrently is stored twice. */
-  'producers are known by committed batches only': {
+  'deduplication considers only committed batches': {
     foundWith: 10,
     bug: {
       started(stream) {

@@ -3,7 +3,7 @@ import type { Planted } from './planted-bug.js';
 
 /** Bugs in searching the log for events that match a glob. */
 export const PLANTED_READ_BUGS: Readonly<Record<string, Planted>> = {
-  'the index answers for records that it does not cover yet': {
+  'the index is used for records that it does not cover yet': {
     foundWith: 6,
     bug: {
       started({ index }) {
@@ -14,7 +14,7 @@ export const PLANTED_READ_BUGS: Readonly<Record<string, Planted>> = {
     },
   },
   /** Only the reader's own progress assertion can detect this bug. */
-  'a search goes back': {
+  'a search moves backwards': {
     foundWith: 6,
     bug: {
       started(stream) {

@@ -9,13 +9,13 @@ const STEPS = 20_000;
 /** Bugs in the content and installation of snapshots. */
 export const PLANTED_SNAPSHOT_BUGS: Readonly<Record<string, Planted>> = {
   /** The replica continues from the snapshot in memory, but its disk keeps the old log. */
-  'a snapshot is applied half': {
+  'a snapshot is installed but not persisted': {
     foundWith: 1,
     steps: STEPS,
     bug: { storing: (requests) => requests.map(({ snapshot: _, ...request }) => request) },
   },
   /** The snapshot omits a voter, so the receiver's state differs from the result of a replay. */
-  'a snapshot leaves out a part of the state': {
+  'a snapshot omits part of the state': {
     foundWith: 4,
     steps: STEPS,
     bug: withSnapshots((checkpoint) => {
@@ -26,23 +26,23 @@ export const PLANTED_SNAPSHOT_BUGS: Readonly<Record<string, Planted>> = {
     }),
   },
   /** The snapshot omits the settings and the start of the stream, whose records have been compacted. */
-  "a snapshot leaves out the stream's state": {
+  "a snapshot omits the stream's state": {
     foundWith: 4,
     steps: STEPS,
     bug: withStates(({ settings: _, ...state }) => ({ ...state, begin: { firstCounter: 1, index: 0 } })),
   },
-  'a snapshot leaves out the channels': {
+  'a snapshot omits the channels': {
     foundWith: 4,
     steps: STEPS,
     bug: { concernsClients: true, ...withStates(({ channels: _, ...state }) => state) },
   },
-  'a snapshot leaves out the consumer groups': {
+  'a snapshot omits the consumer groups': {
     foundWith: 9,
     steps: STEPS,
     bug: { concernsClients: true, ...withStates(({ groups: _, ...state }) => state) },
   },
   /** A replica that installs the snapshot forgets all producers. */
-  'a snapshot without the producer table': {
+  'a snapshot omits the producer table': {
     foundWith: 4,
     steps: STEPS,
     bug: withSnapshots((checkpoint) => {

@@ -29,7 +29,7 @@ export const PLANTED_STALE_FILE_BUGS: Readonly<Record<string, Planted>> = {
     foundWith: 61,
     bug: rewritesJournalMarker((marker, boot) => ({ ...marker, boot })),
   },
-  'a node forgets which start stamped its files': {
+  'a node forgets which boot stamped its files': {
     foundWith: 6,
     bug: {
       concernsStaleFiles: true,

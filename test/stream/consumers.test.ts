@@ -77,7 +77,7 @@ test('delivers a whole backlog that exceeds the limit on open events', async () 
   while (answered < total) {
     seat.grant(LIMITS.groupMemberEvents);
     await cluster.settle();
-    assert.ok(deliveries.length > answered, `${answered} of ${total} have come, and no more do`);
+    assert.ok(deliveries.length > answered, `delivery stalled at ${answered} of ${total}`);
     const settled = seat.settle({ ...NOTHING, acknowledged: deliveries.slice(answered).map(({ id }) => id) });
     answered = deliveries.length;
     await cluster.settle();
@@ -98,7 +98,7 @@ test('enforces the in-flight limits per consumer group and per consumer', async 
   const settled = one.seat.settle({ ...NOTHING, refused: [{ id: first?.id ?? 0, retryMs: 60_000 }] });
   await cluster.settle();
   await settled;
-  assert.equal(one.deliveries.length + other.deliveries.length, 6, 'another one has its place');
+  assert.equal(one.deliveries.length + other.deliveries.length, 6, 'another event uses the freed slot');
 });
 
 test('limits the memory held for unresponsive consumers, and frees it when they leave', async () => {
@@ -114,7 +114,7 @@ test('limits the memory held for unresponsive consumers, and frees it when they 
   const held = members.map(({ deliveries }) => deliveries.length);
   const all = held.reduce((sum, each) => sum + each, 0) * MiB;
   assert.ok(all <= 2 * LIMITS.groupsBytes + 2 * MiB, `${all / MiB} MiB are held`);
-  assert.ok(held.filter((each) => each > 0).length > 20, `a few do not have all of it: ${held}`);
+  assert.ok(held.filter((each) => each > 0).length > 20, `the memory is spread over many groups: ${held}`);
 
   for (const { seat } of members) seat.leave();
   await cluster.advance(2 * LIMITS.abandonedGroupMs);

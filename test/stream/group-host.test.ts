@@ -45,13 +45,13 @@ test('a node whose Raft groups have all quiesced runs one timer and sends only n
   assert.deepEqual(
     cluster.said.filter(({ message }) => message !== undefined),
     [],
-    'not one message of a group',
+    'no Raft messages are sent',
   );
   const perSecond = cluster.said.length / 10;
   const pairs = 6;
   assert.ok(
     perSecond <= pairs * Math.ceil(3000 / SETTINGS.electionTimeoutMs),
-    `${perSecond} heartbeats of nodes a second`,
+    `${perSecond} node heartbeats per second`,
   );
 });
 
@@ -206,7 +206,9 @@ test('a Raft group added at run time elects a leader and commits over the existi
     storage.add(groupId(2), emptyGroupDisk(cluster.stream(1).group.membership, STREAM_KIND));
     return streams.add({ group: groupId(2), observer: new RecordingObserver() });
   });
-  await cluster.advanceUntil('the new one, too', 5000, () => streams.some(({ group }) => group.role === 'leader'));
+  await cluster.advanceUntil('the new group has a leader', 5000, () =>
+    streams.some(({ group }) => group.role === 'leader'),
+  );
   const leader = streams.find(({ group }) => group.role === 'leader');
   const written = trackPromise(leader?.submit(batch()) ?? Promise.reject(new Error('nobody leads')));
   await cluster.settle();

@@ -141,7 +141,7 @@ test('a failed write stops the replica, reports one fatal error and acknowledges
   assert.deepEqual(
     cluster.said.filter(({ from }) => from === 1),
     [],
-    'no message leaves any more',
+    'no more messages are sent',
   );
   assert.equal(cluster.node(1).fatal.length, 1);
   assert.equal(cluster.node(1).clock.timers, 0);

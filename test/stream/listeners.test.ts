@@ -36,7 +36,7 @@ const namesFrom = (folder: string, first: number, last: number): string[] =>
 
 test("a full buffer drops the oldest batches and reports each listener's number of missed events", async () => {
   const stream = new TestCluster({ founders: [1] }).stream(1);
-  assert.equal(await publish(stream, 0), false, 'nobody listens');
+  assert.equal(await publish(stream, 0), false, 'there is no listener');
   const [all, some] = [compileFilter({}), compileFilter({ globs: ['/b/*'] })];
   const last = KEPT + 10;
   await stream.listeners.with(all, (slow) =>
@@ -52,10 +52,10 @@ test("a full buffer drops the oldest batches and reports each listener's number 
         namesFrom('a', last - KEPT + 1, last).flatMap((name) => [name, name.replace('a', 'b')]),
       );
       assert.equal(dropped, 2 * (last - KEPT));
-      assert.deepEqual(await takeAll(slow), [[], 0], 'it is told once');
+      assert.deepEqual(await takeAll(slow), [[], 0], 'drops are reported once');
     }),
   );
-  assert.equal(await publish(stream, 0), false, 'nobody listens any more');
+  assert.equal(await publish(stream, 0), false, 'all listeners are gone');
 });
 
 test('batches that no listener still needs are released from the buffer', async () => {
@@ -70,6 +70,6 @@ test('batches that no listener still needs are released from the buffer', async 
     });
     assert.deepEqual((await takeAll(slow))[1], 0);
     for (let name = 1; name <= KEPT; name++) await publish(stream, name);
-    assert.deepEqual((await takeAll(slow))[1], 0, 'what was taken takes no place');
+    assert.deepEqual((await takeAll(slow))[1], 0, 'consumed batches use no space');
   });
 });

@@ -111,7 +111,7 @@ test("a node that reuses an earlier member's actor id neither campaigns nor vote
     assert.deepEqual([cluster.stream(actor).group.role, cluster.node(actor).observed.campaigns], ['follower', 0]);
   cluster.start(3);
   await cluster.advance(3000);
-  assert.notEqual(cluster.stream(3).group.role, 'leader', 'their votes do not count for the members before them');
+  assert.notEqual(cluster.stream(3).group.role, 'leader', 'their votes do not count for their predecessors');
 });
 
 test('a membership change on a stopped node fails with SHUTTING_DOWN instead of hanging', async () => {

@@ -63,7 +63,7 @@ test('until the new leader is known, local batches wait and forwarded ones are r
   await cluster.elect(2);
   await cluster.settle();
   assert.deepEqual([before.value?.firstCounter, between.value?.firstCounter], [1, 2]);
-  assert.deepEqual([forOther.code, lateForOther.code], ['NOT_LEADER', 'NOT_LEADER'], 'they were passed on once');
+  assert.deepEqual([forOther.code, lateForOther.code], ['NOT_LEADER', 'NOT_LEADER'], 'forwarded at most once');
   assert.deepEqual(await cluster.eventsOf(2), ['1.1', '2.1', '3.1']);
 });
 
@@ -230,7 +230,7 @@ test('a forwarded batch fails with OUTCOME_UNKNOWN if the node stops before lear
   assert.deepEqual(await cluster.eventsOf(1), ['1.3']);
   cluster.stream(3).group.stop();
   await cluster.settle();
-  assert.equal(fate.code, 'OUTCOME_UNKNOWN', 'to say that it was not proposed would invite a duplicate');
+  assert.equal(fate.code, 'OUTCOME_UNKNOWN', 'a definite failure would cause a duplicate on retry');
 });
 
 test('the proposal queue limits the number of batches', async () => {
@@ -242,7 +242,7 @@ test('the proposal queue limits the number of batches', async () => {
   assert.equal(fates.at(-2)?.state, 'resolved');
   const next = trackPromise(cluster.stream(1).submit(body));
   await cluster.settle();
-  assert.equal(next.state, 'resolved', 'what is settled frees capacity');
+  assert.equal(next.state, 'resolved', 'settled batches free capacity');
 });
 
 test('the proposal queue limits bytes, including appended but uncommitted batches', async () => {

@@ -99,7 +99,7 @@ test('a tail fails with NO_LEADER if its node has no leader for longer than an e
   const next = (): PromiseState<void> => trackPromise(arrivals.reached(logIndex(group.commitIndex + 1), signal));
   const tail = next();
   cluster.cut(2);
-  await cluster.advanceUntil('it misses its leader', 3000, () => group.leader === undefined);
+  await cluster.advanceUntil('it has no leader', 3000, () => group.leader === undefined);
   await cluster.advance(SETTINGS.electionTimeoutMs / 4 - 50);
   assert.equal(tail.state, 'pending');
   await cluster.advance(200);
@@ -190,7 +190,7 @@ test('reads that arrive while a read index request is in flight share the next r
   assert.deepEqual(
     rest.map(({ state }) => state),
     ['pending', 'pending', 'pending'],
-    'the answer covers only what was asked before it',
+    'the response covers only earlier reads',
   );
   assert.equal(asked.length, 2);
   reads.settled(asked[1] ?? 0, logIndex(6));
@@ -208,11 +208,7 @@ test('retries a read index request and accepts a late response to an earlier att
   assert.equal(asked.length, 4);
   reads.settled(asked[1] ?? 0, logIndex(9));
   await handled();
-  assert.equal(
-    fate.value,
-    9,
-    'it was asked after the read came; a leader that is 300 ms away would never be heard else',
-  );
+  assert.equal(fate.value, 9, 'otherwise a leader with 300 ms of latency could never confirm a read');
 });
 
 test('a response to an earlier read index request does not confirm a later read', async () => {
@@ -290,7 +286,7 @@ test('a restarted leader serves committed records, not the stale ones still on i
   assert.equal(
     commitIndex,
     cluster.stream(leader).group.commitIndex,
-    'it knows what is committed before its disk holds it',
+    'it learns the commit index before its write completes',
   );
   const texts = (await cluster.recordsOf(1, commitIndex))
     .filter(({ kind }) => kind === 'events')

@@ -40,7 +40,7 @@ async function leaderWithEvents(t: TestContext, ...namespaces: string[]) {
   /** Resolves once all events before counter `first` have been deleted from the log. */
   const keepFrom = async (first: number): Promise<void> => {
     const changed = stream.changeSettings({ maxEvents: stream.state.nextCounter - first });
-    await cluster.advanceUntil('the log is cut', 20_000, () => stream.group.begin.nextCounter === first);
+    await cluster.advanceUntil('the log is compacted', 20_000, () => stream.group.begin.nextCounter === first);
     await changed;
   };
   /** Stalls one call to the Raft group or the index, before or after it runs. Returns a function that resumes it. */

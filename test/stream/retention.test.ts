@@ -76,7 +76,7 @@ test('maxBytes keeps the latest records that fit', async () => {
   await cluster.advance(1100);
   assert.deepEqual(firsts(cluster), [8, 8, 8]);
   await cluster.advance(5000);
-  assert.deepEqual(firsts(cluster), [8, 8, 8], 'what says so does not count');
+  assert.deepEqual(firsts(cluster), [8, 8, 8], 'retention records do not count');
 });
 
 test('maxAgeMs expires all events of an idle stream', async () => {
@@ -88,7 +88,7 @@ test('maxAgeMs expires all events of an idle stream', async () => {
   await cluster.advance(29_000);
   assert.deepEqual(firsts(cluster), [11, 11, 11]);
   await produce(cluster);
-  assert.deepEqual(await cluster.eventsOf(2), ['11.1'], 'counters go on');
+  assert.deepEqual(await cluster.eventsOf(2), ['11.1'], 'counters continue');
 });
 
 test('a confirmed read waits until the new start of the stream is applied locally', async () => {

@@ -46,7 +46,7 @@ test('deleting a channel ends its reads on every node, even if it is recreated i
   assert.deepEqual(
     fates.map(({ state }) => state),
     ['pending', 'pending', 'pending'],
-    'another channel is none of theirs',
+    'other channels do not affect them',
   );
   await change(cluster, DELETE, CREATE);
   await cluster.settle();

@@ -40,7 +40,7 @@ test('a single reader uses the full read budget of each event loop iteration, bu
   const loop = new Loop();
   const perTurn = new Map<number, number>();
   const onStep = (): void => void perTurn.set(loop.turn, (perTurn.get(loop.turn) ?? 0) + 0.25);
-  assert.equal(runSliced(loop.turns, work(loop, 5, onStep)), 'done', 'a short one does not even wait');
+  assert.equal(runSliced(loop.turns, work(loop, 5, onStep)), 'done', 'short work does not yield');
   const long = Promise.resolve(runSliced(loop.turns, work(loop, 100, onStep)));
   let over = false;
   void long.then(() => {
@@ -74,7 +74,7 @@ test("many readers share each iteration's budget in round-robin time slices", as
   assert.deepEqual(
     slices.slice(1, 50),
     Array.from({ length: 49 }, (_, at) => at + 1),
-    'nobody comes twice before everybody came once',
+    'readers run round-robin',
   );
   assert.ok(loop.turn <= 60, `${loop.turn} turns for 400 ms`);
 });

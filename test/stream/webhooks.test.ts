@@ -88,7 +88,7 @@ test('a changed webhook resumes once its in-flight request has completed', async
   const url = 'https://shop.example/new';
   void cluster.stream(1).consumers.change({ action: 'set', name: 'a', webhook: { url } });
   await cluster.advance(5000);
-  assert.deepEqual(target.events, [1], 'it is not sent a second time beside the first');
+  assert.deepEqual(target.events, [1], 'no second request while the first is in flight');
   await answer(200);
   await cluster.advance(LIMITS.webhookRetryMs);
   assert.deepEqual([target.events, target.sent[1]?.url], [[1, 2], url]);
@@ -107,7 +107,7 @@ test('a deleted webhook stops sending, and one with the same name waits for its 
   await answer(200);
   await cluster.advance(LIMITS.webhookRetryMs);
   assert.deepEqual(target.events, [1, 4]);
-  assert.deepEqual([state()?.acknowledged, state()?.attempts], [0, []], 'the answer was to the deleted one');
+  assert.deepEqual([state()?.acknowledged, state()?.attempts], [0, []], 'the response was for the deleted one');
   void consumers.change({ action: 'delete', name: 'a' });
   await cluster.commitIsKnown();
   await answer(200);
@@ -128,7 +128,7 @@ test('a webhook of a restored stream sends nothing until it is resumed', async (
 test('retries follow the backoff and Retry-After, and the event is parked after the last attempt', async () => {
   const { target, cluster, answer, state } = await withWebhook({ maxDeliveries: 4, backoffMs: 1000 });
   const nextAfter = async (count: number): Promise<number> =>
-    await cluster.advanceUntil('it comes again', 60_000, () => target.sent.length === count);
+    await cluster.advanceUntil('it is retried', 60_000, () => target.sent.length === count);
   for (const [attempt, backoffMs] of [1000, 2000].entries()) {
     await answer(500);
     const passedMs = await nextAfter(attempt + 2);

@@ -49,7 +49,7 @@ test('a leader whose clock is 30 days ahead expires nothing early and uses corre
   for (const timeMs of [record.timeMs, ...batchesOf(record).map(({ header }) => header.timestampMs)])
     assert.ok(Math.abs(timeMs - trueMs) < 60_000, `${timeMs - trueMs}`);
   await cluster.advance(MAX_AGE_MS + 5000);
-  assert.deepEqual(firsts(cluster), [12, 12, 12], 'and it gives up what is too old by the time of the others');
+  assert.deepEqual(firsts(cluster), [12, 12, 12], 'it expires events by the majority time');
 });
 
 test('events appended by a leader whose clock is 30 days behind do not expire early', async () => {
@@ -73,13 +73,16 @@ test('nothing expires while the only two clocks are 30 days apart, and log time 
   assert.deepEqual(firsts(cluster), [1, 1]);
   assert.ok(
     cluster.stream(1).state.timeMs > cluster.node(1).clock.utcMs() + 29 * DAY_MS,
-    'what nobody knows counts as late',
+    'without agreement, log time uses the later clock',
   );
 
   cluster.start(3);
   await cluster.commitIsKnown();
   await cluster.advance(MAX_AGE_MS - 10_000);
-  assert.ok(cluster.stream(1).state.timeMs > cluster.node(1).clock.utcMs() + 29 * DAY_MS, 'not at once');
+  assert.ok(
+    cluster.stream(1).state.timeMs > cluster.node(1).clock.utcMs() + 29 * DAY_MS,
+    'log time is not reset immediately',
+  );
   await cluster.advance(20_000);
   const setBack = await lastRecord(cluster, 'log-time');
   assert.ok(Math.abs(setBack.timeMs - cluster.node(3).clock.utcMs()) < 30_000);

@@ -19,7 +19,7 @@ export async function untilReleased(before: Readonly<Record<string, number>>): P
   // Give deferred connection attempts a chance to start.
   for (let turns = 0; turns < 20; turns++) await turn();
   await until(
-    'all is released',
+    'all resources are released',
     () => Object.entries(openResources()).every(([kind, count]) => count <= (before[kind] ?? 0)),
     {
       timeoutMs: 5000,

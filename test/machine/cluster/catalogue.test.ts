@@ -64,7 +64,7 @@ test('places replicas on the least loaded members, and on unreachable ones only 
     { actor: 2, instance: member(2).instance },
     { actor: 3, instance: member(3).instance },
   ]);
-  assert.ok(isHeldBy(DEFAULT, actorId(9)), 'it is everywhere');
+  assert.ok(isHeldBy(DEFAULT, actorId(9)), 'every node has the default stream');
 });
 
 test('a hundred streams are spread evenly', () => {

@@ -48,11 +48,11 @@ test('a member leaves in two steps, and records about non-members are ignored', 
   apply(machine, clusterCommand('member-address', LEADER, { ...member(2), address: 'elsewhere:1' }));
   assert.deepEqual(machine.state.members[1], { ...member(2), address: 'elsewhere:1', isLeaving: true });
   apply(machine, clusterCommand('member-left', LEADER, member(2, 'e'.repeat(32))));
-  assert.deepEqual(actorsOf(machine), [1, 2], 'that was another node of its actor id');
+  assert.deepEqual(actorsOf(machine), [1, 2], 'that was another instance of the actor');
   apply(machine, clusterCommand('member-left', LEADER, member(2)));
   assert.deepEqual(actorsOf(machine), [1]);
   apply(machine, clusterCommand('member-address', LEADER, { ...member(2), address: 'elsewhere:2' }));
-  assert.deepEqual(actorsOf(machine), [1], 'an address takes no node in');
+  assert.deepEqual(actorsOf(machine), [1], 'an address record adds no member');
 });
 
 test('the active version never decreases', () => {

@@ -200,7 +200,7 @@ test('random member changes and deletions keep the placement balanced with few m
     }
     const { state } = machine;
     apply(machine, BALANCE);
-    assert.equal(machine.state, state, 'what is balanced stays as it is');
+    assert.equal(machine.state, state, 'a balanced placement does not change');
   }
 });
 
@@ -211,7 +211,7 @@ test('replicas of an away member are recreated elsewhere if possible, and rebala
   apply(machine, away(3));
   assert.ok(
     placementsIn(machine.state).every(({ replicas }) => replicas.join() === '1,2,3'),
-    'nobody else can',
+    'no other member is available',
   );
   assert.deepEqual(loadsOf(machine.state).leaders, [4, 4]);
   apply(machine, away(4, false));
@@ -236,7 +236,7 @@ test('a drained member keeps its replicas but leads only streams that no other m
   assert.ok(movesBetween(before, machine.state).every(({ from, to }) => from.length + to.length === 0));
   assert.deepEqual(loadsOf(machine.state).leaders, [1, 5, 4]);
   assert.deepEqual(successorsOf(machine.state, groupId(1), actorId(1)), [2, 3], 'default');
-  assert.deepEqual(successorsOf(machine.state, groupId(11), actorId(1)), [], 'the stream that is alone');
+  assert.deepEqual(successorsOf(machine.state, groupId(11), actorId(1)), [], 'the single-replica stream');
   assert.deepEqual(successorsOf(machine.state, groupId(0), actorId(2)), [], 'it may lead');
   apply(machine, create('new', 1));
   assert.equal(streamNamed(machine.state, 'new')?.placement?.leader, 2);
@@ -246,6 +246,6 @@ test('a drained member keeps its replicas but leads only streams that no other m
   assert.equal(
     loadsOf(machine.state).leaders.reduce((sum, each) => sum + each),
     11,
-    'somebody has to',
+    'every stream still needs a leader',
   );
 });

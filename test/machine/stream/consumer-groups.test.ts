@@ -64,7 +64,10 @@ test('tracks exactly the settled and failed events in any order, using minimal r
             String(counter),
           );
         for (const [at, [first]] of state.settled.entries())
-          assert.ok(first > (state.settled[at - 1]?.[1] ?? state.position) + (at === 0 ? 0 : 1), 'they do not touch');
+          assert.ok(
+            first > (state.settled[at - 1]?.[1] ?? state.position) + (at === 0 ? 0 : 1),
+            'ranges are not adjacent',
+          );
         assert.deepEqual(
           state.failed.map(([counter]) => counter),
           [...failed].sort((left, right) => left - right),
@@ -96,7 +99,7 @@ test('`without` returns the set difference as sorted, disjoint ranges', () => {
       const left = without(ranges, others);
       for (let counter = 0; counter <= 50; counter++)
         assert.equal(isIn(left, counter), isIn(ranges, counter) && !isIn(others, counter), String(counter));
-      assert.deepEqual(mergeRanges(left), left, 'they are ascending and apart');
+      assert.deepEqual(mergeRanges(left), left, 'ranges are sorted and disjoint');
     }),
   );
 });

@@ -127,7 +127,7 @@ test('opening a named producer registers it, and reopening it increments its epo
   assert.deepEqual(log.machine.producers.get(ANNA.id), anna);
   assert.equal(log.machine.producers.get(999), undefined);
   log.append(named(2));
-  assert.equal(log.sequenceOf(ANNA.id), 1, 'a batch of an earlier epoch counts for nothing');
+  assert.equal(log.sequenceOf(ANNA.id), 1, 'a batch of an earlier epoch is ignored');
   log.append(named(2, 3));
   assert.equal(log.sequenceOf(ANNA.id), 2);
   assert.equal(log.machine.producerNamed('bert'), undefined);
@@ -155,7 +155,7 @@ test('an idle producer and its name expire by log time, while active producers a
   assert.deepEqual(
     [BERT, ANNA.id].map((id) => log.sequenceOf(id)),
     [1, 0],
-    'as long as that is not too long',
+    'not expired at exactly the limit',
   );
   assert.equal(log.machine.producers.forgottenIndex, 0);
   log.pass(1);
@@ -164,12 +164,12 @@ test('an idle producer and its name expire by log time, while active producers a
     [undefined, undefined, 2],
   );
   assert.equal(log.machine.producerNamed('anna'), undefined);
-  assert.equal(log.machine.producers.forgottenIndex, appliedIndex, 'the last batch of the forgotten one');
+  assert.equal(log.machine.producers.forgottenIndex, appliedIndex, 'the last batch of the expired producer');
   log.append(named(1), unnamed(2));
   assert.deepEqual(
     [BERT, ANNA.id].map((id) => log.sequenceOf(id)),
     [undefined, undefined],
-    'none comes back by itself',
+    'later batches do not revive a producer',
   );
   log.open({ id: 404, name: 'anna' });
   assert.deepEqual([log.machine.producerNamed('anna')?.id, log.machine.producerNamed('anna')?.epoch], [404, 2]);
@@ -189,7 +189,7 @@ test('log time jumping weeks ahead and back does not expire a producer', () => {
   log.pass(LIMITS.producerIdleMs - 3 * LIMITS.producerIdleStepMs);
   assert.equal(log.sequenceOf(BERT), 1);
   log.pass(1);
-  assert.equal(log.sequenceOf(BERT), undefined, 'each leap counts as one step');
+  assert.equal(log.sequenceOf(BERT), undefined, 'each jump counts as one step');
 });
 
 test('a long-idle producer is not expired by the log time of its own next batch', () => {

@@ -118,7 +118,7 @@ test('a named producer is rejected until it is opened, and reopening it fences t
   const leader = new Leader();
   assert.equal(leader.send(stamp(1, 7, 2)), 'PRODUCER_EXPIRED, unless overtaken');
   leader.open({ id: 7, name: 'n' });
-  assert.equal(leader.send(stamp(1, 7, 1)), 'PRODUCER_FENCED', 'epoch 1 is not one that it ever had');
+  assert.equal(leader.send(stamp(1, 7, 1)), 'PRODUCER_FENCED', 'named producers never have epoch 1');
   assert.equal(leader.send(stamp(1, 7, 2)), 'appended 2');
   leader.apply();
   leader.open({ id: 8, name: 'n' });
@@ -137,16 +137,12 @@ test('rejects a retried first batch of an evicted producer, but accepts one of a
   assert.equal(
     leader.send(stamp(1)),
     'PRODUCER_EXPIRED, unless overtaken',
-    'a stamp that says nothing is refused, too',
+    'a stamp without bornAfter is also rejected',
   );
   assert.match(leader.send({ ...stamp(1, 8), bornAfter: leader.lastIndex }), /^appended/);
   leader.apply();
   const early = { ...stamp(1, 9), bornAfter: logIndex(5) };
-  assert.match(
-    leader.send(early),
-    /^appended/,
-    'others were forgotten, but none whose last batch stands behind record 5',
-  );
+  assert.match(leader.send(early), /^appended/, 'no evicted producer had a batch after record 5');
 });
 
 test('a producer that is evicted while it has batches in flight stays expired', () => {
@@ -157,7 +153,7 @@ test('a producer that is evicted while it has batches in flight stays expired', 
   leader.send({ ...stamp(1, 8), bornAfter: leader.lastIndex });
   assert.match(leader.send(stamp(2)), /^appended/);
   leader.apply(1);
-  assert.match(leader.send(stamp(3)), /^wait/, 'nothing can be said until its last batch has taken effect');
+  assert.match(leader.send(stamp(3)), /^wait/, 'the decision waits until its last batch is applied');
   leader.apply();
   assert.equal(leader.send(stamp(3)), 'PRODUCER_EXPIRED, unless overtaken');
 });

@@ -109,7 +109,7 @@ test('a settings record changes only its own fields, so concurrent changes are n
   ])
     assert.deepEqual(machineAfter(...steps).settings, { maxEvents: 5, maxBytes: 7 });
   assert.deepEqual(machineAfter(settings({ maxEvents: 5 }), settings({ maxEvents: 6 })).settings, { maxEvents: 6 });
-  assert.deepEqual(machineAfter(settings({})).settings, {}, 'set to no bounds is not the same as never set');
+  assert.deepEqual(machineAfter(settings({})).settings, {}, 'empty settings differ from unset ones');
 });
 
 test('initial settings are ignored once the stream has settings', () => {
@@ -124,7 +124,7 @@ test('the start of the log never moves backwards', () => {
   machine.apply(next(machine, logBegin(5, 0)));
   assert.deepEqual(machine.begin, { firstCounter: 11, index: 1 });
   machine.apply(next(machine, logBegin(21, 4)));
-  assert.deepEqual(machine.begin, { firstCounter: 21, index: 4 }, 'everything may go');
+  assert.deepEqual(machine.begin, { firstCounter: 21, index: 4 }, 'all events can be removed');
 });
 
 test('a log start beyond the end of the log is ignored', () => {

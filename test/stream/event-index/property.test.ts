@@ -61,7 +61,7 @@ const FAULTS: Record<string, (cluster: TestCluster, leader: number, draws: Rando
     for (let count = 0; count < 5; count++) await append(cluster, leader, draws);
     await retain(cluster, leader, 2);
     const isCut = () => cluster.stream(leader).group.begin.index > cluster.stream(actor).group.tail.index;
-    await cluster.advanceUntil('the log is cut', 60_000, isCut);
+    await cluster.advanceUntil('the log is compacted', 60_000, isCut);
     cluster.heal();
     await cluster.advanceUntil('a snapshot is installed', 20_000, () => storage.snapshots > snapshots);
   },

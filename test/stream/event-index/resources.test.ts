@@ -144,7 +144,7 @@ test('the memory tables of many streams share one budget', async (t) => {
   t.after(() => Object.assign(LIMITS, { indexTablesBytes }));
   Object.assign(LIMITS, { indexTablesBytes: 400_000 });
   const cluster = new TestCluster({ founders: [1], streams: 12, segmentBytes: 1024 * 1024 });
-  await cluster.advanceUntil('all streams are led', 5000, () => cluster.allLed);
+  await cluster.advanceUntil('all streams have a leader', 5000, () => cluster.allLed);
   for (let round = 0; round < 8; round++) {
     for (const stream of cluster.node(1).streams.all) {
       trackPromise(stream.submit(packBody(Array.from({ length: 100 }, (_, at) => deposit(100 * round + at)))));

@@ -55,7 +55,7 @@ export class ConsistentReader {
 
   async answers(reads: number): Promise<void> {
     const goal = this.answered + reads;
-    await until(`node ${this.node.actor} answers ${reads} more reads`, () => this.answered >= goal);
+    await until(`node ${this.node.actor} serves ${reads} more reads`, () => this.answered >= goal);
   }
 
   /** Returns the number of in-flight reads that must see this counter. */

@@ -78,13 +78,13 @@ export class RecordedProducers {
   verifyOwn(events: readonly DumpedEvent[]): void {
     const own = events.filter(({ namespace }) => namespace === `/${this.name}`);
     const found = new Map(own.map(({ id, data }) => [data, id]));
-    assert.equal(found.size, own.length, 'no event is there more than once');
+    assert.equal(found.size, own.length, 'no event is duplicated');
     for (const [data, { id }] of this.acknowledged)
       assert.equal(found.get(data), id, `${data} was acknowledged as ${id}`);
     for (const [data, error] of this.refused)
-      assert.equal(found.get(data), undefined, `${data} was refused: ${error.message}`);
+      assert.equal(found.get(data), undefined, `${data} was rejected: ${error.message}`);
     for (const data of found.keys())
-      assert.ok(this.acknowledged.has(data) || this.unknown.has(data), `${data} is there, and nobody produced it`);
+      assert.ok(this.acknowledged.has(data) || this.unknown.has(data), `${data} is stored but was never produced`);
   }
 
   private async work(isPaced: boolean): Promise<void> {

@@ -22,7 +22,7 @@ export const GROUP_SETTINGS: GroupSettings = {
 export function groupAt(position: number): ConsumerGroup {
   const groups = new ConsumerGroups();
   groups.change({ action: 'create', name: 'a', settings: GROUP_SETTINGS, position }, counter(1));
-  return present(groups.get('a'), 'it was made');
+  return present(groups.get('a'), 'the group exists');
 }
 
 export const WEBHOOK: Webhook = {

@@ -130,7 +130,7 @@ export class MemoryStorage implements Storage, GroupDirectory {
 
   /** Completes the oldest pending call. */
   completeNext(): void {
-    const call = present(this.waiting.shift(), 'no write is under way');
+    const call = present(this.waiting.shift(), 'no write is in flight');
     this.snapshots += call.requests.filter(({ snapshot }) => snapshot !== undefined).length;
     try {
       for (const request of call.requests)
@@ -249,17 +249,14 @@ export function emptyGroupDisk(membership: Membership, machine: StoredMachine): 
 function apply(disk: GroupDisk, { snapshot, truncateAfter, records, hardState, cutThrough }: PersistRequest): void {
   if (hardState !== undefined) disk.hardState = hardState;
   if (snapshot !== undefined) {
-    assert(snapshot.incarnation === disk.checkpoint.incarnation, 'a snapshot of another incarnation is of another log');
-    assert(
-      snapshot.before.index > disk.commitIndex,
-      `record ${disk.commitIndex} is committed and was to give way to a snapshot`,
-    );
+    assert(snapshot.incarnation === disk.checkpoint.incarnation, 'the snapshot is from another incarnation');
+    assert(snapshot.before.index > disk.commitIndex, `a snapshot would replace committed record ${disk.commitIndex}`);
     disk.checkpoint = snapshot;
     disk.records = [];
     disk.commitIndex = snapshot.before.index;
   }
   if (truncateAfter !== undefined) {
-    assert(truncateAfter >= disk.commitIndex, `record ${truncateAfter + 1} is committed and was to be truncated`);
+    assert(truncateAfter >= disk.commitIndex, `committed record ${truncateAfter + 1} would be truncated`);
     disk.records.length = Math.min(disk.records.length, truncateAfter - disk.checkpoint.before.index);
   }
   for (const record of records) {
@@ -268,7 +265,7 @@ function apply(disk: GroupDisk, { snapshot, truncateAfter, records, hardState, c
     disk.records.push(record);
   }
   if (cutThrough !== undefined && cutThrough > disk.checkpoint.before.index) {
-    assert(cutThrough <= disk.commitIndex, `record ${cutThrough} is not known to be committed and was to be given up`);
+    assert(cutThrough <= disk.commitIndex, `record ${cutThrough} would be compacted before it is committed`);
     const checkpoint = checkpointAt(disk, cutThrough);
     disk.records = disk.records.filter(({ index }) => index > cutThrough);
     disk.checkpoint = checkpoint;

@@ -339,15 +339,15 @@ export class TestNode extends Host {
   }
 
   get groups(): GroupHost {
-    return present(this.running.groups, 'it takes part');
+    return present(this.running.groups, 'the node has joined');
   }
 
   get cluster(): Cluster {
-    return present(this.running.cluster, 'it takes part');
+    return present(this.running.cluster, 'the node has joined');
   }
 
   get streams(): StreamHost {
-    return present(this.running.streams, 'it takes part');
+    return present(this.running.streams, 'the node has joined');
   }
 
   get running(): Process {

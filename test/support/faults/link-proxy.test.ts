@@ -33,7 +33,7 @@ class Endpoint {
   }
 
   async hears(text: string): Promise<void> {
-    await until(`it hears ${text.length} characters`, () => this.heard === text, {
+    await until(`it receives ${text.length} characters`, () => this.heard === text, {
       timeoutMs: 10_000,
       state: () => this.heard,
     });
@@ -82,12 +82,12 @@ test('forwards data and half-closes in both directions', () =>
     caller.say('to the target');
     await target.hears('to the target');
     caller.socket.end();
-    await until('the target hears of the end', () => target.ended);
+    await until('the target sees the close', () => target.ended);
     target.say('still talking');
     await caller.hears('still talking');
     target.socket.end();
     await until('the connection is gone', () => scene.proxy.connections === 0);
-    await until('the caller hears of the end', () => caller.ended);
+    await until('the caller sees the close', () => caller.ended);
   }));
 
 test('a one-way cut leaves the other direction open and delivers held data in order after healing', () =>
@@ -119,7 +119,7 @@ test('a two-way cut also holds back closes and resets until it heals', () =>
     assert.deepEqual([ends.target.heard, ends.target.ended, breaks.caller.brokenBy], ['', false, undefined]);
     proxy.heal();
     await ends.target.hears('last words');
-    await until('the ends are heard of', () => ends.target.ended && breaks.caller.brokenBy === 'ECONNRESET');
+    await until('the close and reset arrive', () => ends.target.ended && breaks.caller.brokenBy === 'ECONNRESET');
   }));
 
 test('a cut applies backpressure to the sender once the buffer is full', () =>
@@ -129,7 +129,7 @@ test('a cut applies backpressure to the sender once the buffer is full', () =>
     const all = 'x'.repeat(32 * 1024 * 1024);
     caller.say(all);
     let before = -1;
-    await until('nothing more is taken', () => {
+    await until('the sender is blocked', () => {
       const taken = caller.socket.bytesWritten - caller.socket.writableLength;
       const still = taken === before;
       before = taken;
@@ -165,7 +165,7 @@ test('a throttled link delivers all data at the limited rate', () =>
     proxy.heal();
     const rest = 'r'.repeat(100_000);
     caller.say(rest);
-    await until('the rest comes at once', () => target.heard.endsWith(rest));
+    await until('the rest arrives unthrottled', () => target.heard.endsWith(rest));
   }));
 
 test('a reset breaks open connections but allows new ones', () =>
@@ -174,14 +174,14 @@ test('a reset breaks open connections but allows new ones', () =>
     caller.say('before');
     await target.hears('before');
     scene.proxy.reset();
-    await until('both ends are broken', () => caller.brokenBy === 'ECONNRESET' && target.brokenBy === 'ECONNRESET');
+    await until('both ends are reset', () => caller.brokenBy === 'ECONNRESET' && target.brokenBy === 'ECONNRESET');
     await exchange(scene);
   }));
 
 test("resets the caller's connection if the target is not listening", async () => {
   const proxy = await LinkProxy.to(await freePort());
   const caller = new Endpoint(connect({ port: proxy.port, host: '127.0.0.1' }));
-  await until('the caller is broken off', () => caller.brokenBy === 'ECONNRESET');
+  await until('the caller is reset', () => caller.brokenBy === 'ECONNRESET');
   await proxy.close();
 });
 
@@ -210,7 +210,7 @@ test('never loses, changes or reorders data under random cuts, delays and thrott
           caller.socket.end();
           proxy.heal();
           await target.hears(said);
-          await until('the end is heard of', () => target.ended);
+          await until('the close arrives', () => target.ended);
         }),
     ),
     { numRuns: 25 },

@@ -195,7 +195,7 @@ async function attack(findings: OutsiderKnowledge, peer: Peer, wanted: Member): 
       });
       call.end();
     });
-    await call.receive(({ records }) => assert.deepEqual(records, [], 'records are for members'));
+    await call.receive(({ records }) => assert.deepEqual(records, [], 'only members may fetch records'));
   } else {
     const call = peer.duplex('join', options);
     call.onHeaders((header) => {
@@ -210,7 +210,7 @@ async function attack(findings: OutsiderKnowledge, peer: Peer, wanted: Member): 
       });
       call.end();
     });
-    await call.receive(() => assert.fail('nobody is taken in'));
+    await call.receive(() => assert.fail('an outsider must not join'));
   }
 }
 
@@ -223,7 +223,7 @@ async function relayForgedRead(findings: OutsiderKnowledge, peer: Peer, handshak
     const call = { name: 'events.read', principal: 'root', permissions, request: encodePlainData({ stream: '' }) };
     void relay.send({ proof: forgedProof(findings, handshake), call, said: new Uint8Array(0) });
   });
-  await relay.receive(() => assert.fail('only members pass calls on'));
+  await relay.receive(() => assert.fail('only members may relay calls'));
 }
 
 /** Processes the handshake headers, and continues even if a different node than the intended one responded. */
@@ -268,9 +268,9 @@ export class Outsider {
   async attack(place: number, random: Random): Promise<ErrorCode | undefined> {
     const pick: Pick = (choices) => choices[Math.floor(random() * choices.length)] as (typeof choices)[number];
     const findings = { ...this.known, pick };
-    const wanted = present(findings.members[place], 'a node that was met');
+    const wanted = present(findings.members[place], 'the node is known');
     try {
-      await attack(findings, present(this.peers[place], 'a node that was met'), wanted);
+      await attack(findings, present(this.peers[place], 'the node is known'), wanted);
       return undefined;
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;

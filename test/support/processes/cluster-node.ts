@@ -125,7 +125,7 @@ export class ClusterNode {
   }
 
   start(): void {
-    assert.ok(!this.running, `node ${this.actor} runs already`);
+    assert.ok(!this.running, `node ${this.actor} is already running`);
     const log = openSync(this.logPath, 'a');
     const { nodeArguments = [], environment = {} } = this.options.dialling ?? {};
     const limited = ['sh', '-c', `ulimit -n ${this.openFiles} && exec "$0" "$@"`, this.runtime];

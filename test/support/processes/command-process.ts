@@ -120,8 +120,8 @@ export class CommandProcess {
   async says(pattern: RegExp | string): Promise<void> {
     const said = (): boolean => (typeof pattern === 'string' ? this.stdout === pattern : pattern.test(this.stdout));
     const state = (): string => `${JSON.stringify(this.exit)}\n${this.stdout}\n${this.stderr}`;
-    await until(`it says ${String(pattern)}`, () => said() || this.exit !== undefined, { state });
-    assert.ok(said(), `it ended and never said ${String(pattern)}: ${state()}`);
+    await until(`it prints ${String(pattern)}`, () => said() || this.exit !== undefined, { state });
+    assert.ok(said(), `it exited without printing ${String(pattern)}: ${state()}`);
   }
 
   async result(timeoutMs = DEADLINE_MS): Promise<CommandResult> {
