@@ -36,7 +36,7 @@ export const LEADER_OUTAGES: Readonly<Record<string, LeaderOutage>> = {
     begin: ({ leader }) => leader.pause(),
     end: ({ leader }) => leader.resume(),
   },
-  'is heard by nobody': {
+  'cannot send': {
     isCut: true,
     begin: ({ cluster, leader, clients }) => {
       cluster.network.silence(leader.actor);
@@ -44,7 +44,7 @@ export const LEADER_OUTAGES: Readonly<Record<string, LeaderOutage>> = {
     },
     end: heal,
   },
-  'hears nobody': {
+  'cannot receive': {
     isCut: true,
     begin: ({ cluster, leader, clients }) => {
       cluster.network.deafen(leader.actor);
@@ -52,12 +52,12 @@ export const LEADER_OUTAGES: Readonly<Record<string, LeaderOutage>> = {
     },
     end: heal,
   },
-  'is heard by no node': {
+  'cannot send to peers': {
     isCut: true,
     begin: ({ cluster, leader }) => cluster.network.silence(leader.actor),
     end: heal,
   },
-  'hears no node': {
+  'cannot receive from peers': {
     isCut: true,
     begin: ({ cluster, leader }) => cluster.network.deafen(leader.actor),
     end: heal,
