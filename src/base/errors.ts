@@ -169,7 +169,8 @@ export const ERRORS = {
   FOREIGN_NODE: {
     ...FAILED_PRECONDITION,
     meaning:
-      'The node belongs to another cluster, was removed or replaced, or uses another format. Nothing was ' + 'changed.',
+      'The node belongs to another cluster, was removed or replaced, or uses another format, or its data directory ' +
+      'was deleted or moved. Nothing was changed.',
   },
   REMOVED: {
     ...FAILED_PRECONDITION,

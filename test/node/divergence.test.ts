@@ -81,13 +81,13 @@ test('a replica reports divergence and keeps committed records that its leader l
   await produce(1, hosts);
 
   await stopAll();
-  const counters: number[] = [];
+  const ids: string[] = [];
   await dumpNode(
     { dataDir, actor: 1, stream: 'orders', through: undefined },
     {
       begin: async () => undefined,
-      events: async (events) => counters.push(...events.map((each) => each.counter)) > 0,
+      events: async (events) => ids.push(...events.map(({ id }) => id)) > 0,
     },
   );
-  assert.equal(counters.length, 11);
+  assert.equal(new Set(ids).size, 11);
 });
