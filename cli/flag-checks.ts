@@ -75,13 +75,13 @@ function checkStream(command: Command, name: string): void {
   if (stream === command.getOptionValue('into') || (isDefault && name === 'cluster transfer')) return;
   const advice = name === 'restore' ? "; pass one stream's backup directory, and name the target with --into" : '';
   const why = `does not apply to "flotilla ${name}"${advice}`;
-  if (FAR_REACHING.test(name) && !isDefault) settings.refuse('stream', why);
+  if (FAR_REACHING.test(name) && !isDefault) settings.reject('stream', why);
   warn(`--stream ${why}`);
 }
 
 function checkNewFilter(settings: Settings): void {
   if (FILTER_OPTIONS.filter((name) => settings.isGiven(name)).join() === 'ignore-case')
-    settings.refuse('ignore-case', 'replaces the whole filter; repeat its -n, --exclude, --type and --where');
+    settings.reject('ignore-case', 'replaces the whole filter; repeat its -n, --exclude, --type and --where');
 }
 
 function warnIfIgnored(command: Command, option: string, name: string): void {

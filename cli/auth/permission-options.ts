@@ -14,7 +14,7 @@ export function addPermissionOptions(command: Command): Command {
   const streams = new Set<string>();
   return command
     .on('option:stream', (stream: string) => {
-      if (streams.add(stream).size > 1) new Settings(command).refuse('stream', 'repeat --on to allow several streams');
+      if (streams.add(stream).size > 1) new Settings(command).reject('stream', 'repeat --on to allow several streams');
     })
     .option('--allow <actions>', 'comma-separated actions and roles to allow; repeatable', collect)
     .option('--on <stream>', 'limit the permission to this stream; repeatable (default: --stream, or all)', collect)
@@ -72,7 +72,7 @@ function actionsOf(settings: Settings): Action[] {
     .split(',')
     .map((word) => word.trim().toLowerCase());
   const unknown = words.find((word) => !ACTIONS_AND_ROLES.some((each) => each === word));
-  if (unknown !== undefined) settings.refuse('allow', `${JSON.stringify(unknown)} is neither an action nor a role`);
+  if (unknown !== undefined) settings.reject('allow', `${JSON.stringify(unknown)} is neither an action nor a role`);
   return actionsIn(words);
 }
 

@@ -34,7 +34,7 @@ function createCommand(): Command {
   return command.action(async () => {
     const settings = new Settings(command);
     const user = settings.checkedText('user', (text) => checkAccountName(text, 'user'));
-    if (user === undefined && settings.isFlagGiven('password')) settings.refuse('password', 'requires --user');
+    if (user === undefined && settings.isFlagGiven('password')) settings.reject('password', 'requires --user');
     const isLimited =
       settings.isFlagGiven('stream') || ['allow', 'on', 'namespace', 'group'].some((name) => settings.isGiven(name));
     const permissions = isLimited ? [permissionOf(settings)] : undefined;

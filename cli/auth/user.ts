@@ -85,7 +85,7 @@ function passwordCommand(): Command {
     settings.checkedArgument('name', () => checkAccountName(name, 'name'));
     for (const option of ['user', 'new-password'])
       if (settings.isFlagGiven(option))
-        settings.refuse(option, `applies only to your own password, not to that of ${name}`);
+        settings.reject(option, `applies only to your own password, not to that of ${name}`);
     const password = await passwordOf(settings);
     await withClient(settings, (client) => client.access.setPassword(name, password));
     await printResult(settings.flag('json') ? { name, changed: true } : `Changed the password of user ${name}\n`);

@@ -65,7 +65,7 @@ Examples:
 }
 
 function planOf(settings: Settings, { defaults, fills }: Workload): Plan {
-  if (settings.isFlagGiven('stream')) settings.refuse('stream', 'a benchmark always uses a temporary stream');
+  if (settings.isFlagGiven('stream')) settings.reject('stream', 'a benchmark always uses a temporary stream');
   const size = settings.parsed('size', sizeOf) ?? 128;
   const fitting = (events: number, bytes: number): number => Math.max(1, Math.min(events, Math.floor(bytes / size)));
   const batch = settings.integer('batch', 1, 100_000) ?? fitting(defaults.batch, 4 * MIB);

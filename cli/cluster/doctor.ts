@@ -20,7 +20,7 @@ export function doctorCommand(): Command {
     .option('--json', 'print a JSON object');
   return command.action(async () => {
     const settings = new Settings(command);
-    if (settings.isFlagGiven('stream')) settings.refuse('stream', 'doctor always checks all streams');
+    if (settings.isFlagGiven('stream')) settings.reject('stream', 'doctor always checks all streams');
     const stalledAfterMs = settings.parsed('stalled-after', durationOf);
     const isJson = settings.flag('json');
     const findings = await withProgress('checking the cluster', () => findingsOf(settings, stalledAfterMs));

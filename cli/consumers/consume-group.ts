@@ -29,10 +29,10 @@ const POLL_MS = 250;
 export function rejectRangeOptions(settings: Settings): void {
   for (const name of RANGE_OPTIONS)
     if (settings.isFlagGiven(name))
-      settings.refuse(name, 'a consumer group tracks its own position; change it with "flotilla group reset"');
-  if (settings.isFlagGiven('non-durable')) settings.refuse('non-durable', 'consumer groups receive only stored events');
+      settings.reject(name, 'a consumer group tracks its own position; change it with "flotilla group reset"');
+  if (settings.isFlagGiven('non-durable')) settings.reject('non-durable', 'consumer groups receive only stored events');
   const [, second] = STARTS.filter((name) => settings.isFlagGiven(name));
-  if (second !== undefined) settings.refuse(second, 'a consumer group has one start position; specify only one');
+  if (second !== undefined) settings.reject(second, 'a consumer group has one start position; specify only one');
 }
 
 /**

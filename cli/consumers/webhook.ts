@@ -106,7 +106,7 @@ function createCommand(): Command {
   return command.action(async (name: string, argument?: string) => {
     const settings = new Settings(command);
     if (argument !== undefined && settings.isFlagGiven('url'))
-      settings.refuse('url', 'the argument already gives a URL');
+      settings.reject('url', 'the argument already gives a URL');
     const url = argument ?? settings.text('url') ?? settings.fail("missing required argument 'url'");
     const start = settings.parsed('start', (text) => parseGroupStart(text));
     const options = { ...(await settingsOf(settings)), url, start, secret: settings.text('secret') };

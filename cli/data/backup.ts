@@ -32,7 +32,7 @@ export function backupCommand(): Command {
   return command.action(async (directory: string) => {
     const settings = new Settings(command);
     if (settings.flag('all')) {
-      if (settings.isFlagGiven('stream')) settings.refuse('stream', 'cannot be combined with --all');
+      if (settings.isFlagGiven('stream')) settings.reject('stream', 'cannot be combined with --all');
       process.exitCode = await backUpStreams(directory, settings);
       return;
     }

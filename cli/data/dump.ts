@@ -34,7 +34,7 @@ export function dumpCommand(): Command {
     const local = ['data-dir', 'actor-id', 'raft-group'].some((name) => settings.isFlagGiven(name));
     const remote = settings.isFlagGiven('host') || settings.isFlagGiven('port');
     if (local && remote)
-      settings.refuse('data-dir', 'specify either a data directory or a running node (--host, --port), not both');
+      settings.reject('data-dir', 'specify either a data directory or a running node (--host, --port), not both');
     if (remote || (!local && settings.isGiven('host'))) await dumpOverNetwork(settings, through);
     else await dumpDirectory(settings, through);
   });
@@ -73,7 +73,7 @@ async function dumpDirectory(settings: Settings, through: DumpEnd | undefined): 
 
 async function dumpOverNetwork(settings: Settings, through: DumpEnd | undefined): Promise<void> {
   if (settings.text('host')?.includes(',') === true)
-    settings.refuse('host', 'a dump reads a single node; specify one host');
+    settings.reject('host', 'a dump reads a single node; specify one host');
   await withReader(settings, (client) => dumpNode(client, streamOf(settings), through));
 }
 

@@ -12,7 +12,7 @@ export function addFromOption(command: Command): Command {
 
 export function fromOf(settings: Settings): readonly string[] {
   const paths = settings.list('from') ?? [];
-  return paths.includes('') ? settings.refuse('from', 'it is empty') : paths;
+  return paths.includes('') ? settings.reject('from', 'it is empty') : paths;
 }
 
 /** A command line that can be pasted into a shell. */

@@ -47,7 +47,7 @@ export function restoreCommand(): Command {
     const into = settings.checkedText('into', (text) => checkStreamName(text, 'into'));
     const isNew = into === undefined;
     if (!isNew) for (const name of ['data-dir', 'actor-id', 'advertise', 'verify-only']) rejectWithInto(settings, name);
-    if (isNew && settings.isFlagGiven('replicas')) settings.refuse('replicas', 'requires --into');
+    if (isNew && settings.isFlagGiven('replicas')) settings.reject('replicas', 'requires --into');
     if (settings.flag('verify-only')) process.exitCode = await verify(backup, settings);
     else await (isNew ? restore(backup, settings) : restoreStream(backup, into, settings));
   });
@@ -91,7 +91,7 @@ function warnIfStale({ confirmed, stream }: BackupSummary): void {
 
 function rejectWithInto(settings: Settings, name: string): void {
   if (settings.isFlagGiven(name))
-    settings.refuse(name, 'cannot be combined with --into, which restores into a running cluster');
+    settings.reject(name, 'cannot be combined with --into, which restores into a running cluster');
 }
 
 async function restoreStream(backupDirectory: string, stream: string, settings: Settings): Promise<void> {

@@ -37,7 +37,7 @@ export class LocalCluster {
     const failure = ({ layout, process }: LocalNode, problem: string): Error =>
       new Error(`node ${layout.actor} ${problem}\n${process.lastLogLines()}`);
     for (;;) {
-      const obstacle = await node.probe.obstacle();
+      const obstacle = await node.probe.notReadyReason();
       signal.throwIfAborted();
       const ended = this.nodes.find(({ process }) => process.exit !== undefined);
       if (ended !== undefined) throw failure(ended, `ended, ${ended.process.exit}`);

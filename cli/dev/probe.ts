@@ -20,7 +20,7 @@ export async function credentialsOf({ clusterKeys: [key] }: ServerConfig): Promi
   if (key === undefined) return undefined;
   const { CertificateAuthority } = await import('../../src/security/index.js');
   const authority = new CertificateAuthority(key.authorityKey);
-  return { ca: authority.certificate, identity: authority.identify('flotilla', []) };
+  return { ca: authority.certificate, identity: authority.issueIdentity('flotilla', []) };
 }
 
 /** Queries one node for its local status, which also works during a partition. */
@@ -37,7 +37,7 @@ export class Probe {
   }
 
   /** Returns the reason that the node is not ready, if any. Avoids `fetch`, which blocks some ports, such as 6000. */
-  async obstacle(): Promise<string | undefined> {
+  async notReadyReason(): Promise<string | undefined> {
     const { ca, httpPort: port } = this;
     const target = { host: HOST, port, path: '/readyz', signal: AbortSignal.timeout(TIMEOUT_MS) };
     const request = ca === undefined ? http.get(target) : https.get({ ca, servername: NODE_NAME, ...target });

@@ -70,7 +70,7 @@ export function consumeCommand(): Command {
     const group = settings.checkedText('group', (text) => checkGroupName(text, 'group'));
     if (group !== undefined) rejectRangeOptions(settings);
     if (job.channel !== undefined && group !== undefined)
-      settings.refuse('channel', 'cannot be combined with a consumer group, which has its own filter');
+      settings.reject('channel', 'cannot be combined with a consumer group, which has its own filter');
     const hasStart = STARTS.some((name) => settings.isFlagGiven(name));
     process.exitCode = await withReader(settings, (client) =>
       group === undefined
@@ -117,8 +117,8 @@ function startOf(settings: Settings, { tail, fromNow }: ConsumeJob): Partial<Con
   const start = settings.isFlagGiven('start') ? settings.parsed('start', parseGroupStart) : undefined;
   if (start === undefined) return {};
   if (fromNow || ['start-after', 'start-at', 'since'].some((name) => settings.isGiven(name)))
-    settings.refuse('start', 'specify only one start position');
-  if (start === 'end' && !tail) settings.refuse('start', 'the end is a start position only for consume --tail');
+    settings.reject('start', 'specify only one start position');
+  if (start === 'end' && !tail) settings.reject('start', 'the end is a start position only for consume --tail');
   if (typeof start === 'string') return { fromNow: start === 'end' };
   return 'after' in start ? { startAfter: start.after } : start;
 }
@@ -141,7 +141,7 @@ function rejectConflictingOptions(settings: Settings, job: ConsumeJob): void {
     [fromNow && latest, 'latest', 'cannot be combined with --from-now, which skips existing events'],
     [fromNow && last > 0, 'last', 'cannot be combined with --from-now'],
   ];
-  for (const [holds, option, why] of contradictions) if (holds) settings.refuse(option, why);
+  for (const [holds, option, why] of contradictions) if (holds) settings.reject(option, why);
 }
 
 /** Prints events until the read ends. Resolves to the exit code. */

@@ -32,14 +32,14 @@ export function fieldsOf(settings: Settings): EventFields {
   const metadata = new Map<string, string>();
   for (const entry of settings.list('metadata') ?? []) {
     const [, key, value = ''] = /^([^={][^=]*)=(.*)$/s.exec(entry) ?? [];
-    if (key === undefined) settings.refuse('metadata', `${JSON.stringify(entry)} is not KEY=VALUE`);
-    if (metadata.has(key)) settings.refuse('metadata', `the key ${JSON.stringify(key)} appears twice`);
+    if (key === undefined) settings.reject('metadata', `${JSON.stringify(entry)} is not KEY=VALUE`);
+    if (metadata.has(key)) settings.reject('metadata', `the key ${JSON.stringify(key)} appears twice`);
     if (/,\s*[\w.-]+=/.test(value)) warn(`--metadata ${entry} is one entry; repeat the flag for several`);
     metadata.set(key, value);
   }
   const contentType = settings.text('content-type');
   if (contentType?.includes('/') === false)
-    settings.refuse('content-type', `${JSON.stringify(contentType)} is not a MIME type, such as application/json`);
+    settings.reject('content-type', `${JSON.stringify(contentType)} is not a MIME type, such as application/json`);
   return {
     type: settings.text('type'),
     contentType,
@@ -51,10 +51,10 @@ export function fieldsOf(settings: Settings): EventFields {
 /** The data of the events given with -d or --file. */
 export async function dataOf(settings: Settings): Promise<readonly EventInput['data'][]> {
   if (settings.isFlagGiven('file') && settings.isFlagGiven('data'))
-    settings.refuse('file', 'cannot be combined with -d');
+    settings.reject('file', 'cannot be combined with -d');
   const files = settings.isFlagGiven('data') ? undefined : settings.list('file');
   if (files !== undefined) {
-    if (files.indexOf('-') !== files.lastIndexOf('-')) settings.refuse('file', 'stdin can be read only once');
+    if (files.indexOf('-') !== files.lastIndexOf('-')) settings.reject('file', 'stdin can be read only once');
     const contents: EventInput['data'][] = [];
     for (const file of files) contents.push(await contentOf(file, settings.text('content-type')));
     return contents;

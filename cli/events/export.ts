@@ -28,7 +28,7 @@ export function exportCommand(): Command {
     const asked = await jobOf(settings, { tail: false, json: true, verbose: false });
     const hasSystem = settings.flag('system');
     if (hasSystem && asked.channel !== undefined)
-      settings.refuse('system', 'cannot be combined with --channel, which has its own filter');
+      settings.reject('system', 'cannot be combined with --channel, which has its own filter');
     const job = hasSystem ? { ...asked, glob: [asked.glob ?? DEFAULT_GLOB, SYSTEM_GLOBS].flat() } : asked;
     const file = pathOf(settings, 'output');
     process.exitCode = await withReader(settings, async (client) => {

@@ -115,11 +115,11 @@ class ImportRun {
           'use --keep-parents to keep the original ids',
       );
     if (failure !== undefined) {
-      if (this.client !== undefined) note(this.calls.soFar());
+      if (this.client !== undefined) note(this.calls.progressText());
       throw failure;
     }
     if (this.stop.signal.aborted) {
-      note(`interrupted: ${this.calls.soFar()}`);
+      note(`interrupted: ${this.calls.progressText()}`);
       return EXIT.interrupted;
     }
     const dryRun = this.client === undefined;
@@ -234,14 +234,14 @@ interface IdRun {
  * has started, which clears the map. Beyond the size limit, the oldest entries are dropped.
  */
 export class ImportedIds {
-  private stretches: IdRun[] = [];
+  private runs: IdRun[] = [];
   private last: Counter = counter(0);
 
   /** Records the new id of an imported event. */
   add(oldId: EventId, newId: EventId): void {
-    if (oldId.counter <= this.last) this.stretches = [];
+    if (oldId.counter <= this.last) this.runs = [];
     this.last = oldId.counter;
-    const latest = this.stretches.at(-1);
+    const latest = this.runs.at(-1);
     if (
       latest !== undefined &&
       continues(latest.oldFirst, latest.count, oldId) &&
@@ -250,14 +250,13 @@ export class ImportedIds {
       latest.count++;
       return;
     }
-    if (this.stretches.length === LIMITS.importedStretches)
-      this.stretches = this.stretches.slice(LIMITS.importedStretches / 2);
-    this.stretches.push({ oldFirst: oldId, newFirst: newId, count: 1 });
+    if (this.runs.length === LIMITS.importedStretches) this.runs = this.runs.slice(LIMITS.importedStretches / 2);
+    this.runs.push({ oldFirst: oldId, newFirst: newId, count: 1 });
   }
 
   /** Returns undefined if the event was not imported or its entry has been dropped. */
   find(oldId: EventId): EventId | undefined {
-    const stretch = this.stretches[firstWhere(this.stretches, ({ oldFirst }) => oldFirst.counter > oldId.counter) - 1];
+    const stretch = this.runs[firstWhere(this.runs, ({ oldFirst }) => oldFirst.counter > oldId.counter) - 1];
     if (stretch === undefined || stretch.oldFirst.actor !== oldId.actor) return undefined;
     const offset = oldId.counter - stretch.oldFirst.counter;
     if (offset >= stretch.count) return undefined;

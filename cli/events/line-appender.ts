@@ -35,7 +35,7 @@ export class LineAppender<Answer> {
   private appended = 0;
   private lastLine = 0;
   /** The lines that are in flight or whose outcome is unknown. */
-  private underWay: readonly ParsedLine<EventInput>[] = [];
+  private inFlight: readonly ParsedLine<EventInput>[] = [];
   private readonly append: (events: readonly EventInput[]) => Promise<Answer>;
   private readonly onAppended: (answer: Answer, events: readonly EventInput[]) => Promise<void> | void;
 
@@ -48,14 +48,14 @@ export class LineAppender<Answer> {
   async send(lines: readonly ParsedLine<EventInput>[]): Promise<void> {
     const last = lines.at(-1);
     if (last === undefined) return;
-    this.underWay = lines;
+    this.inFlight = lines;
     const events = lines.map(({ value }) => value);
     let answer: Answer;
     try {
       answer = await this.append(events);
     } catch (error) {
       if (!(error instanceof FlotillaError) || error.uncertain) throw error;
-      this.underWay = [];
+      this.inFlight = [];
       const position = Number(POSITION.exec(error.message)?.[1]);
       const refused = lines[position];
       if (refused === undefined) throw error;
@@ -63,16 +63,16 @@ export class LineAppender<Answer> {
       const message = error.message.replace(POSITION, `line ${refused.lineNumber}`).replace(ALL_OR_NOTHING, '');
       throw new FlotillaError(error.code, message, { cause: error });
     }
-    this.underWay = [];
+    this.inFlight = [];
     this.appended += lines.length;
     this.lastLine = last.lineNumber;
     await this.onAppended(answer, events);
   }
 
   /** Describes which lines were appended and which may have been. */
-  soFar(): string {
+  progressText(): string {
     const known = this.appended === 0 ? 'no events were' : `${this.appended} events, up to line ${this.lastLine}, were`;
-    const [from, to] = [this.underWay[0]?.lineNumber, this.underWay.at(-1)?.lineNumber];
+    const [from, to] = [this.inFlight[0]?.lineNumber, this.inFlight.at(-1)?.lineNumber];
     const unknown = from === to ? `line ${to}` : `lines ${from} to ${to}`;
     return (
       `${known} appended${to === undefined ? '' : `; ${unknown} may or may not have been appended`}; ` +

@@ -22,7 +22,7 @@ export function namespacesCommand(): Command {
     const settings = new Settings(command);
     if (argument !== undefined) {
       if (settings.isFlagGiven('namespace'))
-        settings.refuse('namespace', 'specify one glob, as an argument or with -n');
+        settings.reject('namespace', 'specify one glob, as an argument or with -n');
       settings.checkedArgument('glob', () => compileGlob(argument, 'glob'));
     }
     const glob = argument ?? settings.checkedText('namespace', compileGlob);

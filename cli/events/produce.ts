@@ -84,21 +84,21 @@ async function jobOf(settings: Settings): Promise<ProduceJob> {
   const namespace = settings.text('namespace');
   const parentId = settings.text('parent');
   if (settings.isFlagGiven('stdin') && settings.isFlagGiven('ndjson'))
-    settings.refuse('ndjson', 'cannot be combined with --stdin');
+    settings.reject('ndjson', 'cannot be combined with --stdin');
   for (const name of ['data', 'file'])
     if (source !== 'arguments' && settings.isFlagGiven(name))
-      settings.refuse(name, 'cannot be combined with --stdin or --ndjson');
+      settings.reject(name, 'cannot be combined with --stdin or --ndjson');
   if (source === 'ndjson' && parentId !== undefined)
-    settings.refuse('parent', 'cannot be combined with --ndjson; set "parentId" in each event');
+    settings.reject('parent', 'cannot be combined with --ndjson; set "parentId" in each event');
   if (namespace === undefined && source !== 'ndjson')
-    settings.refuse('namespace', 'is required; specify a namespace, such as -n /orders');
+    settings.reject('namespace', 'is required; specify a namespace, such as -n /orders');
   settings.checkedText('namespace', (text) => checkNamespace(text, 'namespace'));
   settings.checkedText('parent', (text) => parseEventId(text, 'parent'));
   const fields = fieldsOf(settings);
   const conditions = conditionsOf(settings, source);
   const nonDurable = settings.flag('non-durable');
   if (nonDurable && conditions.expectNone !== undefined)
-    settings.refuse('if-none', 'cannot be combined with --non-durable');
+    settings.reject('if-none', 'cannot be combined with --non-durable');
   const data = source === 'arguments' ? await dataOf(settings) : [];
   return { source, namespace, parentId, data, fields, json: settings.flag('json'), conditions, nonDurable };
 }
@@ -107,10 +107,10 @@ function conditionsOf(settings: Settings, source: ProduceJob['source']): AppendO
   const globs = settings.list('if-none');
   const after = settings.checkedText('after', (text) => parseEventId(text, 'after'));
   if (globs === undefined) {
-    if (after !== undefined) settings.refuse('after', 'requires --if-none');
+    if (after !== undefined) settings.reject('after', 'requires --if-none');
     return {};
   }
-  if (source !== 'arguments') settings.refuse('if-none', 'cannot be combined with --stdin or --ndjson');
+  if (source !== 'arguments') settings.reject('if-none', 'cannot be combined with --stdin or --ndjson');
   settings.checked('if-none', () => compileNamespaces({ globs }));
   for (const glob of globs) warnOfList(glob);
   return { expectNone: globs, after };
@@ -144,13 +144,13 @@ class ProduceRun {
     try {
       await untilInterrupted(this.stop, () => (ofLines ? this.produceLines() : this.produceArguments()));
     } catch (error) {
-      if (ofLines) note(this.lines.soFar());
+      if (ofLines) note(this.lines.progressText());
       throw error;
     }
     if (this.stop.signal.aborted) {
       const ofArguments =
         this.acknowledged === 0 ? 'the events may or may not have been appended' : 'the events were appended';
-      note(`interrupted: ${ofLines ? this.lines.soFar() : ofArguments}`);
+      note(`interrupted: ${ofLines ? this.lines.progressText() : ofArguments}`);
       return EXIT.interrupted;
     }
     const taken = this.job.nonDurable && this.acknowledged > 0 ? `; nodes with subscribers: ${this.nodes}` : '';

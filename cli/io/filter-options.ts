@@ -50,7 +50,7 @@ export const FILTER_OPTIONS = ['namespace', 'exclude', 'type', 'where', 'ignore-
 /** Rejects filter options next to --channel, which has its own filter. */
 export function rejectFilterOptions(settings: Settings): void {
   for (const name of FILTER_OPTIONS)
-    if (settings.isGiven(name)) settings.refuse(name, 'cannot be combined with --channel, which has its own filter');
+    if (settings.isGiven(name)) settings.reject(name, 'cannot be combined with --channel, which has its own filter');
 }
 
 /** The filter fields of channels and consumer groups. */

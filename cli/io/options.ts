@@ -89,7 +89,7 @@ async function useContext(command: Command): Promise<void> {
   try {
     context = await contextOf(settings.text('context'));
   } catch (error) {
-    return settings.refuse('context', messageOf(error));
+    return settings.reject('context', messageOf(error));
   }
   const said = [...context].filter(([option]) => !OVERRIDING[option].some((each) => settings.isGiven(each)));
   for (const [option, value] of said) settings.fromContext(option, value);
@@ -139,7 +139,7 @@ export class Settings {
     const flag = this.flagValue(name);
     if (typeof flag === 'boolean') return flag;
     const value = this.variable(name) ?? 'false';
-    return parseBoolean(value) ?? this.refuse(name, `${JSON.stringify(value)} is neither true nor false`);
+    return parseBoolean(value) ?? this.reject(name, `${JSON.stringify(value)} is neither true nor false`);
   }
 
   integer(name: string, min: number, max: number): number | undefined {
@@ -147,7 +147,7 @@ export class Settings {
     if (text === undefined) return undefined;
     const value = parseQuantity(text, COUNT_UNITS);
     if (value !== undefined && value >= min && value <= max) return value;
-    return this.refuse(name, `${JSON.stringify(text)} is not a whole number from ${min} to ${max}`);
+    return this.reject(name, `${JSON.stringify(text)} is not a whole number from ${min} to ${max}`);
   }
 
   /** Reads an option that must be one of `words`, ignoring case. */
@@ -155,7 +155,7 @@ export class Settings {
     const text = this.text(name);
     if (text === undefined) return undefined;
     const expected = `${words.slice(0, -1).join(', ')} or ${words.at(-1)}`;
-    return findWord(words, text) ?? this.refuse(name, `${JSON.stringify(text)} is not ${expected}`);
+    return findWord(words, text) ?? this.reject(name, `${JSON.stringify(text)} is not ${expected}`);
   }
 
   /** The page that a `list` command selects. */
@@ -189,7 +189,7 @@ export class Settings {
     try {
       return check();
     } catch (error) {
-      return this.refuse(name, messageOf(error));
+      return this.reject(name, messageOf(error));
     }
   }
 
@@ -203,7 +203,7 @@ export class Settings {
   }
 
   /** Reports an invalid option by its flag or variable name, and exits with code 2. */
-  refuse(name: string, why: string): never {
+  reject(name: string, why: string): never {
     const isOfVariable = !this.isFlagGiven(name) && this.variable(name) !== undefined;
     return this.fail(`${isOfVariable ? variableName(name) : `option '${this.option(name).flags}'`}: ${why}`);
   }
@@ -292,7 +292,7 @@ async function securityOf(settings: Settings): Promise<Pick<ClientOptions, 'ca' 
   if (!settings.isGiven('cluster-key')) return { ca, apiKey, token };
   const authority = await authorityOf(settings);
   // An API key or a token identifies the caller. The cluster key then only supplies the CA certificate.
-  const identity = (apiKey ?? token) === undefined ? authority.identify('flotilla', []) : undefined;
+  const identity = (apiKey ?? token) === undefined ? authority.issueIdentity('flotilla', []) : undefined;
   return { ca: ca ?? authority.certificate, apiKey, token, identity };
 }
 
@@ -345,7 +345,7 @@ export function dataDirOf(settings: Settings): string {
 /** Rejects an empty path. It would mean the working directory, but is more likely an unset variable in a script. */
 export function pathOf(settings: Settings, name: string): string | undefined {
   const path = settings.text(name);
-  return path === '' ? settings.refuse(name, 'it is empty') : path;
+  return path === '' ? settings.reject(name, 'it is empty') : path;
 }
 
 export function actorIdOf(settings: Settings): number | undefined {

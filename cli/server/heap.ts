@@ -89,7 +89,7 @@ export function collectAfterBursts(lookMs = SAMPLE_MS): void {
   let before = usage();
   setInterval(() => {
     const { processorMs, bytes } = usage();
-    const isDue = bursts.look((processorMs - before.processorMs) / lookMs, bytes - before.bytes);
+    const isDue = bursts.sample((processorMs - before.processorMs) / lookMs, bytes - before.bytes);
     if (isDue && getHeapStatistics().used_heap_size < COLLECTED_HEAP_BYTES_MAX) collect();
     before = usage();
   }, lookMs).unref();
@@ -98,15 +98,15 @@ export function collectAfterBursts(lookMs = SAMPLE_MS): void {
 /** Detects the end of a burst of work. */
 export class BurstDetector {
   private peakShare = 0;
-  private quietLooks = 0;
+  private quietSamples = 0;
 
   /** Records the CPU share and memory growth since the last sample. Returns true if it is time to collect. */
-  look(share: number, grownBytes: number): boolean {
+  sample(share: number, grownBytes: number): boolean {
     this.peakShare = Math.max(this.peakShare, share);
     const isBusy = share > Math.max(BUSY_SHARE, this.peakShare / 2) || grownBytes > BUSY_BYTES;
-    this.quietLooks = isBusy ? 0 : this.quietLooks + 1;
-    if (this.quietLooks === COLLECT_AFTER_SAMPLES.at(-1)) this.peakShare = 0;
-    return COLLECT_AFTER_SAMPLES.includes(this.quietLooks);
+    this.quietSamples = isBusy ? 0 : this.quietSamples + 1;
+    if (this.quietSamples === COLLECT_AFTER_SAMPLES.at(-1)) this.peakShare = 0;
+    return COLLECT_AFTER_SAMPLES.includes(this.quietSamples);
   }
 }
 

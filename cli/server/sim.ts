@@ -89,12 +89,12 @@ function seedsOf(settings: Settings): SeedRange {
   const seed = settings.integer('seed', 0, 2 ** 31 - 1);
   const text = settings.text('seeds');
   if (seed !== undefined && text !== undefined)
-    return settings.refuse('seeds', 'specify either one seed or a range of them');
+    return settings.reject('seeds', 'specify either one seed or a range of them');
   if (seed !== undefined) return { first: seed, last: seed };
   const found = /^(\d{1,10})\.\.(\d{1,10})$/.exec(text ?? '1..10');
   const [first, last] = [Number(found?.[1]), Number(found?.[2])];
   if (found !== null && first <= last && last < 2 ** 31) return { first, last };
-  return settings.refuse(
+  return settings.reject(
     'seeds',
     `${JSON.stringify(text)} is not a valid range; use numbers below 2^31, such as 1..100`,
   );

@@ -146,7 +146,7 @@ async function requireConfirmation(settings: Settings, question: string): Promis
 function checkName(settings: Settings, name: string, isDestructive = false): void {
   settings.checkedArgument('name', () => checkStreamName(name, 'name'));
   if (!settings.isFlagGiven('stream') || settings.text('stream')?.toLowerCase() === name.toLowerCase()) return;
-  if (isDestructive) settings.refuse('stream', `contradicts the argument "${name}"; name one stream`);
+  if (isDestructive) settings.reject('stream', `contradicts the argument "${name}"; name one stream`);
   warn(`--stream has no effect, because the argument names the stream "${name}"`);
 }
 
@@ -244,7 +244,7 @@ function limitOf(
   if (text === undefined || isUnlimited(text)) return text === undefined ? undefined : null;
   const value = parseQuantity(text, units);
   if (value !== undefined && value >= 1 && Number.isSafeInteger(value)) return value;
-  return settings.refuse(
+  return settings.reject(
     name,
     `${JSON.stringify(text)} is not valid; expected ${what}, above 0, or none${quantityHint(text, units)}`,
   );
@@ -255,9 +255,9 @@ function schemasOf(settings: Settings): Record<string, EventSchema | null> {
   for (const text of settings.list('schema') ?? []) {
     const equals = text.lastIndexOf('=');
     const [glob, file] = [text.slice(0, equals), text.slice(equals + 1)];
-    if (equals < 1 || file === '') settings.refuse('schema', `${JSON.stringify(text)} is not GLOB=FILE`);
+    if (equals < 1 || file === '') settings.reject('schema', `${JSON.stringify(text)} is not GLOB=FILE`);
     settings.checked('schema', () => compileGlob(glob));
-    if (schemas.has(glob)) settings.refuse('schema', `${JSON.stringify(glob)} appears twice`);
+    if (schemas.has(glob)) settings.reject('schema', `${JSON.stringify(glob)} appears twice`);
     schemas.set(glob, file.toLowerCase() === 'none' ? null : schemaIn(settings, file));
   }
   return Object.fromEntries(schemas);
@@ -274,7 +274,7 @@ function schemaIn(settings: Settings, file: string): EventSchema {
     return schema as EventSchema;
   } catch (error) {
     const problem = text.trim() === '' ? 'it is empty; expected JSON' : jsonSyntaxProblem(text, error);
-    return settings.refuse('schema', `${file} is not a valid schema: ${problem}`);
+    return settings.reject('schema', `${file} is not a valid schema: ${problem}`);
   }
 }
 

@@ -98,7 +98,7 @@ class Round {
     await this.produced.trimIfLarge();
     await this.prepare(one, node, older);
     await node.kill(number % 2 === 0 ? 'SIGTERM' : 'SIGKILL');
-    await this.requireSound(node);
+    await this.requireIntact(node);
     const fresh = join(this.path, `fresh-${node.actor}`);
     cpSync(folder, fresh, { recursive: true });
     const applied = one.apply(folder, older);
@@ -108,7 +108,7 @@ class Round {
     await this.produced.produce(EVENTS_BETWEEN);
     const logBegin = readFileSync(node.logPath).length;
     node.start();
-    await this.requireWhole(node);
+    await this.requireRecovered(node);
     if (applied !== 'damaged') return 'skipped';
     return outcomeIn(readFileSync(node.logPath, 'utf8').slice(logBegin));
   }
@@ -118,7 +118,7 @@ class Round {
     await this.client.close();
     for (const node of this.cluster.nodes) {
       await node.kill('SIGTERM');
-      await this.requireSound(node);
+      await this.requireIntact(node);
     }
     await this.cluster.close();
   }
@@ -165,13 +165,13 @@ class Round {
     await this.cluster.ready();
   }
 
-  private async requireSound(node: ClusterNode): Promise<void> {
+  private async requireIntact(node: ClusterNode): Promise<void> {
     const { damages } = await verifyNode({ dataDir: this.cluster.dataDir, actor: node.actor }, () => undefined);
     if (damages.length > 0)
       throw new WrongResultError(`node ${node.actor} failed verification after stopping: ${JSON.stringify(damages)}`);
   }
 
-  private async requireWhole(node: ClusterNode): Promise<void> {
+  private async requireRecovered(node: ClusterNode): Promise<void> {
     const watching = new AbortController();
     const watched = this.watch(node, watching.signal).then(
       () => undefined,
@@ -185,7 +185,7 @@ class Round {
     const wrong = await watched;
     if (wrong !== undefined) throw wrong;
     await caughtUp(this.cluster);
-    await this.requireRightAnswers(node, [node]);
+    await this.requireCorrectReads(node, [node]);
     await until(
       `node ${node.actor} becomes leader`,
       async () => {
@@ -197,7 +197,7 @@ class Round {
     );
     await this.produced.produce(EVENTS_BETWEEN);
     await caughtUp(this.cluster);
-    await this.requireRightAnswers(node, this.cluster.nodes);
+    await this.requireCorrectReads(node, this.cluster.nodes);
   }
 
   private async votes(node: ClusterNode): Promise<boolean> {
@@ -217,7 +217,7 @@ class Round {
     }
   }
 
-  private async requireRightAnswers(damaged: ClusterNode, asked: readonly ClusterNode[]): Promise<void> {
+  private async requireCorrectReads(damaged: ClusterNode, asked: readonly ClusterNode[]): Promise<void> {
     const { known } = this.produced;
     for (const node of asked) {
       const questions = new ReadChecker(node.address, proto.Consistency.LOCAL);

@@ -130,7 +130,7 @@ export class Trial {
     try {
       node = await this.start();
     } catch (error) {
-      return { outcome: 'refused to start', note: `\n    ${this.refusalIn(error)}` };
+      return { outcome: 'refused to start', note: `\n    ${this.checkStartupError(error)}` };
     }
     let ended: unknown;
     void node.stopped.then(({ error }) => {
@@ -142,8 +142,8 @@ export class Trial {
     });
     let refusal: string | undefined;
     try {
-      refusal = await this.questioned();
-      await this.goesOn();
+      refusal = await this.checkReads();
+      await this.requireWritable();
     } finally {
       await node.stop('checks complete');
     }
@@ -175,7 +175,7 @@ export class Trial {
   }
 
   /** Checks that a startup error names the corrupt path and how to recover, and returns its text. */
-  private refusalIn(error: unknown): string {
+  private checkStartupError(error: unknown): string {
     const isSaid = error instanceof FlotillaError && (error.code === 'DATA_LOSS' || error.code === 'FOREIGN_NODE');
     if (
       !isSaid ||
@@ -187,7 +187,7 @@ export class Trial {
   }
 
   /** Runs all read checks. Returns a description of the rejected range, or undefined if all events were served. */
-  private async questioned(): Promise<string | undefined> {
+  private async checkReads(): Promise<string | undefined> {
     const { known } = this;
     const questions = new ReadChecker(this.host, proto.Consistency.CONFIRMED);
     const { messages, reached } = await questions.all(known);
@@ -232,7 +232,7 @@ export class Trial {
     return `${refused.size} of ${known.length} events: ${message}`;
   }
 
-  private async goesOn(): Promise<void> {
+  private async requireWritable(): Promise<void> {
     const client = new FlotillaClient({ hosts: this.host });
     const { firstId } = await client.produce({ namespace: '/after', data: 'the damage' });
     const found = await client.get(firstId);

@@ -34,9 +34,9 @@ export class ByteBudget {
     return (this.parent?.take(bytes) ?? true) && fits;
   }
 
-  give(bytes: number): void {
+  release(bytes: number): void {
     this.held -= bytes;
-    this.parent?.give(bytes);
+    this.parent?.release(bytes);
   }
 
   /** Makes `holder` evictable. If it is already listed, it keeps its position. */
@@ -45,9 +45,9 @@ export class ByteBudget {
     this.parent?.list(holder);
   }
 
-  unlist(holder: Evictable): void {
+  unmarkEvictable(holder: Evictable): void {
     this.evictable.delete(holder);
-    this.parent?.unlist(holder);
+    this.parent?.unmarkEvictable(holder);
   }
 
   private makeRoom(): boolean {

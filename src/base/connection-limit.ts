@@ -32,7 +32,7 @@ export class ConnectionLimit<Connection extends LimitedConnection> {
     victim.destroy();
   }
 
-  /** Protects a connection until a matching call of {@link rested}. */
+  /** Protects a connection until a matching call of {@link idle}. */
   busy(connection: Connection): void {
     const calls = this.calls.get(connection);
     if (calls === undefined) return;
@@ -40,7 +40,7 @@ export class ConnectionLimit<Connection extends LimitedConnection> {
     if (calls === 0) for (const queue of this.queues) queue.delete(connection);
   }
 
-  rested(connection: Connection): void {
+  idle(connection: Connection): void {
     const calls = this.calls.get(connection);
     if (calls === undefined) return;
     this.calls.set(connection, calls - 1);

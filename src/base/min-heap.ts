@@ -7,7 +7,7 @@ export class MinHeap<Value> {
     this.compare = compare;
   }
 
-  get least(): Value | undefined {
+  get min(): Value | undefined {
     return this.values[0];
   }
 

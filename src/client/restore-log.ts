@@ -48,8 +48,8 @@ export async function restoreLog(
       });
       const call: Call = client.duplex('restoreLog', { signal });
       try {
-        await connected(client, call, attempts.overdueMs());
-        attempts.contact();
+        await connected(client, call, attempts.attemptTimeoutMs());
+        attempts.recordResponse();
         const start = { stream: name, replicas, checkpointBytes: copy.checkpoint.byteLength };
         return await awaitResponse(call, send(call, start, copy));
       } catch (error) {

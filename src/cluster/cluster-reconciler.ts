@@ -46,7 +46,7 @@ export interface ClusterReconcilerOptions {
  */
 export class ClusterReconciler extends LeaderLoop {
   private readonly options: ClusterReconcilerOptions;
-  private handOvers = 0;
+  private transferAttempts = 0;
 
   constructor(options: ClusterReconcilerOptions) {
     super({ ...options, group: options.cluster.group });
@@ -55,10 +55,10 @@ export class ClusterReconciler extends LeaderLoop {
 
   protected override async step(): Promise<StepOutcome> {
     const { cluster, founding, self, isLetGo, logger } = this.options;
-    if ((await this.tryHandOver()) || this.isLeaving) return 'later';
+    if ((await this.tryTransferLeadership()) || this.isLeaving) return 'later';
     const command = cluster.state.clusterId === '' ? clusterCommand('cluster', self.actor, founding) : this.next();
     if (command?.kind === 'member-left' && !(await isLetGo(command.content))) return 'later';
-    if (command === undefined) return this.awaitsSomething ? 'later' : 'nothing';
+    if (command === undefined) return this.needsPolling ? 'later' : 'nothing';
     await cluster.group.execute(command);
     if (command.kind === 'member-address') {
       const { actor, address } = command.content;
@@ -86,7 +86,7 @@ export class ClusterReconciler extends LeaderLoop {
   }
 
   /** Whether to poll, because no event fires when a removal commits or a successor becomes ready. */
-  private get awaitsSomething(): boolean {
+  private get needsPolling(): boolean {
     const { cluster, self } = this.options;
     return cluster.state.members.some(({ isLeaving }) => isLeaving) || isDrained(cluster.state, self.actor);
   }
@@ -112,11 +112,11 @@ export class ClusterReconciler extends LeaderLoop {
   }
 
   /** Returns false if there is no successor. Attempts rotate through them, in case one cannot hear this node. */
-  private async tryHandOver(): Promise<boolean> {
+  private async tryTransferLeadership(): Promise<boolean> {
     const { successors } = this;
-    const successor = successors[this.handOvers % successors.length];
+    const successor = successors[this.transferAttempts % successors.length];
     if (successor === undefined) return false;
-    this.handOvers++;
+    this.transferAttempts++;
     await this.options.cluster.group.handOver(LIMITS.transferMs, successor.actor);
     return true;
   }

@@ -125,7 +125,11 @@ export class Cluster {
    * FOREIGN_NODE if its actor id belongs to another node, with MEMBERSHIP_CHANGING if another node was added
    * concurrently, or like `execute`.
    */
-  async takeIn(member: Member, voucher: Voucher, { predecessor, ...balancing }: Joining = {}): Promise<ClusterState> {
+  async addMember(
+    member: Member,
+    voucher: Voucher,
+    { predecessor, ...balancing }: Joining = {},
+  ): Promise<ClusterState> {
     await this.group.execute(memberCommand(this.group.self, { member, voucher, ...balancing }, predecessor));
     return this.state;
   }

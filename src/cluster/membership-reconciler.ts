@@ -69,12 +69,12 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
     if (group.members.ids.replaced.length > 0) return await this.removeReplaced();
     for (const actor of group.members.ids.takeUnlisted()) await this.readmitLeaving(actor);
     if (this.changes.length === 0) return 'nothing';
-    if (await this.tryHandOver()) return 'later';
+    if (await this.tryTransferLeadership()) return 'later';
     if (this.targets.length > 0 && !copying.admits(this)) return 'later';
     // Catch up with group 0 first, so that a stale cluster state cannot cause a new member to be removed. The wait has
     // a timeout, because group 0 may stop replicating to this node after it has responded.
     if (!(await isTrueInTime(clock, () => cluster.group.confirmReadIndex().then(() => true)))) return 'later';
-    const letGo = await this.seatsLetGo();
+    const letGo = await this.removableNodes();
     const { changes } = this;
     if (changes.length === 0 || group.members.ids.replaced.length > 0) return 'done';
     const next = changes.find(
@@ -121,10 +121,10 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
    * Transfers leadership if this node is leaving and has lost contact with group 0, which happens if a stream added it
    * while group 0 removed it. Another leader must then remove it. Returns false if no transfer was attempted.
    */
-  private async tryHandOver(): Promise<boolean> {
+  private async tryTransferLeadership(): Promise<boolean> {
     const { group, cluster, isLinked } = this.options;
     const leaving = cluster.state.members.filter(({ isLeaving }) => isLeaving).map(({ actor }) => actor);
-    if (!leaving.includes(group.self) || cluster.group.members.takesPart) return false;
+    if (!leaving.includes(group.self) || cluster.group.members.isParticipating) return false;
     const staying = group.membership.voters.filter((actor) => !leaving.includes(actor));
     const successor = group.members.successorsAmong(staying).find(isLinked);
     if (successor === undefined) return false;
@@ -133,7 +133,7 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
   }
 
   /** Returns the nodes to be removed that no other Raft group still needs in this one. */
-  private async seatsLetGo(): Promise<readonly NodeInstance[]> {
+  private async removableNodes(): Promise<readonly NodeInstance[]> {
     const { isLetGo } = this.options;
     const seats = this.changes.filter(({ to }) => to === 'removed').map(({ seat }) => seat);
     if (isLetGo === undefined) return seats;

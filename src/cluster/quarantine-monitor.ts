@@ -51,7 +51,7 @@ export class QuarantineMonitor extends ReconcilingLoop {
   protected override async step(): Promise<StepOutcome> {
     const folders = await this.options.folders();
     // Warn before the checks, which may be slow or never succeed.
-    if (this.warnings.length !== folders.length) this.tell(folders);
+    if (this.warnings.length !== folders.length) this.report(folders);
     if (folders.length === 0) return 'nothing';
     const { cluster, hasMajority } = this.options;
     await this.confirm(CLUSTER_GROUP, () => cluster.group.confirmReadIndex().then(() => true));
@@ -59,7 +59,7 @@ export class QuarantineMonitor extends ReconcilingLoop {
     await Promise.all(
       [...streams].map((entry) => this.asking.run(() => this.confirm(entry.group, () => hasMajority(entry)))),
     );
-    if (!this.ended.aborted) this.tell(folders);
+    if (!this.ended.aborted) this.report(folders);
     return 'later';
   }
 
@@ -75,7 +75,7 @@ export class QuarantineMonitor extends ReconcilingLoop {
     return groups?.filter((group) => !this.confirmed.has(group)).flatMap((group) => streamOf(state, group) ?? []);
   }
 
-  private tell(folders: readonly Folder[]): void {
+  private report(folders: readonly Folder[]): void {
     const told = this.warnings;
     this.warnings = folders.map((folder) => {
       const streams = this.unconfirmedIn(folder)?.map(({ name, group }) => `${name} (group ${group})`);

@@ -29,7 +29,7 @@ export abstract class ReconcilingLoop {
   private readonly loop: ReconcilingLoopOptions;
   private readonly ending = new AbortController();
   private running: Promise<void> | undefined;
-  private isNews = false;
+  private isDirty = false;
   private retry: Timer | undefined;
 
   constructor(options: ReconcilingLoopOptions) {
@@ -63,7 +63,7 @@ export abstract class ReconcilingLoop {
 
   /** Requests a step, because there may be new work. */
   check(): void {
-    this.isNews = true;
+    this.isDirty = true;
     this.running ??= this.run();
   }
 
@@ -78,16 +78,16 @@ export abstract class ReconcilingLoop {
   }
 
   private get isDue(): boolean {
-    return this.isNews && !this.ended.aborted && this.isInCharge;
+    return this.isDirty && !this.ended.aborted && this.isInCharge;
   }
 
   private async run(): Promise<void> {
     // Defer, because the caller may be inside a Raft group's turn.
     await Promise.resolve();
     while (this.isDue) {
-      this.isNews = false;
+      this.isDirty = false;
       const outcome = await this.tryStep();
-      if (outcome === 'done') this.isNews = true;
+      if (outcome === 'done') this.isDirty = true;
       else if (outcome === 'later') this.planRetry();
     }
     this.running = undefined;

@@ -31,7 +31,7 @@ export class RejoinReconciler extends ReconcilingLoop {
         await quarantine.release(group).catch((error: unknown) => {
           if (!(error instanceof FlotillaError)) onFatal(error);
         });
-      } else if (!members.takesPart) for (const peer of peers()) members.ids.announce(peer);
+      } else if (!members.isParticipating) for (const peer of peers()) members.ids.announce(peer);
     }
     return 'later';
   }

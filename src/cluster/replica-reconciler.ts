@@ -51,7 +51,7 @@ export class ReplicaReconciler extends ReconcilingLoop {
       if (this.missing.length + this.abandoned.length === 0) return this.movedAway.length === 0 ? 'nothing' : 'later';
       // Catch up first, so that a stale catalogue cannot recreate a deleted stream.
       await cluster.group.confirmReadIndex();
-      const made = await Promise.allSettled(this.missing.map((entry) => this.make(entry)));
+      const made = await Promise.allSettled(this.missing.map((entry) => this.create(entry)));
       // Do this even if creating a replica failed, because it frees disk space.
       for (const entry of this.abandoned) if (await isLetGo(entry)) await this.retire(entry.group);
       for (const outcome of made) if (outcome.status === 'rejected') throw outcome.reason;
@@ -98,7 +98,7 @@ export class ReplicaReconciler extends ReconcilingLoop {
     return this.movedAway.filter(({ group }) => !this.options.takesPart(group));
   }
 
-  private async make({ group, incarnation, placement }: CatalogueEntry): Promise<void> {
+  private async create({ group, incarnation, placement }: CatalogueEntry): Promise<void> {
     const { storage, self, begin, end } = this.options;
     await storage.createGroup({
       group,

@@ -220,7 +220,7 @@ export class Replication {
   private takesPart(group: GroupId): boolean {
     const replica = this.streams.get(group)?.group;
     // A diverged replica may hold the only copy of acknowledged events, so it is never retired.
-    return replica !== undefined && (replica.members.takesPart || replica.divergence !== undefined);
+    return replica !== undefined && (replica.members.isParticipating || replica.divergence !== undefined);
   }
 
   /** Whether another replica confirms that the stream no longer needs this node's replica. */
@@ -243,7 +243,7 @@ export class Replication {
    * Whether the streams have removed a node. A leaving node stays in group 0 until no stream needs it. A replaced node
    * never returns, so its successor must not wait for a stream that lost its majority along with it.
    */
-  private async isLetGo(seat: NodeInstance, options: ReconcilingOptions): Promise<boolean> {
+  private async isRemovedFromStreams(seat: NodeInstance, options: ReconcilingOptions): Promise<boolean> {
     const { clock } = this.options;
     const groups = this.streamsNaming(seat).flatMap(({ group }) => this.streams.get(group)?.group ?? []);
     if (!this.cluster.state.members.some((member) => sameInstance(member, seat)))
@@ -253,11 +253,11 @@ export class Replication {
         clock,
       );
     if (isListedIn(groups, seat)) return false;
-    return (await this.isLetGoElsewhere(seat, options)) && (await this.hasLetGo(seat));
+    return (await this.isRemovedFromRemoteStreams(seat, options)) && (await this.hasLetGo(seat));
   }
 
   /** Checks the streams that have no replica on this node, by asking a member that has one. */
-  private async isLetGoElsewhere(seat: NodeInstance, { links }: ReconcilingOptions): Promise<boolean> {
+  private async isRemovedFromRemoteStreams(seat: NodeInstance, { links }: ReconcilingOptions): Promise<boolean> {
     const { members } = this.cluster.state;
     const { self, clock } = this.options;
     const asked = new Set<ActorId>();
@@ -290,7 +290,7 @@ export class Replication {
     const isLinked = (seat: NodeInstance): boolean => links.isLinkedWith(seat);
     const shared = { cluster, clock, logger, copying: new CopyLimiter(), isLinked };
     const groups = (): StreamGroup[] => [...streams.all].map(({ group }) => group);
-    const isLetGo = (seat: NodeInstance): Promise<boolean> => this.isLetGo(seat, options);
+    const isLetGo = (seat: NodeInstance): Promise<boolean> => this.isRemovedFromStreams(seat, options);
     const founded = groups()
       .filter(({ id }) => id === DEFAULT_GROUP)
       .map(({ id, incarnation }) => ({ name: DEFAULT_STREAM, group: id, incarnation }));

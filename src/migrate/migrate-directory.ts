@@ -90,7 +90,7 @@ export async function migrateDirectory(options: MigrationOptions): Promise<void>
   await disk.remove(reservePath(path));
   const log = await addClusterGroup({ path, disk, identity });
   const { self, others } = clusterOf(identity, known, log);
-  await known.follow(clusterId, { ...self, secret: identity.secret }, { members: others, vouchers: [] });
+  await known.updateMembers(clusterId, { ...self, secret: identity.secret }, { members: others, vouchers: [] });
   await writeIdentity(path, { ...identity, migration: 'finished' }, disk);
   logger?.info({ path, lastIndex: log.tail.index }, 'migration: the directory is upgraded');
 }

@@ -21,11 +21,11 @@ const REPEAT_INTERVAL_MS = 60_000;
 /** Logs administrative calls and rejected callers, one line per call. Identical failures are logged once a minute. */
 export class AuditLog {
   private readonly logger: Logger;
-  private readonly status: Pick<StatusLog, 'tell'> | undefined;
+  private readonly status: Pick<StatusLog, 'record'> | undefined;
   /** The time at which each kind of failure was last logged. */
-  private readonly told = new Map<string, number>();
+  private readonly lastLoggedMs = new Map<string, number>();
 
-  constructor(logger: Logger, status?: Pick<StatusLog, 'tell'>) {
+  constructor(logger: Logger, status?: Pick<StatusLog, 'record'>) {
     this.logger = logger;
     this.status = status;
   }
@@ -41,19 +41,19 @@ export class AuditLog {
       : 'user' in subject && method.endsWith('/CreateToken')
         ? 'logins'
         : 'administration';
-    this.status?.tell(topic, method.replace(/.*\//, ''), { principal, address: peer, ...subject, code });
+    this.status?.record(topic, method.replace(/.*\//, ''), { principal, address: peer, ...subject, code });
     // Limit the log rate, because anyone can make any number of failing calls.
-    if (code !== 'OK' && !this.isNews(`${peer.replace(/:\d+$/, '')} ${principal} ${method} ${code}`)) return;
+    if (code !== 'OK' && !this.shouldLog(`${peer.replace(/:\d+$/, '')} ${principal} ${method} ${code}`)) return;
     if (isRefusal) this.logger.warn(fields, 'request rejected');
     else this.logger.info(fields, 'administrative request');
   };
 
-  private isNews(kind: string): boolean {
+  private shouldLog(kind: string): boolean {
     const nowMs = performance.now();
-    const toldMs = this.told.get(kind);
+    const toldMs = this.lastLoggedMs.get(kind);
     if (toldMs !== undefined && nowMs - toldMs < REPEAT_INTERVAL_MS) return false;
-    if (this.told.size >= LIMITS.rememberedRefusals) this.told.clear();
-    this.told.set(kind, nowMs);
+    if (this.lastLoggedMs.size >= LIMITS.rememberedRefusals) this.lastLoggedMs.clear();
+    this.lastLoggedMs.set(kind, nowMs);
     return true;
   }
 }

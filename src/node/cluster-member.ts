@@ -64,7 +64,7 @@ export class ClusterMember {
   private readonly discovery: PeerDiscovery;
   private readonly bootstrap: ClusterBootstrap;
   setAside: QuarantineMonitor | undefined;
-  private farewell: NodeJS.Timeout | undefined;
+  private unlinkTimer: NodeJS.Timeout | undefined;
   private readonly electionListeners: OnElected[] = [];
 
   constructor(options: ClusterMemberOptions) {
@@ -127,7 +127,7 @@ export class ClusterMember {
       clusterId,
       missing: () => links.missing(),
       peerAddresses: config.peerAddresses,
-      onFound: (node) => links.hearOf(node),
+      onFound: (node) => links.addReportedAddress(node),
       clock: options.environment.clock,
       logger,
       security: options.channel,
@@ -238,7 +238,7 @@ export class ClusterMember {
     if (entry === undefined) return stream;
     if (this.quarantined.has(entry.group)) this.quarantined.requireOtherCopy(entry);
     else if (isServedBy(stream, entry, options.self.actor)) return stream;
-    throw this.elsewhere(entry);
+    throw this.noLocalReplicaError(entry);
   }
 
   /** A diverged replica would serve events under ids that the leader has assigned to other events. */
@@ -251,7 +251,7 @@ export class ClusterMember {
   }
 
   /** Returns the error that makes the service forward a call to other members, trying connected ones first. */
-  elsewhere(entry: CatalogueEntry): NoLocalReplicaError {
+  noLocalReplicaError(entry: CatalogueEntry): NoLocalReplicaError {
     const isAway = (member: Member): number => (this.links.isLinkedWith(member) ? 0 : 1);
     const others = this.members.filter(({ actor }) => actor !== this.options.self.actor);
     return new NoLocalReplicaError(
@@ -311,7 +311,7 @@ export class ClusterMember {
     this.bootstrap.stop();
     this.discovery.stop();
     this.setAside?.stop();
-    clearTimeout(this.farewell);
+    clearTimeout(this.unlinkTimer);
   }
 
   /** Applies a cluster state. Links to new members open immediately, and links to removed ones close after a delay. */
@@ -321,17 +321,17 @@ export class ClusterMember {
     const { directory } = this.options.data;
     const { keys } = this.bootstrap;
     versions.follow(state.activeVersion);
-    directory.noteVersion(state.activeVersion).catch(onFatal);
+    directory.recordVersion(state.activeVersion).catch(onFatal);
     if (state.migratedKeys !== undefined) keys.follow(state.migratedKeys);
     links.setMembers(known.follow(state));
     formation.setMembers(
       known.members.map((member) => links.located(member)),
       keys.pins,
     );
-    directory.follow(founded.clusterId, self, known).catch((error: unknown) => onFatal(error));
+    directory.updateMembers(founded.clusterId, self, known).catch((error: unknown) => onFatal(error));
     if (!known.hasSelf) return;
-    clearTimeout(this.farewell);
-    this.farewell = setTimeout(() => links.setMembers(known.members), LIMITS.farewellMs).unref();
+    clearTimeout(this.unlinkTimer);
+    this.unlinkTimer = setTimeout(() => links.setMembers(known.members), LIMITS.farewellMs).unref();
   }
 }
 
@@ -399,6 +399,6 @@ function createReplication(
 /** A new replica serves once it has caught up. A departing replica serves for as long as its Raft group needs it. */
 function isServedBy(replica: Stream | undefined, entry: CatalogueEntry, self: ActorId): boolean {
   if (replica === undefined || entry.placement === undefined) return isHeldBy(entry, self);
-  const { votes, isReplaying, takesPart } = replica.group.members;
+  const { votes, isReplaying, isParticipating: takesPart } = replica.group.members;
   return replica.group.role === 'leader' || (votes && !isReplaying && (takesPart || isHeldBy(entry, self)));
 }

@@ -23,7 +23,7 @@ export async function joinCluster({ storage, directory }: NodeParts, self: Membe
     return;
   }
   for (const group of [CLUSTER_GROUP, DEFAULT_GROUP]) await create(group, founded.membership);
-  await directory.follow(clusterId, self, founded);
+  await directory.updateMembers(clusterId, self, founded);
   if (founded.migratedKeys !== undefined) await directory.known.pin(founded.migratedKeys);
   await directory.joinCluster(clusterId);
 }

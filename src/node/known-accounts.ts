@@ -35,7 +35,7 @@ export class KnownAccounts {
       if (apiKeys === this.accounts.apiKeys && users === this.accounts.users) return;
       this.accounts = { apiKeys, users };
       // Defer the callback, because the calls that it ends may reenter the Raft group.
-      setImmediate(() => this.tell(onChange));
+      setImmediate(() => this.notify(onChange));
     });
     void this.catchUp(cluster);
   }
@@ -49,12 +49,12 @@ export class KnownAccounts {
    * Calls `onChange` now and again when the next rotated secret expires, because a call that started before the
    * rotation has no expiry timer.
    */
-  private tell(onChange: () => void): void {
+  private notify(onChange: () => void): void {
     this.cancelExpiry();
     if (this.isStopped) return;
     const secrets = this.accounts.apiKeys.flatMap(({ previous = [] }) => previous);
     const ends = secrets.map(({ untilMs }) => untilMs).filter((untilMs) => untilMs > Date.now());
-    if (ends.length > 0) this.cancelExpiry = whenExpired({ expiresMs: Math.min(...ends) }, () => this.tell(onChange));
+    if (ends.length > 0) this.cancelExpiry = whenExpired({ expiresMs: Math.min(...ends) }, () => this.notify(onChange));
     onChange();
   }
 

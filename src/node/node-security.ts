@@ -29,7 +29,7 @@ export function nodeSecurityOf({ clusterKeys, ownCertificate, ...config }: Serve
   const authority = new CertificateAuthority(first.authorityKey);
   const replaced = others.map((key) => new CertificateAuthority(key.authorityKey));
   const authorities = [authority, ...replaced].map(({ certificate }) => certificate);
-  const identify = (): Identity => authority.identify(`actor ${config.actor}`, hostsOf(config));
+  const identify = (): Identity => authority.issueIdentity(`actor ${config.actor}`, hostsOf(config));
   const identity = identify();
   const certificates = new ServerCertificates(authorities, identity, ownCertificate?.read());
   const channel = channelSecurity({ authorities, identity });

@@ -78,7 +78,7 @@ export class NodeSupervisor {
   private readonly volume: Volume;
   private settle: (outcome: { readonly error?: unknown }) => void = () => undefined;
   private run: NodeRun = {};
-  private beginning: Promise<void> = Promise.resolve();
+  private restarting: Promise<void> = Promise.resolve();
   private stopping = false;
   private aborting: Promise<void> | undefined;
 
@@ -101,7 +101,7 @@ export class NodeSupervisor {
       const security = nodeSecurityOf(config);
       const channel = environment.channel ?? security?.channel;
       const supervisor = new NodeSupervisor({ ...parts, directory, security, channel }, volume);
-      await supervisor.begin();
+      await supervisor.startRun();
       void directory.guard?.lost.then((loss) => supervisor.directoryLost(loss));
       const renewal = setInterval(() => supervisor.renewCertificates(), LIMITS.certificateRenewalMs).unref();
       void supervisor.stopped.then(() => clearInterval(renewal));
@@ -166,7 +166,7 @@ export class NodeSupervisor {
     const loss = this.parts.directory.guard?.detect();
     if (loss !== undefined) this.directoryLost(loss);
     this.stopping = true;
-    await this.beginning;
+    await this.restarting;
     if (loss === undefined) await this.run.node?.stop(reason);
     await this.stopped;
     await Promise.allSettled([this.aborting]);
@@ -190,7 +190,7 @@ export class NodeSupervisor {
 
   private async release(): Promise<void> {
     this.stopping = true;
-    await this.beginning;
+    await this.restarting;
     try {
       await this.abandon();
     } finally {
@@ -199,13 +199,13 @@ export class NodeSupervisor {
     }
   }
 
-  private async begin(): Promise<void> {
+  private async startRun(): Promise<void> {
     const { config, directory, logging } = this.parts;
     const { segmentBytes, ballast } = this.volume;
     const run: NodeRun = {};
     this.run = run;
     try {
-      const storage = await this.openSoundStorage({
+      const storage = await this.openVerifiedStorage({
         onFailure: (error) => run.node?.fail(error),
         quarantine: quarantinePolicy(directory, this.parts.metrics, logging.logger('storage')),
         isDiskOk: () => run.space?.pressure === 'ok',
@@ -217,8 +217,8 @@ export class NodeSupervisor {
           (run.space?.freeBytes ?? 0) >= bytes,
       });
       run.storage = storage;
-      await ballast.leave(LIMITS.runningSpareBytes);
-      await directory.noteStamped();
+      await ballast.ensureFree(LIMITS.runningSpareBytes);
+      await directory.recordStamped();
       const { minFreeBytes } = config;
       const logger = logging.logger('storage');
       const space = await SpaceGuard.start({
@@ -252,17 +252,17 @@ export class NodeSupervisor {
     const { error } = outcome;
     const isRolledBack = error instanceof FlotillaError && error.code === 'ROLLED_BACK';
     if (this.stopping || !(isRolledBack || error instanceof ClusterReplicaLost)) this.settle(outcome);
-    else this.beginning = this.resync(error).catch((failure: unknown) => this.settle({ error: failure }));
+    else this.restarting = this.resync(error).catch((failure: unknown) => this.settle({ error: failure }));
   }
 
   private async resync(why: FlotillaError): Promise<void> {
     await this.abandon();
-    if (why.code === 'ROLLED_BACK') await this.setAside(why);
-    await this.begin();
+    if (why.code === 'ROLLED_BACK') await this.quarantineData(why);
+    await this.startRun();
   }
 
   /** If corruption cannot be confined to single replicas, a node with peers resyncs all its data. */
-  private async openSoundStorage(
+  private async openVerifiedStorage(
     hooks: Pick<StorageOptions, 'quarantine' | 'onFailure' | 'isDiskOk' | 'hasSpaceFor' | 'spareBytes'>,
   ): Promise<LevelStorage> {
     const { directory, metrics, logging, environment } = this.parts;
@@ -273,12 +273,12 @@ export class NodeSupervisor {
       return await openStorage(options);
     } catch (error) {
       if (!(error instanceof FlotillaError) || !requiresResync(error, directory)) throw error;
-      await this.setAside(error);
+      await this.quarantineData(error);
       return await openStorage(options);
     }
   }
 
-  private async setAside(why: FlotillaError): Promise<void> {
+  private async quarantineData(why: FlotillaError): Promise<void> {
     const { directory, metrics, logging } = this.parts;
     const aside = await directory.resync(why);
     metrics.newBeginnings.inc();

@@ -33,7 +33,7 @@ export class FlotillaNode implements NodeBackend {
   private joining: Promise<void> | undefined;
   private readonly versions: SupportedVersions;
   private readonly status: StatusLog | undefined;
-  private readonly doors: ApiServers;
+  private readonly servers: ApiServers;
   private readonly forming = new AbortController();
   private phase: Phase = 'forming';
   private self: Member;
@@ -59,18 +59,18 @@ export class FlotillaNode implements NodeBackend {
     const { statusLog: stream } = config;
     this.status =
       stream === undefined ? undefined : new StatusLog({ stream, actor: config.actor, logger: logging.logger('node') });
-    this.doors = new ApiServers(parts, this, this.status);
-    mirrorBudgets(parts.metrics, this.doors.budgets());
+    this.servers = new ApiServers(parts, this, this.status);
+    mirrorBudgets(parts.metrics, this.servers.budgets());
   }
 
   /** The client operations, which an embedding program can call in process. */
   get service(): Service {
-    return this.doors.service;
+    return this.servers.service;
   }
 
   /** The gRPC services for callers in this process. */
   get local(): ApiServers['local'] {
-    return this.doors.local;
+    return this.servers.local;
   }
 
   /** The advertised HOST:PORT. */
@@ -91,7 +91,7 @@ export class FlotillaNode implements NodeBackend {
   /** Binds the ports and starts forming or joining the cluster. */
   async listen(): Promise<void> {
     const { config, logging, directory, environment } = this.parts;
-    const port = environment.bindsPort ? await this.doors.listen() : config.advertise.port;
+    const port = environment.bindsPort ? await this.servers.listen() : config.advertise.port;
     if (config.advertise.port === 0)
       this.self = { ...this.self, address: formatAddress({ ...config.advertise, port }) };
     this.formation = new Formation({
@@ -103,13 +103,13 @@ export class FlotillaNode implements NodeBackend {
       security: this.parts.channel,
       roundMs: environment.formationRoundMs,
     });
-    this.boundHttpPort = await this.doors.listenHttp();
+    this.boundHttpPort = await this.servers.listenHttp();
     const { dataDirectory } = config;
     logging.logger('node').info({ version: VERSION, address: this.address, dataDirectory }, 'listening');
     const { limit } = processBudget();
     if (limit < DESCRIPTOR_LIMIT_MIN)
       logging.logger('node').warn({ limit }, `the limit of open files is below ${DESCRIPTOR_LIMIT_MIN}; raise it`);
-    this.joining = this.joinIn(this.formation);
+    this.joining = this.formAndServe(this.formation);
   }
 
   /** Transfers leadership, finishes the requests in flight and closes everything. */
@@ -123,20 +123,20 @@ export class FlotillaNode implements NodeBackend {
     this.phase = 'leaving';
     this.status?.stop();
     this.forming.abort();
-    this.doors.setServing(false);
-    await this.handOverAll();
+    this.servers.setServing(false);
+    await this.transferAllLeadership();
     if (this.phase === 'leaving') this.phase = 'stopping';
     const refusal = new FlotillaError('SHUTTING_DOWN', 'the node is stopping; nothing was proposed: use another node');
-    await this.doors.drain(refusal);
+    await this.servers.drain(refusal);
     this.member?.stop();
-    await this.doors.close(LIMITS.closeMs);
+    await this.servers.close(LIMITS.closeMs);
     await this.close();
     logger.info({}, 'stopped');
     this.end({});
   }
 
   /** Transfers group 0 last, because its election would compete for the disks with those that producers wait for. */
-  private async handOverAll(): Promise<void> {
+  private async transferAllLeadership(): Promise<void> {
     const groups = [...(this.member?.replication.groups.all ?? [])];
     const { electionTimeoutMs } = this.parts.config;
     const endMs = performance.now() + electionTimeoutMs;
@@ -175,8 +175,8 @@ export class FlotillaNode implements NodeBackend {
     if (this.phase !== 'serving') return;
     this.phase = 'removed';
     this.status?.stop();
-    this.doors.setServing(false);
-    void this.doors.drain(new FlotillaError('NOT_READY', `${REMOVED}; use another one`));
+    this.servers.setServing(false);
+    void this.servers.drain(new FlotillaError('NOT_READY', `${REMOVED}; use another one`));
     this.member?.stop();
     void this.member?.links.close();
     this.parts.logging.logger('node').error({ reason: message }, REMOVED);
@@ -190,7 +190,7 @@ export class FlotillaNode implements NodeBackend {
     this.accounts.stop();
     this.member?.stop();
     clearInterval(this.leaderWatch);
-    await this.doors.close(0);
+    await this.servers.close(0);
     await this.member?.links.close();
     await this.finishJoining();
   }
@@ -220,7 +220,7 @@ export class FlotillaNode implements NodeBackend {
   }
 
   /** Forms or rejoins the cluster, then starts serving as a member. */
-  private async joinIn(formation: Formation): Promise<void> {
+  private async formAndServe(formation: Formation): Promise<void> {
     const { self, versions, parts } = this;
     try {
       const founded = await formation.form(this.forming.signal);
@@ -232,7 +232,7 @@ export class FlotillaNode implements NodeBackend {
       this.member = member;
       this.phase = 'serving';
       this.leaderWatch = this.watchLeader();
-      this.accounts.follow(member.replication.cluster, () => this.doors.reauthenticate());
+      this.accounts.follow(member.replication.cluster, () => this.servers.reauthenticate());
       this.status?.start(this.service, member);
       const caller = unrestricted(`actor ${self.actor}`);
       member.start((actor, seat, group) => this.service.cluster.hasLetGo(caller, { stream: '', actor, seat, group }));
@@ -246,7 +246,7 @@ export class FlotillaNode implements NodeBackend {
     this.memberReadiness = new MemberReadiness(member);
     await this.memberReadiness.reached(() => this.phase === 'serving');
     if (this.phase !== 'serving') return;
-    this.doors.setServing(true);
+    this.servers.setServing(true);
     this.parts.logging
       .logger('node')
       .info({ address: this.address, httpPort: this.httpPort, console: this.consoleUrl() }, 'ready');
@@ -345,7 +345,7 @@ export class FlotillaNode implements NodeBackend {
         `stream: ${quoted} not found; run "flotilla stream list" to see all streams`,
       );
     // The replica could not be created on this node, for example because the disk is full.
-    if ((entry.placement?.replicas.length ?? 0) > 1) throw member.elsewhere(entry);
+    if ((entry.placement?.replicas.length ?? 0) > 1) throw member.noLocalReplicaError(entry);
     throw new FlotillaError(
       'NOT_READY',
       `stream ${quoted} is being created on this node or is waiting for disk space; nothing was done: try again`,

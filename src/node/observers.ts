@@ -113,7 +113,7 @@ export function countedTransport(metrics: Metrics, links: PeerLinks): NodeTransp
       return links.forward(to, group, batch);
     },
     heartbeat: (to) => links.heartbeat(to),
-    tellClock: (to, message) => links.tellClock(to, message),
+    sendClock: (to, message) => links.sendClock(to, message),
   };
 }
 

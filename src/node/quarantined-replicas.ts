@@ -65,7 +65,7 @@ export class QuarantinedReplicas {
 
   /** Whether this node's replica is corrupt, or is a replacement that cannot serve yet. */
   has(group: GroupId): boolean {
-    if (this.quarantine.notes.has(group) || this.quarantine.isCondemned(group)) return true;
+    if (this.quarantine.notes.has(group) || this.quarantine.isMarkedCorrupt(group)) return true;
     return this.replication.streams.get(group)?.group.members.isAdmitted === false;
   }
 

@@ -15,9 +15,9 @@ export interface ThreadActivity {
  */
 export class StallDetector {
   private readonly tickMs: number;
-  private greetings: number | undefined;
+  private heartbeats: number | undefined;
   private cpuMs: number | undefined;
-  private stoodMs = 0;
+  private stalledMs = 0;
 
   constructor(tickMs: number) {
     this.tickMs = tickMs;
@@ -28,18 +28,18 @@ export class StallDetector {
    * heartbeat, and returns undefined if the operating system does not report it.
    */
   tick(greetings: number, activity: () => ThreadActivity | undefined): number {
-    if (greetings !== this.greetings) {
-      this.greetings = greetings;
+    if (greetings !== this.heartbeats) {
+      this.heartbeats = greetings;
       this.cpuMs = undefined;
-      this.stoodMs = 0;
+      this.stalledMs = 0;
       return 0;
     }
     const now = activity();
-    this.stoodMs +=
+    this.stalledMs +=
       now === undefined || now.state === 'S'
         ? this.tickMs
         : Math.min(this.tickMs, now.cpuMs - (this.cpuMs ?? now.cpuMs));
     this.cpuMs = now?.cpuMs;
-    return this.stoodMs;
+    return this.stalledMs;
   }
 }

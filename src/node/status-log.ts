@@ -30,7 +30,7 @@ const TEXT_LENGTH = 256;
 export class StatusLog {
   private readonly options: StatusLogOptions;
   private waiting = new Map<string, PendingEvent>();
-  private leftOut = 0;
+  private dropped = 0;
   private writer: Writer | undefined;
   private isWriting = false;
   private readonly stopped = new AbortController();
@@ -46,7 +46,7 @@ export class StatusLog {
   ): void {
     this.writer = writer;
     this.followMembers(member.replication.cluster);
-    member.onElected((term, stream) => this.tell('leadership', 'elected', { stream, term }));
+    member.onElected((term, stream) => this.record('leadership', 'elected', { stream, term }));
     this.writeSoon();
   }
 
@@ -56,19 +56,19 @@ export class StatusLog {
 
   /** Records a new connection. Returns a function to call when it closes. */
   connected(caller: Caller): () => void {
-    this.tell('connections', 'opened', whoIs(caller));
-    return () => this.tell('connections', 'closed', whoIs(caller));
+    this.record('connections', 'opened', whoIs(caller));
+    return () => this.record('connections', 'closed', whoIs(caller));
   }
 
   /** Records a new subscription. Returns a function to call when it ends. */
   subscribed(caller: Caller, { stream, channel, group }: Subscribed): () => void {
     const data = { ...whoIs(caller), stream: stream || DEFAULT_STREAM, channel, group };
-    this.tell('subscriptions', 'begun', data);
-    return () => this.tell('subscriptions', 'ended', data);
+    this.record('subscriptions', 'begun', data);
+    return () => this.record('subscriptions', 'ended', data);
   }
 
   /** Records an event. `data` must not contain secrets. */
-  tell(topic: string, type: string, data: Readonly<Record<string, unknown>>): void {
+  record(topic: string, type: string, data: Readonly<Record<string, unknown>>): void {
     const told = Object.fromEntries(
       Object.entries(data).map(([name, value]) => [
         name,
@@ -86,7 +86,7 @@ export class StatusLog {
     const same = this.waiting.get(key);
     if (same !== undefined) same.times += times;
     else if (this.waiting.size < LIMITS.statusEvents) this.waiting.set(key, event);
-    else this.leftOut += times;
+    else this.dropped += times;
   }
 
   private writeSoon(): void {
@@ -97,7 +97,7 @@ export class StatusLog {
   private async writeAll(writer: Writer): Promise<void> {
     this.isWriting = true;
     const { signal } = this.stopped;
-    while (!signal.aborted && this.waiting.size + this.leftOut > 0) {
+    while (!signal.aborted && this.waiting.size + this.dropped > 0) {
       await this.writeSome(writer);
       await sleep(LIMITS.statusIntervalMs, undefined, { signal, ref: false }).catch(() => undefined);
     }
@@ -106,9 +106,9 @@ export class StatusLog {
 
   private async writeSome({ status, streams }: Writer): Promise<void> {
     const { stream, actor, logger } = this.options;
-    const { waiting, leftOut } = this;
+    const { waiting, dropped: leftOut } = this;
     this.waiting = new Map();
-    this.leftOut = 0;
+    this.dropped = 0;
     const events = [...waiting.values()].map(({ times, data, ...event }) => ({
       ...event,
       data: times === 1 ? data : { ...data, times },
@@ -119,11 +119,11 @@ export class StatusLog {
       await status.write(caller, { stream, actor, events });
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
-      const isMissing = error.code === 'NOT_FOUND' && (await this.isMade(streams, caller));
+      const isMissing = error.code === 'NOT_FOUND' && (await this.ensureStream(streams, caller));
       if (isMissing || error.retryable) return this.putBack(waiting, leftOut);
       // If the outcome is unknown, the events may have been written, so they are neither retried nor counted as
       // dropped.
-      if (!error.uncertain) this.leftOut += leftOut + waiting.size;
+      if (!error.uncertain) this.dropped += leftOut + waiting.size;
       logger.warn({ stream, code: error.code, reason: error.message }, 'the status log could not be written');
     }
   }
@@ -132,11 +132,11 @@ export class StatusLog {
   private putBack(waiting: Map<string, PendingEvent>, leftOut: number): void {
     const since = this.waiting;
     this.waiting = waiting;
-    this.leftOut += leftOut;
+    this.dropped += leftOut;
     for (const event of since.values()) this.add(event);
   }
 
-  private async isMade(streams: Writer['streams'], caller: Caller): Promise<boolean> {
+  private async ensureStream(streams: Writer['streams'], caller: Caller): Promise<boolean> {
     const { stream } = this.options;
     try {
       await streams.create(caller, { stream, settings: { maxBytes: LIMITS.statusLogBytes } });
@@ -157,13 +157,13 @@ export class StatusLog {
       if (members === before || cluster.group.role !== 'leader') return;
       for (const { actor, address, instance, isAway } of members) {
         const known = before.find((each) => each.instance === instance);
-        if (known === undefined) this.tell('membership', 'joined', { member: actor, memberAddress: address });
+        if (known === undefined) this.record('membership', 'joined', { member: actor, memberAddress: address });
         else if (known.isAway !== isAway)
-          this.tell('membership', isAway === true ? 'away' : 'back', { member: actor, memberAddress: address });
+          this.record('membership', isAway === true ? 'away' : 'back', { member: actor, memberAddress: address });
       }
       for (const { actor, address, instance } of before)
         if (!members.some((each) => each.instance === instance))
-          this.tell('membership', 'left', { member: actor, memberAddress: address });
+          this.record('membership', 'left', { member: actor, memberAddress: address });
     });
   }
 }

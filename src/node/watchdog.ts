@@ -37,11 +37,11 @@ export interface WatchdogData extends WatchdogOptions {
  */
 export class Watchdog {
   private readonly worker: Worker;
-  private readonly greeting: NodeJS.Timeout;
+  private readonly heartbeatTimer: NodeJS.Timeout;
 
   private constructor(worker: Worker, greeting: NodeJS.Timeout) {
     this.worker = worker;
-    this.greeting = greeting;
+    this.heartbeatTimer = greeting;
   }
 
   static async start(options: WatchdogOptions, logger: Logger): Promise<Watchdog> {
@@ -72,7 +72,7 @@ export class Watchdog {
 
   /** Resolves when the watchdog thread has exited. */
   async stop(): Promise<void> {
-    clearInterval(this.greeting);
+    clearInterval(this.heartbeatTimer);
     await this.worker.terminate();
   }
 }

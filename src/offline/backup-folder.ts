@@ -120,7 +120,7 @@ export class BackupFolder {
     const { checkpoint, begin } = this.requireManifest();
     const decoded = decodeCheckpoint(await this.readWhole(checkpoint));
     if (decoded.before.index !== begin.index || decoded.before.checksum !== begin.checksum)
-      throw this.damage(checkpoint, 'it does not match the first record');
+      throw this.corruptionError(checkpoint, 'it does not match the first record');
     return decoded;
   }
 
@@ -141,12 +141,15 @@ export class BackupFolder {
     for (const bytes of envelopesOf(content)) {
       const record = this.open(file, bytes);
       if (!follows(tail, record))
-        throw this.damage(file, `record ${record.index} does not continue record ${tail.index}`);
+        throw this.corruptionError(file, `record ${record.index} does not continue record ${tail.index}`);
       tail = tailAfter(record);
       records.push(record);
     }
     if (tail.index !== file.tail.index || tail.checksum !== file.tail.checksum)
-      throw this.damage(file, `it ends with record ${tail.index}, but the manifest specifies ${file.tail.index}`);
+      throw this.corruptionError(
+        file,
+        `it ends with record ${tail.index}, but the manifest specifies ${file.tail.index}`,
+      );
     return records;
   }
 
@@ -166,20 +169,20 @@ export class BackupFolder {
     } catch (error) {
       if (error instanceof FlotillaError && error.code !== 'DATA_LOSS') throw error;
       rethrowEnvironmentFailure(error);
-      throw this.damage(file, messageOf(error), error);
+      throw this.corruptionError(file, messageOf(error), error);
     }
   }
 
   private async readWhole(file: BackupFile): Promise<Uint8Array> {
     const content = await this.disk.readFile(join(this.path, file.name));
-    if (content === undefined) throw this.damage(file, 'it is missing');
+    if (content === undefined) throw this.corruptionError(file, 'it is missing');
     if (content.byteLength !== file.bytes)
-      throw this.damage(file, `it has ${content.byteLength} bytes instead of ${file.bytes}`);
-    if (sha256Of(content) !== file.sha256) throw this.damage(file, 'its SHA-256 does not match the manifest');
+      throw this.corruptionError(file, `it has ${content.byteLength} bytes instead of ${file.bytes}`);
+    if (sha256Of(content) !== file.sha256) throw this.corruptionError(file, 'its SHA-256 does not match the manifest');
     return content;
   }
 
-  private damage(file: BackupFile, what: string, cause?: unknown): FlotillaError {
+  private corruptionError(file: BackupFile, what: string, cause?: unknown): FlotillaError {
     return new FlotillaError('DATA_LOSS', `${join(this.path, file.name)} is corrupt: ${what}`, { cause });
   }
 }

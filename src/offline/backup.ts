@@ -218,7 +218,7 @@ export class BackupWriter {
     const { manifest } = folder;
     if (manifest !== undefined) {
       const writer = new BackupWriter(options, manifest);
-      await writer.takeUpSmallFile();
+      await writer.mergeSmallLastFile();
       return writer;
     }
     if (checkpoint === undefined)
@@ -251,7 +251,7 @@ export class BackupWriter {
   /** Writes the remaining records and the manifest durably. */
   async finish(confirmed: boolean): Promise<BackupManifest> {
     const isNamed = await this.flush(confirmed);
-    if (!isNamed) await this.name(this.manifest.files, confirmed);
+    if (!isNamed) await this.updateManifest(this.manifest.files, confirmed);
     await this.folder.removeLeftovers();
     return this.folder.requireManifest();
   }
@@ -266,7 +266,7 @@ export class BackupWriter {
   }
 
   /** Merges a small last file into the next one, so that frequent backups do not create many small files. */
-  private async takeUpSmallFile(): Promise<void> {
+  private async mergeSmallLastFile(): Promise<void> {
     const last = this.manifest.files.at(-1);
     if (last === undefined || last.bytes > this.fileBytes / 4) return;
     const before = tailOf({ ...this.manifest, files: this.manifest.files.slice(0, -1) });
@@ -290,13 +290,13 @@ export class BackupWriter {
     await replaceFile(this.folder.disk, join(this.folder.path, name), content);
     const kept = this.manifest.files.filter((file) => file !== this.superseded);
     this.before = this.tail;
-    await this.name(
+    await this.updateManifest(
       [...kept, { name, bytes: content.byteLength, sha256: sha256Of(content), tail: this.tail }],
       confirmed,
     );
   }
 
-  private async name(files: readonly RecordsFile[], confirmed: boolean): Promise<void> {
+  private async updateManifest(files: readonly RecordsFile[], confirmed: boolean): Promise<void> {
     this.manifest = { ...this.manifest, files, confirmed };
     await this.folder.writeManifest({ ...this.manifest, takenAt: new Date().toISOString() });
   }

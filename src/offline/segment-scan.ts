@@ -48,27 +48,27 @@ export class SegmentScan {
       } catch (error) {
         if (error instanceof FlotillaError && error.code === 'UPGRADE_NEEDED') throw error;
         rethrowEnvironmentFailure(error);
-        this.note(this.next, this.next, `this and later records can't be read: ${messageOf(error)}`);
+        this.report(this.next, this.next, `this and later records can't be read: ${messageOf(error)}`);
       }
     });
   }
 
   /** Reports records as missing if the segment does not reach `index`. */
   requireThrough(index: LogIndex): void {
-    if (this.lastIndex < index) this.note(this.next, index, 'missing');
+    if (this.lastIndex < index) this.report(this.next, index, 'missing');
   }
 
   private take({ index, bytes }: DatabaseEntry): void {
     if (!Number.isSafeInteger(index) || index < this.next) {
-      this.note(this.next, this.next, `preceded by an entry that does not belong to this segment (key ${index})`);
+      this.report(this.next, this.next, `preceded by an entry that does not belong to this segment (key ${index})`);
       return;
     }
-    if (index > this.next) this.note(this.next, logIndex(index - 1), 'missing');
+    if (index > this.next) this.report(this.next, logIndex(index - 1), 'missing');
     this.next = logIndex(index + 1);
     const record = this.opened(logIndex(index), bytes);
     if (record === undefined) return;
     if (this.tail !== undefined && !follows(this.tail, record))
-      this.note(record.index, record.index, 'it does not continue the record before it');
+      this.report(record.index, record.index, 'it does not continue the record before it');
     if (this.damages.length === 0) this.contents.add(record);
     this.tail = tailAfter(record);
     this.records++;
@@ -80,17 +80,17 @@ export class SegmentScan {
     try {
       const record = openRecord(bytes);
       if (record.index === index) return record;
-      this.note(index, index, `found record ${record.index} instead`);
+      this.report(index, index, `found record ${record.index} instead`);
     } catch (error) {
       // A record from a newer release is not corrupt, but this release cannot verify it.
       if (error instanceof FlotillaError && error.code !== 'DATA_LOSS') throw error;
       rethrowEnvironmentFailure(error);
-      this.note(index, index, 'damaged');
+      this.report(index, index, 'damaged');
     }
     return undefined;
   }
 
-  private note(from: LogIndex, to: LogIndex, what: string): void {
+  private report(from: LogIndex, to: LogIndex, what: string): void {
     this.tail = undefined;
     const last = this.damages.at(-1);
     if (last !== undefined && last.what === what && last.to === from - 1)

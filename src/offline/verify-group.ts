@@ -59,7 +59,7 @@ export class GroupVerification {
   private records = 0;
   private events = 0;
   private bytes = 0;
-  private metMarker = false;
+  private matchesMarker = false;
 
   constructor(view: GroupView, scratchPath: string, onProgress: OnProgress) {
     this.view = view;
@@ -70,9 +70,9 @@ export class GroupVerification {
   async run(journaled: JournaledRecords): Promise<VerifiedGroup> {
     const { view } = this;
     this.checkSlots(view.hardState);
-    if (view.older !== undefined) this.damaged(view.hardState.path, view.older);
+    if (view.older !== undefined) this.reportCorruption(view.hardState.path, view.older);
     this.checkSlots(view.marker);
-    const segments = this.segmentsInForce();
+    const segments = this.activeSegments();
     let tail: LogTail | undefined;
     for (const [position, segment] of segments.entries()) {
       tail = await this.verifySegment(segment, tail, segments[position + 1]);
@@ -85,26 +85,26 @@ export class GroupVerification {
   }
 
   private checkSlots({ path, newest, damagedSlots }: FoundSlots<unknown>): void {
-    if (newest.kind === 'missing') this.damaged(path, 'missing');
-    else if (newest.kind === 'damaged') this.damaged(path, messageOf(newest.why));
+    if (newest.kind === 'missing') this.reportCorruption(path, 'missing');
+    else if (newest.kind === 'damaged') this.reportCorruption(path, messageOf(newest.why));
     else
       for (const slot of damagedSlots)
-        this.damaged(path, `slot ${slot} of two is corrupt; the other one is valid`, 'start');
+        this.reportCorruption(path, `slot ${slot} of two is corrupt; the other one is valid`, 'start');
   }
 
   /** Returns the segments of the log, excluding one created in advance and any that are waiting for deletion. */
-  private segmentsInForce(): FoundSegment[] {
+  private activeSegments(): FoundSegment[] {
     const { view } = this;
     const found = view.segments;
     if (found === undefined || found.length === 0) {
-      this.damaged(join(view.path, 'segments'), 'the log is missing');
+      this.reportCorruption(join(view.path, 'segments'), 'the log is missing');
       return [];
     }
     const youngest = found.at(-1);
     const used = found.filter((segment) => {
       if (segment.header.kind !== 'missing') return true;
       if (segment === youngest && segment.isEmpty) return false;
-      this.damaged(headerPath(segment.directory), 'missing, but the segment contains records');
+      this.reportCorruption(headerPath(segment.directory), 'missing, but the segment contains records');
       return false;
     });
     const begin = this.marker?.beginIndex;
@@ -112,7 +112,7 @@ export class GroupVerification {
     for (const { directory } of used.slice(0, Math.max(first, 0)))
       this.notes.push(`${directory} is no longer part of the log; the next start removes it`);
     if (first === -1 && begin !== undefined && used.every(({ header }) => header.kind === 'sound'))
-      this.damaged(
+      this.reportCorruption(
         join(view.path, 'segments'),
         `the first segment, which should begin after record ${begin}, is missing`,
       );
@@ -127,7 +127,7 @@ export class GroupVerification {
   ): Promise<LogTail | undefined> {
     const { directory, header } = segment;
     if (header.kind !== 'sound') {
-      this.damaged(headerPath(directory), header.kind === 'damaged' ? messageOf(header.why) : 'missing');
+      this.reportCorruption(headerPath(directory), header.kind === 'damaged' ? messageOf(header.why) : 'missing');
       return undefined;
     }
     this.checkContinuation(directory, header.content, before);
@@ -149,7 +149,7 @@ export class GroupVerification {
   private checkCheckpoint({ directory, checkpoint, isFirst }: FoundSegment): void {
     // The first checkpoint cannot be rebuilt locally.
     if (checkpoint.kind === 'damaged')
-      this.damaged(checkpointPath(directory), messageOf(checkpoint.why), isFirst ? 'replace' : 'start');
+      this.reportCorruption(checkpointPath(directory), messageOf(checkpoint.why), isFirst ? 'replace' : 'start');
   }
 
   private checkContinuation(
@@ -159,15 +159,18 @@ export class GroupVerification {
   ): void {
     const [oldest] = (this.view.segments ?? []).flatMap(({ header }) => contentOf(header) ?? []);
     if (oldest !== undefined && oldest.incarnation !== incarnation)
-      this.damaged(headerPath(directory), `segment ${sequence} of group ${group} belongs to another incarnation`);
+      this.reportCorruption(
+        headerPath(directory),
+        `segment ${sequence} of group ${group} belongs to another incarnation`,
+      );
     const other = this.marker && describeIncarnationMismatch(this.marker, incarnation);
-    if (other !== undefined) this.damaged(headerPath(directory), other);
+    if (other !== undefined) this.reportCorruption(headerPath(directory), other);
     if (tail === undefined) return;
     const continues =
       before.index === tail.index && before.checksum === tail.checksum && before.nextCounter === tail.nextCounter;
     if (continues && before.term === tail.term) return;
     const gap = before.index > tail.index ? `: records ${tail.index + 1} to ${before.index} are missing` : '';
-    this.damaged(
+    this.reportCorruption(
       headerPath(directory),
       `it starts after record ${before.index}, but the previous segment ends with record ${tail.index}${gap}`,
     );
@@ -179,17 +182,17 @@ export class GroupVerification {
     const scan = new SegmentScan(before, (record) => {
       this.events += record.eventCount;
       if (marker?.index === record.index)
-        this.metMarker = record.term === marker.term && record.checksum === marker.checksum;
+        this.matchesMarker = record.term === marker.term && record.checksum === marker.checksum;
       if (++read % 10_000 === 0) this.onProgress({ file: directory, records: this.records + read });
     });
     if (marker?.index === before.index)
-      this.metMarker = before.term === marker.term && before.checksum === marker.checksum;
+      this.matchesMarker = before.term === marker.term && before.checksum === marker.checksum;
     try {
       await scan.run(directory, this.scratchPath);
     } catch (error) {
       if (error instanceof FlotillaError && error.code === 'UPGRADE_NEEDED') throw error;
       rethrowEnvironmentFailure(error);
-      this.damaged(databasePath(directory), messageOf(error), remedy);
+      this.reportCorruption(databasePath(directory), messageOf(error), remedy);
     }
     this.records += scan.records;
     this.bytes += scan.bytes;
@@ -199,8 +202,8 @@ export class GroupVerification {
 
   private footerOf({ directory, footer }: FoundSegment, sealed: boolean): ContentsSummary | undefined {
     if (footer.kind === 'sound') return footer.content;
-    if (footer.kind === 'damaged') this.damaged(footerPath(directory), messageOf(footer.why), 'start');
-    else if (sealed) this.damaged(footerPath(directory), 'missing', 'start');
+    if (footer.kind === 'damaged') this.reportCorruption(footerPath(directory), messageOf(footer.why), 'start');
+    else if (sealed) this.reportCorruption(footerPath(directory), 'missing', 'start');
     return undefined;
   }
 
@@ -210,7 +213,7 @@ export class GroupVerification {
       JSON.stringify([tail, termStarts, memberships]) ===
       JSON.stringify([footer.tail, footer.termStarts, footer.memberships]);
     if (!same)
-      this.damaged(
+      this.reportCorruption(
         footerPath(directory),
         `it describes records up to ${footer.tail.index} that do not match the segment`,
       );
@@ -221,16 +224,19 @@ export class GroupVerification {
     const { marker } = this;
     if (tail === undefined || marker === undefined) return;
     if (marker.index > tail.index) {
-      this.damaged(
+      this.reportCorruption(
         this.view.marker.path,
         `it refers to record ${marker.index}, but the log ends with record ${tail.index}`,
       );
-    } else if (!this.metMarker && this.damages.every(({ records }) => records === undefined)) {
-      this.damaged(this.view.marker.path, `it does not match record ${marker.index}: their histories differ`);
+    } else if (!this.matchesMarker && this.damages.every(({ records }) => records === undefined)) {
+      this.reportCorruption(this.view.marker.path, `it does not match record ${marker.index}: their histories differ`);
     }
     const { term } = contentOf(hardState.newest) ?? tail;
     if (term < tail.term)
-      this.damaged(hardState.path, `its term ${term} is older than the log's ${tail.term}: it was rolled back`);
+      this.reportCorruption(
+        hardState.path,
+        `its term ${term} is older than the log's ${tail.term}: it was rolled back`,
+      );
   }
 
   private countJournaled(tail: LogTail, journaled: JournaledRecords): void {
@@ -242,7 +248,7 @@ export class GroupVerification {
       }
     } catch (error) {
       rethrowEnvironmentFailure(error);
-      this.damaged(this.view.path, messageOf(error));
+      this.reportCorruption(this.view.path, messageOf(error));
     }
   }
 
@@ -250,7 +256,7 @@ export class GroupVerification {
     return contentOf(this.view.marker.newest);
   }
 
-  private damaged(file: string, what: string, remedy: Remedy = 'replace'): void {
+  private reportCorruption(file: string, what: string, remedy: Remedy = 'replace'): void {
     this.damages.push({ file, what: what.startsWith(file) ? what.slice(file.length).trimStart() : what, remedy });
   }
 }

@@ -187,7 +187,7 @@ export class PeerDiscovery {
 
   start(): void {
     const pauseMs = this.options.missing().length > 0 ? LIMITS.memberSearchMs : LIMITS.memberCheckMs;
-    this.timer = this.options.clock.after(pauseMs, () => void this.searchOn());
+    this.timer = this.options.clock.after(pauseMs, () => void this.searchRound());
   }
 
   stop(): void {
@@ -196,7 +196,7 @@ export class PeerDiscovery {
     this.discovery.keep(new Set());
   }
 
-  private async searchOn(): Promise<void> {
+  private async searchRound(): Promise<void> {
     const { missing, linked, peerAddresses } = this.options;
     const addresses = new Set(missing().length === 0 ? [] : [...peerAddresses, ...linked()]);
     this.discovery.keep(addresses);

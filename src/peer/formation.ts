@@ -88,7 +88,7 @@ export class Formation {
   /** The monotonic time of the last call from each address. */
   private readonly callers = new Map<string, number>();
   /** The set of nodes that this one currently reports as `known`. */
-  private told: readonly Member[];
+  private reported: readonly Member[];
   private founded: Founded | undefined;
   private lastRound: Round | undefined;
   /** Addresses that an operator has marked as optional. */
@@ -106,7 +106,7 @@ export class Formation {
     this.options = options;
     this.discovery = options.discovery ?? new RpcDiscoveryClient(options.security);
     this.roundMs = options.roundMs ?? ROUND_MS;
-    this.told = [options.self];
+    this.reported = [options.self];
   }
 
   /** Human-readable reasons why the cluster has not formed yet. */
@@ -197,7 +197,7 @@ export class Formation {
       clusterId: this.founded?.clusterId ?? '',
       clusterMembers: this.members.map(memberToProto),
       peerAddresses: [...peerAddresses],
-      known: this.told.map(memberToProto),
+      known: this.reported.map(memberToProto),
       promised: (store.identity.promised ?? []).map(memberToProto),
       protocolVersion: versions().lowest,
       highestVersion: versions().highest,
@@ -216,7 +216,7 @@ export class Formation {
 
   private async foundWithPeers(signal: AbortSignal): Promise<Founded> {
     while (!signal.aborted) {
-      const round = await this.meetEveryone();
+      const round = await this.runRound();
       if (signal.aborted) break;
       this.lastRound = round;
       const step = nextStep(round);
@@ -226,7 +226,7 @@ export class Formation {
         if (joined !== undefined) return joined;
       } else {
         // Reported from now on, and therefore for the whole next round.
-        this.told = step.kind === 'promise' ? step.founders : foundersOf(round);
+        this.reported = step.kind === 'promise' ? step.founders : foundersOf(round);
       }
       if (step.kind === 'promise') await this.options.store.promise(step.founders);
       if (step.kind === 'wait') this.waitFor(step.reasons);
@@ -263,13 +263,13 @@ export class Formation {
     const { self: member, clusterId, migratedKeys: pins } = answer;
     if (clusterId === '') throw new FlotillaError('NOT_READY', 'it has not joined a cluster yet');
     const migratedKeys = pins && new MigratedKeys({ pins });
-    const joined = await this.discovery.join(address, member, { ...this.applicationTo(clusterId), migratedKeys });
+    const joined = await this.discovery.join(address, member, { ...this.joinCredentialsFor(clusterId), migratedKeys });
     const members = joined.members.map(memberFromProto);
     const founded = joinedTo(joined.clusterId, members, joined.vouchers.map(voucherFromProto));
     return migratedKeys === undefined ? founded : { ...founded, migratedKeys: migratedKeys.pins };
   }
 
-  private applicationTo(clusterId: string): JoinCredentials {
+  private joinCredentialsFor(clusterId: string): JoinCredentials {
     const { self, versions, store } = this.options;
     const { bootCounter, boots, secret, predecessor } = store.identity;
     return {
@@ -281,9 +281,9 @@ export class Formation {
   }
 
   /** Introduces this node to every known address, and then to the addresses that the responses contain. */
-  private async meetEveryone(): Promise<Round> {
+  private async runRound(): Promise<Round> {
     const { self, store, versions } = this.options;
-    const { told, without } = this;
+    const { reported: told, without } = this;
     const { promised, predecessor } = store.identity;
     const asked = new Set<string>();
     const nodes = new Map<string, Introduction>();

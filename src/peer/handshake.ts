@@ -57,7 +57,7 @@ export class CallerHandshake {
   }
 
   /** Verifies the response headers. Throws FOREIGN_NODE unless they prove that the callee is the intended node. */
-  takeHeaders(header: (key: string) => string | undefined): void {
+  verifyHeaders(header: (key: string) => string | undefined): void {
     const publicKey = Buffer.from(header(KEY) ?? '', 'hex');
     const nonce = header(NONCE) ?? '';
     const text = signedText('callee', this.method, this.metadata, nonce);
@@ -68,10 +68,10 @@ export class CallerHandshake {
   }
 
   /** Calls `prove` once the callee's headers are verified, or `onFailure` if they are invalid. */
-  answerOn(call: ClientReadable<unknown>, prove: () => void, onFailure: (failure: FlotillaError) => void): void {
+  proveOn(call: ClientReadable<unknown>, prove: () => void, onFailure: (failure: FlotillaError) => void): void {
     call.onHeaders((header) => {
       try {
-        this.takeHeaders(header);
+        this.verifyHeaders(header);
         prove();
       } catch (error) {
         if (!(error instanceof FlotillaError)) throw error;
@@ -85,7 +85,7 @@ export class CallerHandshake {
     return { signature: this.signature(), vouchers };
   }
 
-  /** Signs the handshake with this node's key or its predecessor's. Must be called after {@link takeHeaders}. */
+  /** Signs the handshake with this node's key or its predecessor's. Must be called after {@link verifyHeaders}. */
   signature(key = this.key): Uint8Array {
     if (this.calleeNonce === undefined) throw foreign(`actor ${this.wanted.actor} has not proved its identity yet`);
     return key.sign(signedText('caller', this.method, this.metadata, this.calleeNonce));
@@ -106,7 +106,7 @@ function isValid({ instance, publicKey, signature }: Claim, text: string, keys: 
 /** The callee's side of the handshake for one stream. */
 export class CalleeHandshake {
   readonly hello: Hello;
-  private readonly said: Readonly<Record<string, string>>;
+  private readonly callerMetadata: Readonly<Record<string, string>>;
   private readonly method: string;
   private readonly migratedKeys: MigratedKeys | undefined;
   private readonly nonce = randomBytes(NONCE_BYTES).toString('hex');
@@ -117,8 +117,8 @@ export class CalleeHandshake {
     this.hello = hello;
     this.method = method;
     const names = [...Object.keys(helloMetadata(hello)), KEY, NONCE];
-    this.said = Object.fromEntries(names.map((name) => [name, call.metadata(name) ?? '']));
-    const proof = key.sign(signedText('callee', method, this.said, this.nonce));
+    this.callerMetadata = Object.fromEntries(names.map((name) => [name, call.metadata(name) ?? '']));
+    const proof = key.sign(signedText('callee', method, this.callerMetadata, this.nonce));
     call.sendHeaders({ [KEY]: hex(key.publicKey), [NONCE]: this.nonce, [PROOF]: hex(proof) });
   }
 
@@ -126,7 +126,7 @@ export class CalleeHandshake {
   requireProof(proof: proto.Proof | undefined): proto.Proof {
     const { actor, instance } = this.hello;
     if (proof === undefined) throw foreign('the caller failed to prove its identity');
-    const publicKey = Buffer.from(this.said[KEY] ?? '', 'hex');
+    const publicKey = Buffer.from(this.callerMetadata[KEY] ?? '', 'hex');
     if (!this.isProvedBy({ instance, publicKey, signature: proof.signature }))
       throw foreign(`the caller failed to prove that it is actor ${actor} with the data directory ${instance}`);
     return proof;
@@ -134,7 +134,7 @@ export class CalleeHandshake {
 
   /** Whether the caller has the key of this instance. */
   isProvedBy(claim: Claim): boolean {
-    return isValid(claim, signedText('caller', this.method, this.said, this.nonce), this.migratedKeys);
+    return isValid(claim, signedText('caller', this.method, this.callerMetadata, this.nonce), this.migratedKeys);
   }
 }
 
@@ -149,7 +149,7 @@ export async function callAfterHandshake<Request, Response>(
       void call.send(request());
       call.end();
     };
-    handshake.answerOn(call, prove, (failure) => {
+    handshake.proveOn(call, prove, (failure) => {
       reject(failure);
       call.cancel();
     });

@@ -41,7 +41,7 @@ export class InboundStream {
   }
 
   /** Waits until the stream ends or {@link end} is called. Ends it if the caller does not authenticate in time. */
-  async lasting(received: Promise<void>): Promise<void> {
+  async untilEnded(received: Promise<void>): Promise<void> {
     const { address, actor } = this.caller;
     setTimeout(() => {
       if (this.state === 'greeted') this.end(foreign(`${address} did not prove in time that it is actor ${actor}`));
@@ -64,7 +64,7 @@ export interface BootRegistry {
   /** Returns undefined if no boot of this instance has been seen. */
   lastBoot(instance: string): Boot | undefined;
   /** Resolves when the boot is durably recorded. */
-  saw(instance: string, boot: Boot): Promise<void>;
+  recordBoot(instance: string, boot: Boot): Promise<void>;
 }
 
 /** The peer-related parts of this node's copy of the cluster state. */
@@ -104,7 +104,7 @@ export class InboundStreams {
   private readonly newcomers = new Map<ActorId, Newcomer>();
   /** The instances of former members. */
   private readonly former: Set<string>;
-  private passedOn = 0;
+  private relayedCount = 0;
 
   constructor(options: InboundStreamsOptions) {
     this.options = options;
@@ -144,7 +144,7 @@ export class InboundStreams {
     const hello = readHello(call);
     const { clusterId, self, membership, key } = this.options;
     checkAddressee(hello, { ...self, clusterId, versions: membership.versions() });
-    const kind = isOneOfMany ? `${method}/${++this.passedOn}` : method;
+    const kind = isOneOfMany ? `${method}/${++this.relayedCount}` : method;
     return new InboundStream(new CalleeHandshake(call, hello, key, method, membership.migratedKeys), call.peer, kind);
   }
 
@@ -153,20 +153,20 @@ export class InboundStreams {
    * ROLLED_BACK if its data is older than previously seen. A new boot is recorded durably first, so that a later
    * rollback of anything it promises will be detected.
    */
-  async recognise({ handshake }: InboundStream, proof: proto.Proof | undefined): Promise<void> {
+  async authenticate({ handshake }: InboundStream, proof: proto.Proof | undefined): Promise<void> {
     const { hello } = handshake;
     const { vouchers } = handshake.requireProof(proof);
     if (this.former.has(hello.instance)) await this.requireRemoval(hello);
     this.check(hello, vouchers);
     const { instance, bootCounter, boots } = hello;
-    await this.options.memory.saw(instance, { bootCounter, bootId: boots.at(-1) ?? '' });
+    await this.options.memory.recordBoot(instance, { bootCounter, bootId: boots.at(-1) ?? '' });
     // Check again, because the members may have changed or a later boot of the caller may have connected.
     this.check(hello, vouchers);
   }
 
-  /** Like {@link recognise}, but also registers a long-lived stream. */
+  /** Like {@link authenticate}, but also registers a long-lived stream. */
   async admit(stream: InboundStream, proof: proto.Proof | undefined): Promise<void> {
-    await this.recognise(stream, proof);
+    await this.authenticate(stream, proof);
     const { key } = stream;
     this.streams.get(key)?.end(new FlotillaError('CANCELLED', 'the same node has opened a newer stream'));
     this.streams.set(key, stream);
@@ -186,12 +186,12 @@ export class InboundStreams {
   }
 
   private check(hello: Hello, vouchers: readonly proto.Voucher[]): void {
-    this.requireSeat(hello, vouchers.map(voucherFromProto));
+    this.requireMember(hello, vouchers.map(voucherFromProto));
     const lastBoot = this.options.memory.lastBoot(hello.instance);
     if (lastBoot !== undefined && lastBoot.bootCounter > 0) requireLaterBoot(hello, lastBoot);
   }
 
-  private requireSeat({ actor, instance, address }: Hello, vouchers: readonly Voucher[]): void {
+  private requireMember({ actor, instance, address }: Hello, vouchers: readonly Voucher[]): void {
     const { clusterId, self, membership } = this.options;
     const { migratedKeys } = membership;
     if (this.former.has(instance))

@@ -103,7 +103,7 @@ export class PeerLinks implements GroupsTransport, RecordSource {
     }
     for (const member of others.values()) {
       const known = this.peers.get(member.actor);
-      known?.addresses.know(member.address);
+      known?.addresses.setRecorded(member.address);
       if (known !== undefined) continue;
       const peer = new Peer(member, (link, to) => this.connection(link, to));
       this.peers.set(member.actor, peer);
@@ -128,10 +128,10 @@ export class PeerLinks implements GroupsTransport, RecordSource {
   }
 
   /** Adds an address reported by another node for a peer that is unreachable, and dials it. */
-  hearOf(node: Member): void {
+  addReportedAddress(node: Member): void {
     const peer = this.peerAt(node);
     if (peer === undefined || peer.control.linkState === 'open') return;
-    if (peer.addresses.hearOf(node.address) && this.state === 'started') peer.dial();
+    if (peer.addresses.addReported(node.address) && this.state === 'started') peer.dial();
   }
 
   /** Returns the member with its most likely address, preferring the one that it reported itself. */
@@ -168,7 +168,7 @@ export class PeerLinks implements GroupsTransport, RecordSource {
     this.peers.get(to)?.control.streams?.deliver(nodeHeartbeat(), MESSAGE_BYTES);
   }
 
-  tellClock(to: ActorId, message: ClockMessage): void {
+  sendClock(to: ActorId, message: ClockMessage): void {
     this.peers.get(to)?.control.streams?.deliver(clockMessageToProto(message), MESSAGE_BYTES);
   }
 
@@ -245,7 +245,7 @@ export class PeerLinks implements GroupsTransport, RecordSource {
     this.follow(this.streams.peers);
     // The caller is evidently up, so dial it now at the address that it advertises.
     const peer = this.peers.get(caller.actor);
-    if (peer?.addresses.hear(caller.address) === true) peer.readdress();
+    if (peer?.addresses.setAdvertised(caller.address) === true) peer.readdress();
     else peer?.dial();
     this.options.onCaller();
   }

@@ -45,7 +45,7 @@ export interface OutboundOptions {
   /** The limit of bytes queued for the connection. */
   readonly queueBytes: number;
   /** Called when the peer has accepted all streams. */
-  readonly onLetIn: () => void;
+  readonly onAccepted: () => void;
   /** Called when a stream ends or fails its handshake. */
   readonly onEnd: (failure: FlotillaError | undefined) => void;
 }
@@ -217,9 +217,9 @@ export class OutboundStreams {
     onResponse: (response: Response) => void,
     prove: (proof: proto.Proof) => unknown,
   ): void {
-    const { onLetIn, onEnd } = this.options;
+    const { onAccepted, onEnd } = this.options;
     this.awaited++;
-    handshake.answerOn(stream, () => prove(handshake.proof(this.options.vouchers())), onEnd);
+    handshake.proveOn(stream, () => prove(handshake.proof(this.options.vouchers())), onEnd);
     let isLetIn = false;
     const take = (response: Response): void => {
       if (isLetIn) {
@@ -228,7 +228,7 @@ export class OutboundStreams {
       }
       isLetIn = true;
       this.awaited--;
-      if (this.awaited === 0) onLetIn();
+      if (this.awaited === 0) onAccepted();
     };
     // Use `ended` to detect the end, because it does not wait for buffered responses.
     stream.receive(take).catch(() => undefined);

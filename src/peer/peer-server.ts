@@ -84,7 +84,7 @@ export class PeerServer {
       const acceptance = this.options.acceptanceBy(inbound.caller);
       return acceptance === undefined ? this.take(inbound, frame) : acceptance.then(() => this.take(inbound, frame));
     });
-    await this.lasting(inbound, received);
+    await this.untilEnded(inbound, received);
   }
 
   private take({ current, caller }: InboundStream, frame: proto.DeliverRequest): void {
@@ -133,7 +133,7 @@ export class PeerServer {
         );
       return this.propose(inbound, request, answer);
     });
-    await this.lasting(inbound, received);
+    await this.untilEnded(inbound, received);
   }
 
   /** Returns a promise while a large batch is validated, so that later batches wait and keep their order. */
@@ -190,7 +190,7 @@ export class PeerServer {
   ): Promise<void> {
     const inbound = await this.greet(call, 'FetchRecords');
     const { group, fromIndex, toIndex, proof } = await firstRequestOf(stream);
-    await this.recognised(call.peer, () => this.options.streams.recognise(inbound, proof));
+    await this.withRejectionLog(call.peer, () => this.options.streams.authenticate(inbound, proof));
     const records = await this.options.events.onFetch(groupId(group), logIndex(fromIndex), logIndex(toIndex));
     await stream.send({ records: records.map(({ bytes }) => bytes) });
   }
@@ -207,7 +207,7 @@ export class PeerServer {
     const { handshake } = await this.greet(call, 'Join');
     const request = await firstRequestOf(stream);
     const { clusterId, self } = this.options;
-    const { members, vouchers } = await this.recognised(call.peer, async () => {
+    const { members, vouchers } = await this.withRejectionLog(call.peer, async () => {
       const { actor, instance, address } = handshake.hello;
       handshake.requireProof(request.proof);
       const predecessor = predecessorIn(request, handshake);
@@ -218,10 +218,10 @@ export class PeerServer {
   }
 
   private async greet(call: CallContext, method: string, isOneOfMany = false): Promise<InboundStream> {
-    return await this.recognised(call.peer, async () => this.options.streams.greet(call, method, isOneOfMany));
+    return await this.withRejectionLog(call.peer, async () => this.options.streams.greet(call, method, isOneOfMany));
   }
 
-  private async recognised<Result>(origin: string, recognise: () => Promise<Result>): Promise<Result> {
+  private async withRejectionLog<Result>(origin: string, recognise: () => Promise<Result>): Promise<Result> {
     try {
       if (!this.isOpen) throw new FlotillaError('NOT_READY', 'the node is not currently participating in the cluster');
       return await recognise();
@@ -237,14 +237,14 @@ export class PeerServer {
     proof: proto.Proof | undefined,
     welcome: () => unknown,
   ): Promise<void> {
-    await this.recognised(inbound.origin, () => this.options.streams.admit(inbound, proof));
+    await this.withRejectionLog(inbound.origin, () => this.options.streams.admit(inbound, proof));
     welcome();
     this.options.onAdmitted(inbound.caller);
   }
 
-  private async lasting(inbound: InboundStream, received: Promise<void>): Promise<void> {
+  private async untilEnded(inbound: InboundStream, received: Promise<void>): Promise<void> {
     try {
-      await inbound.lasting(received);
+      await inbound.untilEnded(received);
     } catch (error) {
       const expected = error instanceof FlotillaError && (error.code === 'CANCELLED' || error.code === 'SHUTTING_DOWN');
       if (!expected) this.options.logger.warn({ peer: inbound.caller.actor, error }, 'a stream from a peer was ended');

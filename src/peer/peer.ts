@@ -15,9 +15,9 @@ export class PeerAddresses {
   /** The address in the cluster state. */
   private known: string;
   /** The address that the peer itself has reported since this process started. */
-  private heard: string | undefined;
+  private advertised: string | undefined;
   /** Addresses that other nodes have reported, newest first. */
-  private hearsay: string[] = [];
+  private reported: string[] = [];
 
   constructor(known: string) {
     this.known = known;
@@ -25,31 +25,31 @@ export class PeerAddresses {
 
   /** All candidates, most likely first. */
   get all(): string[] {
-    const likeliest = this.heard === undefined ? [] : [this.heard];
-    return [...new Set([...likeliest, this.known, ...this.hearsay])];
+    const likeliest = this.advertised === undefined ? [] : [this.advertised];
+    return [...new Set([...likeliest, this.known, ...this.reported])];
   }
 
   /** Sets the address from the cluster state. */
-  know(address: string): void {
+  setRecorded(address: string): void {
     this.known = address;
   }
 
   /** Records an address that the peer itself reported. Returns true if it changed. */
-  hear(address: string): boolean {
-    if ((this.heard ?? this.known) === address) return false;
-    this.heard = address;
+  setAdvertised(address: string): boolean {
+    if ((this.advertised ?? this.known) === address) return false;
+    this.advertised = address;
     return true;
   }
 
   /** Records an address that another node reported. Returns true if it is new. */
-  hearOf(address: string): boolean {
+  addReported(address: string): boolean {
     if (this.all.includes(address)) return false;
-    this.hearsay = [address, ...this.hearsay].slice(0, REPORTED_ADDRESSES_MAX);
+    this.reported = [address, ...this.reported].slice(0, REPORTED_ADDRESSES_MAX);
     return true;
   }
 }
 
-interface ConnectionOptions extends Omit<OutboundOptions, 'onLetIn' | 'onEnd'> {
+interface ConnectionOptions extends Omit<OutboundOptions, 'onAccepted' | 'onEnd'> {
   /** Returns at least one candidate address, most likely first. Called before each attempt. */
   readonly addresses: () => readonly string[];
   /** Returns the current hello. Called before each attempt. */
@@ -120,7 +120,7 @@ export class PeerConnection {
     const address = present(addresses[position], 'the peer has no address');
     const streams = new OutboundStreams(address, this.options.hello(), {
       ...this.options,
-      onLetIn: () => this.stands(attempt),
+      onAccepted: () => this.established(attempt),
       onEnd: (failure) => this.lost(attempt, failure),
     });
     const attempt: Attempt = { address, isLikeliest: position === 0, streams, openedAtMs: undefined };
@@ -138,7 +138,7 @@ export class PeerConnection {
     else giveUp();
   }
 
-  private stands(attempt: Attempt): void {
+  private established(attempt: Attempt): void {
     if (this.attempt !== attempt) return;
     clearTimeout(this.timer);
     this.failures = 0;

@@ -43,7 +43,7 @@ export class OutboundRelay {
   private refusal: FlotillaError | undefined;
   private isSent = false;
   /** Set once the call has failed. The stream is reset slightly later, so headers may still arrive in between. */
-  private isGivenUp = false;
+  private hasFailed = false;
   private onSent: () => void = () => undefined;
   private readonly sent = new Promise<void>((resolve) => {
     this.onSent = resolve;
@@ -54,7 +54,7 @@ export class OutboundRelay {
     this.options = options;
     this.stream = client.duplex('relay', { metadata: handshake.metadata, signal });
     const prove = (): void => {
-      if (this.isGivenUp) return;
+      if (this.hasFailed) return;
       this.isSent = true;
       const request = encodePlainData(call.request);
       const permissions = call.permissions.map((permission) => ({ groups: [], ...permission }));
@@ -65,7 +65,7 @@ export class OutboundRelay {
       });
       this.onSent();
     };
-    handshake.answerOn(this.stream, prove, (refusal) => {
+    handshake.proveOn(this.stream, prove, (refusal) => {
       this.refusal = refusal;
       this.stream.cancel();
     });
@@ -93,7 +93,7 @@ export class OutboundRelay {
     try {
       await this.stream.receive(({ said }) => onAnswer(decodePlainData(said)));
     } catch (error) {
-      this.isGivenUp = true;
+      this.hasFailed = true;
       const failure = this.refusal ?? error;
       if (!(failure instanceof FlotillaError)) throw failure;
       if (this.isSent && !NOTHING_DONE.has(failure.code)) throw failure;
@@ -158,7 +158,7 @@ export async function serveRelayed(
         };
         answer(relay).then(resolve, reject);
       });
-    const received = inbound.lasting(
+    const received = inbound.untilEnded(
       stream.receive((request) => {
         if (take === undefined) return letIn(request.proof).then(() => begin(request));
         return take(decodePlainData(request.said));

@@ -35,7 +35,7 @@ export class Members {
   constructor(parts: Members['parts']) {
     this.parts = parts;
     this.seen = this.latest;
-    this.findSeat();
+    this.checkIdentity();
   }
 
   /** The latest membership in this node's log, committed or not. */
@@ -127,12 +127,12 @@ export class Members {
   }
 
   /** Records the commit index of an append from the leader. */
-  heardOfCommit(index: LogIndex): void {
+  observeLeaderCommit(index: LogIndex): void {
     this.backlogIndex ??= index;
   }
 
   /** Whether this node is the leader or still hears from one. A learner removed midway never receives its removal. */
-  get takesPart(): boolean {
+  get isParticipating(): boolean {
     const { core, clock } = this.parts;
     return core.leader !== undefined && !core.isLeaderOverdue(clock.nowMs()) && !this.hasLeft;
   }
@@ -158,12 +158,12 @@ export class Members {
   notice(): void {
     if (this.latest === this.seen) return;
     this.seen = this.latest;
-    this.findSeat();
+    this.checkIdentity();
     this.parts.roles.wake();
   }
 
   /** Detects whether the configuration lists a predecessor, since a new data directory may reuse an actor id. */
-  private findSeat(): void {
+  private checkIdentity(): void {
     const { core, self, instance, ids } = this.parts;
     const seat = this.latest.members.find((member) => member.actor === self);
     const isOtherNode = instance !== undefined && seat !== undefined && seat.instance !== instance;

@@ -159,7 +159,7 @@ export interface ReplicaQuarantine {
   /** Quarantines a replica in the background if `error` reports corruption. Returns false if the node must stop. */
   contain(group: GroupId, error: unknown): boolean;
   /** Whether a replica is being quarantined, and may not have a note yet. */
-  isCondemned(group: GroupId): boolean;
+  isMarkedCorrupt(group: GroupId): boolean;
   listen(listener: QuarantineListener): void;
   /** Deletes the note of a replica whose replacement votes. The quarantined files stay. */
   release(group: GroupId): Promise<void>;
@@ -198,7 +198,7 @@ export interface CommandTransport<C extends Command> {
 /** Adds the node-level messages that belong to no Raft group. */
 export interface GroupsTransport extends PeerTransport {
   /** Sends a clock request or response, if the link is open. */
-  tellClock(to: ActorId, message: ClockMessage): void;
+  sendClock(to: ActorId, message: ClockMessage): void;
   /** Sends a node heartbeat, if the link is open. */
   heartbeat(to: ActorId): void;
 }

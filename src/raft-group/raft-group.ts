@@ -50,7 +50,7 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
   private readonly parts: GroupParts<C, M>;
   private readonly proposer: Proposer<C, M>;
   private readonly snapshots: Snapshots;
-  private readonly cutter: LogCompactor;
+  private readonly compactor: LogCompactor;
   private readonly replicator: Replicator;
   private readonly deadline: Deadline;
   private readonly listeners: GroupListener[] = [];
@@ -72,7 +72,7 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     this.members = new Members(parts);
     this.proposer = new Proposer(parts, new AdmissionQueue(parts));
     this.snapshots = new Snapshots(parts);
-    this.cutter = new LogCompactor(parts);
+    this.compactor = new LogCompactor(parts);
     this.replicator = new Replicator(parts, this.snapshots);
     const tick = (): boolean => inbox.post(() => core.tick(clock.nowMs(), parts.deadlines.awakeGroups));
     const onDue = (): void => campaigns.tick(group, core.isCampaignDue(clock.nowMs()), tick);
@@ -178,7 +178,7 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
    */
   submit(command: C): Promise<Proposed> {
     if (this.stopped) return Promise.reject(nothingProposed());
-    return this.proposer.takesOwn ? this.proposer.propose(command) : this.forward(command);
+    return this.proposer.acceptsLocalCommands ? this.proposer.propose(command) : this.forward(command);
   }
 
   /** Waits until a commit that another node reported is also known locally. Rejects with OUTCOME_UNKNOWN. */
@@ -264,7 +264,7 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     inbox.post(() => {
       if (this.stopsIfDiverged(from, message)) return;
       this.received = records;
-      if (message.type === 'append') this.members.heardOfCommit(message.commitIndex);
+      if (message.type === 'append') this.members.observeLeaderCommit(message.commitIndex);
       core.step(from, message, clock.nowMs());
     });
   }
@@ -340,7 +340,7 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     this.parts.campaigns.end(this.id);
     this.replicator.stop();
     this.proposer.stop();
-    this.cutter.stop();
+    this.compactor.stop();
     this.parts.readIndexes.stop();
     this.parts.committed.stop();
     this.parts.roles.wake();
@@ -362,26 +362,26 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
 
   /** Executes all work that results from an input. */
   private turn(): void {
-    this.carryOut();
+    this.processOutput();
     this.proposer.flush();
     this.replicator.sendAll();
-    this.carryOut();
+    this.processOutput();
     this.replicator.persist();
     this.noticeCommit();
     this.noticeRole();
     if (!this.core.isCampaigning) this.parts.campaigns.end(this.id);
     for (const { command, resolve, reject } of this.proposer.passOn()) this.forward(command).then(resolve, reject);
-    this.cutter.cut();
+    this.compactor.cut();
     this.members.notice();
     this.replicator.planCommitNotices();
     for (const listener of this.listeners) listener.turned?.();
     this.deadline.set(this.core.nextDeadlineMs);
   }
 
-  private carryOut(): void {
+  private processOutput(): void {
     const { core, transport, observer } = this.parts;
     const output = core.takeOutput();
-    this.snapshots.carryOut(output);
+    this.snapshots.processOutput(output);
     if (output.acceptedFrom !== undefined) this.replicator.accept(this.received, output.acceptedFrom);
     this.received = [];
     for (const entry of output.ownEntries) this.replicator.sealOwn(entry);

@@ -103,7 +103,7 @@ export class IndexedHistory<Indexed extends { readonly index: LogIndex }> {
   }
 
   /** Drops the values that were superseded at or before `index`, after the log was compacted. */
-  cutThrough(index: LogIndex): void {
+  compactThrough(index: LogIndex): void {
     this.history = this.since(index);
   }
 

@@ -193,7 +193,7 @@ export class RaftCore {
   }
 
   /** Whether a leadership transfer is in progress, which blocks proposals. */
-  get isHandingOver(): boolean {
+  get isTransferringLeadership(): boolean {
     return this.leading?.transfer !== undefined;
   }
 
@@ -294,7 +294,7 @@ export class RaftCore {
   }
 
   /** Returns why disk pressure prevents proposing events, or undefined if it does not. A rejection wakes the leader. */
-  refusalOfEvents(): EventRejection | undefined {
+  eventRejection(): EventRejection | undefined {
     return eventRejection(this.server);
   }
 
@@ -314,7 +314,7 @@ export class RaftCore {
     const { log, term, nowMs } = this.server;
     const progress = this.leading?.progress.get(to);
     if (progress === undefined || !progress.needsSnapshot(log.beginIndex)) return undefined;
-    progress.snapshotBegun(log.beginIndex, nowMs);
+    progress.snapshotStarted(log.beginIndex, nowMs);
     return { to, term, index: log.beginIndex, indexTerm: log.termOrZero(log.beginIndex) };
   }
 
@@ -337,14 +337,14 @@ export class RaftCore {
   }
 
   /** Compacts the log up to `index`, which must be committed, durable and covered by a checkpoint. */
-  cutThrough(index: LogIndex): void {
+  compactThrough(index: LogIndex): void {
     const { commitIndex, durability, log, configurations } = this.server;
     assert(
       index <= commitIndex && index <= durability.durableIndex,
       `cannot compact entry ${index} before it is committed and durable`,
     );
-    log.cutThrough(index);
-    configurations.cutThrough(index);
+    log.compactThrough(index);
+    configurations.compactThrough(index);
   }
 
   /** Reports that an append or snapshot chunk could not be sent. */

@@ -51,8 +51,8 @@ export function notePressure(progress: Progress, { diskPressure, round }: Heartb
   // A round 0 response without disk pressure is only a request for a heartbeat.
   if (round === 0 && diskPressure === undefined) return;
   progress.diskPressure = diskPressure ?? 'ok';
-  if (progress.diskPressure === 'full' && round === 0) progress.entryRefused();
-  else if (progress.diskPressure !== 'full') progress.entriesWelcome();
+  if (progress.diskPressure === 'full' && round === 0) progress.pauseForFullDisk();
+  else if (progress.diskPressure !== 'full') progress.resumeAfterFullDisk();
 }
 
 /**

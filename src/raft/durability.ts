@@ -45,7 +45,7 @@ export class Durability {
   private handedOutVersion = 0;
   private durableVersion = 0;
   private held: { readonly version: number; readonly outbound: Outbound }[] = [];
-  private stepUnderWay: PersistStep | undefined;
+  private stepInFlight: PersistStep | undefined;
 
   constructor(lastIndex: LogIndex) {
     this.durableIndex = lastIndex;
@@ -80,12 +80,12 @@ export class Durability {
    * during a write are batched into the next one.
    */
   takeStep(lastIndex: LogIndex, hardState: HardState): PersistStep | undefined {
-    if (this.stepUnderWay !== undefined) return undefined;
+    if (this.stepInFlight !== undefined) return undefined;
     const hardStateChanged = this.handedOutVersion !== this.version;
     const logChanged =
       lastIndex !== this.handedOutIndex || this.truncateAfter !== undefined || this.snapshotIndex !== undefined;
     if (!logChanged && !hardStateChanged) return undefined;
-    this.stepUnderWay = {
+    this.stepInFlight = {
       snapshotIndex: this.snapshotIndex,
       truncateAfter: this.truncateAfter,
       fromIndex: logIndex(this.handedOutIndex + 1),
@@ -96,12 +96,12 @@ export class Durability {
     this.snapshotIndex = undefined;
     this.handedOutIndex = lastIndex;
     this.handedOutVersion = this.version;
-    return this.stepUnderWay;
+    return this.stepInFlight;
   }
 
   stepCompleted(step: PersistStep): void {
-    assert(step === this.stepUnderWay, 'writes completed out of order');
-    this.stepUnderWay = undefined;
+    assert(step === this.stepInFlight, 'writes completed out of order');
+    this.stepInFlight = undefined;
     this.durableVersion = this.handedOutVersion;
     // A snapshot installed during the write supersedes all of its entries.
     if (this.snapshotIndex !== undefined) return;

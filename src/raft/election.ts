@@ -59,7 +59,7 @@ function requestVotes(server: ServerState, preVote: boolean, leadershipTransfer:
 export function handleVoteRequest(server: ServerState, from: ActorId, request: VoteRequest): void {
   const upToDate = server.log.isUpToDate(request.lastIndex, request.lastTerm) && !server.isBehindDeletedLog(request);
   if (request.preVote) {
-    const granted = upToDate && request.term > server.term && !server.hearsLeader();
+    const granted = upToDate && request.term > server.term && !server.hasRecentLeader();
     server.send(from, { type: 'vote-response', term: granted ? request.term : server.term, granted, preVote: true });
     // If two servers pre-vote at once, the lower id yields, to avoid a split vote.
     if (granted && server.role.name === 'pre-candidate' && from > server.self) backDown(server);
@@ -83,7 +83,7 @@ export function handleVoteRequest(server: ServerState, from: ActorId, request: V
  */
 function blocksElection(server: ServerState): boolean {
   if (server.mayCampaign || !server.mayCampaignIfNeeded) return false;
-  return !server.hearsLeader() && server.nowMs >= server.campaignDueMs;
+  return !server.hasRecentLeader() && server.nowMs >= server.campaignDueMs;
 }
 
 export function handleVoteResponse(server: ServerState, from: ActorId, response: VoteResponse): void {

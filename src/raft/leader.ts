@@ -167,7 +167,7 @@ export function handleSnapshotResult(
   if (progress === undefined) return;
   progress.lastHeardMs = server.nowMs;
   if (!progress.isTakingSnapshot(message.index)) return;
-  progress.snapshotHeard(server.nowMs);
+  progress.snapshotProgressed(server.nowMs);
   server.output.snapshotResults.push({ from, index: message.index, receivedBytes: message.receivedBytes });
 }
 
@@ -217,7 +217,7 @@ export function handleAppendResult(server: ServerState, role: LeaderRole, from: 
   if (progress === undefined) return;
   progress.lastHeardMs = server.nowMs;
   if (!message.accepted) {
-    if (!progress.isCurrentRefusal(message.index)) return;
+    if (!progress.isCurrentRejection(message.index)) return;
     progress.probeFrom(logIndex(possibleMatchIndex(server, message) + 1));
     return;
   }
@@ -254,7 +254,7 @@ export function handleHeartbeatResult(
   if (message.round > 0) progress.isDoubted = false;
   progress.confirmedRound = Math.max(progress.confirmedRound, message.round);
   notePressure(progress, message);
-  progress.giveUpSnapshot(server.nowMs - server.settings.electionTimeoutMs);
+  progress.restartStalledSnapshot(server.nowMs - server.settings.electionTimeoutMs);
   if (progress.takeOverdue(server.nowMs, server.settings)) sendEmptyAppend(server, from, progress);
   confirmReads(server, role);
   handleQuiesceResponse(server, role, from, message);

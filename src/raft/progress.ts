@@ -119,7 +119,7 @@ export class Progress {
   }
 
   /** Pauses appends until the follower has all entries up to `index`. */
-  snapshotBegun(index: LogIndex, nowMs: number): void {
+  snapshotStarted(index: LogIndex, nowMs: number): void {
     this.probeFrom(this.nextIndex);
     this.state = 'snapshot';
     this.snapshot = { index, heardMs: nowMs };
@@ -130,7 +130,7 @@ export class Progress {
     return this.snapshot?.index === index;
   }
 
-  snapshotHeard(nowMs: number): void {
+  snapshotProgressed(nowMs: number): void {
     if (this.snapshot !== undefined) this.snapshot.heardMs = nowMs;
   }
 
@@ -145,12 +145,12 @@ export class Progress {
   }
 
   /** Pauses appends because the follower's disk is full, until it has space or turns out to have more entries. */
-  entryRefused(): void {
+  pauseForFullDisk(): void {
     this.restart();
     this.refusedIndex = this.nextIndex;
   }
 
-  entriesWelcome(): void {
+  resumeAfterFullDisk(): void {
     if (this.refusedIndex === undefined) return;
     this.refusedIndex = undefined;
     this.restart();
@@ -174,12 +174,12 @@ export class Progress {
   }
 
   /** Restarts a snapshot that has made no progress since `beforeMs`, because a chunk may have been lost. */
-  giveUpSnapshot(beforeMs: number): void {
+  restartStalledSnapshot(beforeMs: number): void {
     if (this.snapshot !== undefined && this.snapshot.heardMs < beforeMs) this.restart();
   }
 
   /** Whether a rejection of `index` refers to the current attempt rather than a stale one. */
-  isCurrentRefusal(index: LogIndex): boolean {
+  isCurrentRejection(index: LogIndex): boolean {
     if (this.state === 'snapshot') return false;
     return this.state === 'replicate' ? index > this.matchIndex : index === this.nextIndex - 1;
   }

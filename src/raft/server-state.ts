@@ -202,7 +202,7 @@ export class ServerState {
    * servers could form a majority that has lost all data.
    */
   get mayCampaign(): boolean {
-    if (this.hasForgotten) return false;
+    if (this.hasLostEntries) return false;
     return (
       isVoter(this.configuration, this.self) ||
       isVoter(this.configurations.asOf(this.commitIndex).configuration, this.self)
@@ -214,11 +214,11 @@ export class ServerState {
    * move the commit index back by several configurations.
    */
   get mayCampaignIfNeeded(): boolean {
-    if (this.hasForgotten) return false;
+    if (this.hasLostEntries) return false;
     return this.configurations.since(this.commitIndex).some(({ configuration }) => isMember(configuration, this.self));
   }
 
-  private get hasForgotten(): boolean {
+  private get hasLostEntries(): boolean {
     return this.hasStaleIdentity || this.isBehindDeletedLog(this.log);
   }
 
@@ -264,7 +264,7 @@ export class ServerState {
   }
 
   /** Whether a leader was heard from so recently that an election would be disruptive (sections 4.2.3 and 9.6). */
-  hearsLeader(): boolean {
+  hasRecentLeader(): boolean {
     if (this.role.name === 'leader') return true;
     if (this.role.name === 'follower' && this.role.quiescence === 'quiesced') return true;
     return this.leader !== undefined && this.nowMs - this.leaderHeardMs < this.leaderTimeoutMs;

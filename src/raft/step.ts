@@ -41,7 +41,7 @@ export function step(server: ServerState, from: ActorId, message: Message): void
     return;
   }
   wakeByMessage(server, from, message);
-  if (message.type === 'vote-request' && !message.preVote && !message.leadershipTransfer && server.hearsLeader()) {
+  if (message.type === 'vote-request' && !message.preVote && !message.leadershipTransfer && server.hasRecentLeader()) {
     // A removed or partitioned server must not depose a leader that the others still hear from (section 4.2.3).
     return;
   }

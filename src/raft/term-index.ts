@@ -81,7 +81,7 @@ export class TermIndex {
   }
 
   /** Removes all entries up to and including `index`, so that the log starts after it. */
-  cutThrough(index: LogIndex): void {
+  compactThrough(index: LogIndex): void {
     const termOfEntry = this.termAt(index);
     assert(termOfEntry !== undefined, `the log can't begin after ${index}, which is outside it`);
     const kept = this.starts.filter((start) => start.index > index);

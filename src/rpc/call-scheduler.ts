@@ -35,7 +35,7 @@ export class CallScheduler {
    * Returns undefined if there is time for a call's next message, or a promise that resolves when it may run. It skips
    * the queue while there is time, because messages that are accepted together share a log entry.
    */
-  turnOf(connection: object): Promise<void> | undefined {
+  waitForSlot(connection: object): Promise<void> | undefined {
     return this.hasTime() ? undefined : new Promise((resolve) => this.enqueue(connection, resolve));
   }
 

@@ -35,7 +35,7 @@ export class ReadAhead {
   /** The sizes of the buffered messages, oldest first. */
   private readonly sizes: number[] = [];
   private bytes = 0;
-  private askForNext: (() => void) | undefined;
+  private pendingFetch: (() => void) | undefined;
 
   /** Wraps `decode` to count the bytes of each received message. */
   metered<Response>(decode: (bytes: Buffer) => Response): (bytes: Buffer) => Response {
@@ -49,21 +49,21 @@ export class ReadAhead {
   /** Makes `surface` fetch messages only while the buffer has room. */
   hold(surface: ClientReadableStream<unknown>): void {
     gateReads(surface, (fetchNext) => {
-      this.askForNext = fetchNext;
-      this.askWhereShort();
+      this.pendingFetch = fetchNext;
+      this.fetchIfBelowLimit();
     });
   }
 
   /** Records that the application has consumed the oldest buffered message. */
   taken(): void {
     this.bytes -= this.sizes.shift() ?? 0;
-    this.askWhereShort();
+    this.fetchIfBelowLimit();
   }
 
-  private askWhereShort(): void {
+  private fetchIfBelowLimit(): void {
     if (this.bytes >= LIMITS.readAheadBytes) return;
-    const { askForNext } = this;
-    this.askForNext = undefined;
+    const { pendingFetch: askForNext } = this;
+    this.pendingFetch = undefined;
     askForNext?.();
   }
 }
@@ -103,7 +103,7 @@ export class ClientReadable<Response> implements AsyncIterable<Response> {
     const ignoreSignal = cancelWith(signal, () => this.cancel());
     surface.once('metadata', (headers: Metadata) => {
       token?.accepted();
-      const foreign = cluster.refusal(address, textOf(headers, CLUSTER_HEADER));
+      const foreign = cluster.checkCluster(address, textOf(headers, CLUSTER_HEADER));
       if (foreign !== undefined) this.cancel(foreign);
     });
     this.ended = new Promise((resolve) => {

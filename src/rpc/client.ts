@@ -115,7 +115,7 @@ export class RpcClient<Service extends RpcService> {
       );
       surface.on('metadata', (headers) => {
         token?.accepted();
-        foreign = this.cluster.refusal(address, textOf(headers, CLUSTER_HEADER));
+        foreign = this.cluster.checkCluster(address, textOf(headers, CLUSTER_HEADER));
       });
       const ignoreSignal = cancelWith(options.signal, () => deferToNextTurn(() => surface.cancel()));
     });

@@ -22,7 +22,7 @@ export class ClusterPin {
   }
 
   /** Whether any node has reported its cluster id yet. */
-  get isMet(): boolean {
+  get isPinned(): boolean {
     return this.clusterId !== undefined;
   }
 
@@ -32,7 +32,7 @@ export class ClusterPin {
   }
 
   /** Records the cluster id of a response. Returns FOREIGN_NODE if it differs from the pinned one. */
-  refusal(address: string, clusterId: string | undefined): FlotillaError | undefined {
+  checkCluster(address: string, clusterId: string | undefined): FlotillaError | undefined {
     this.clusterId ??= clusterId;
     if (clusterId === undefined || clusterId === this.clusterId) return undefined;
     return foreignCluster(`${address} belongs to`, clusterId, this.clusterId);

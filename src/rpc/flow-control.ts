@@ -86,7 +86,7 @@ export class Outgoing<Message> {
     if (this.broken !== undefined) return observed(Promise.reject(this.broken));
     this.unsent++;
     this.sink.write(message, written === undefined ? this.onWritten : () => this.onWritten(written));
-    if (this.mayGoOn) return undefined;
+    if (this.canSend) return undefined;
     this.waiting ??= observed(
       new Promise((resolve, reject) => {
         this.endWaiting = (error) => (error === undefined ? resolve() : reject(error));
@@ -111,7 +111,7 @@ export class Outgoing<Message> {
     this.onFlushed?.();
   }
 
-  private get mayGoOn(): boolean {
+  private get canSend(): boolean {
     return this.unsent < LIMITS.unsentMessagesPerStream && this.hasCapacity();
   }
 
@@ -119,7 +119,7 @@ export class Outgoing<Message> {
     this.unsent--;
     if (typeof written === 'function') written();
     if (this.unsent === 0) this.onFlushed?.();
-    if (this.waiting === undefined || !this.mayGoOn) return;
+    if (this.waiting === undefined || !this.canSend) return;
     this.waiting = undefined;
     this.endWaiting();
   };
@@ -168,7 +168,7 @@ export class UnsentResponses {
   /** Returns undefined if a response may be sent now, or a promise that resolves when it may. */
   whenOpen(signal: () => AbortSignal): Promise<void> | undefined {
     // A reader checks again after waiting. If it then queued behind the others, none would ever make progress.
-    const waiting = this.capacity.isUsedUp ? this.capacity.take(0, signal()) : undefined;
+    const waiting = this.capacity.isExhausted ? this.capacity.take(0, signal()) : undefined;
     if (waiting === undefined) return this.outer?.whenOpen(signal);
     return this.endStalledDuring(waiting).then(() => this.outer?.whenOpen(signal));
   }
@@ -176,15 +176,15 @@ export class UnsentResponses {
   /** Adjusts a call's unsent bytes by `bytes`, which may be negative. */
   changed(sender: Sender, bytes: number): void {
     if (bytes > 0) this.capacity.takeMore(bytes);
-    else this.capacity.give(-bytes);
+    else this.capacity.release(-bytes);
     this.outer?.changed(sender, bytes);
   }
 
   /** Records that a call with unsent responses has just made progress, or has just queued its first one. */
-  moved(sender: Sender): void {
+  progressed(sender: Sender): void {
     this.senders.delete(sender);
     this.senders.set(sender, performance.now());
-    this.outer?.moved(sender);
+    this.outer?.progressed(sender);
   }
 
   emptied(sender: Sender): void {
@@ -204,7 +204,7 @@ export class UnsentResponses {
 
   private endStalled(): void {
     for (const [sender, movedMs] of this.senders) {
-      if (!this.capacity.isUsedUp || performance.now() - movedMs < LIMITS.unsentStallMs) return;
+      if (!this.capacity.isExhausted || performance.now() - movedMs < LIMITS.unsentStallMs) return;
       sender.endStalled();
     }
   }
@@ -275,7 +275,7 @@ export class ResponseSender<Message> {
     if (this.outgoing.broken !== undefined) return observed(Promise.reject(this.outgoing.broken));
     const encoded = this.options.encode(message);
     const { byteLength } = encoded;
-    if (this.bytes === 0) this.unsent.moved(this);
+    if (this.bytes === 0) this.unsent.progressed(this);
     this.bytes += byteLength;
     this.unsent.changed(this, byteLength);
     return this.outgoing.send(encoded, () => this.taken(byteLength));
@@ -285,7 +285,7 @@ export class ResponseSender<Message> {
     if (this.isReleased) return;
     this.bytes -= bytes;
     if (this.bytes === 0) this.unsent.emptied(this);
-    else this.unsent.moved(this);
+    else this.unsent.progressed(this);
     this.unsent.changed(this, -bytes);
   }
 }

@@ -180,7 +180,7 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
   /** Returns undefined if the next message may be handled now, or a promise. Peer calls never wait behind clients. */
   turn(): Promise<void> | undefined {
     const { admits, pace, connection } = this.options;
-    return admits === 'nodes' ? undefined : pace.turnOf(connection);
+    return admits === 'nodes' ? undefined : pace.waitForSlot(connection);
   }
 
   /** Returns the message for the placeholder that grpc-js has just delivered. The caller must `release` it. */
@@ -195,11 +195,11 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
 
   /** Must be called once the message's bytes are no longer needed. */
   release({ heldBytes }: InboundMessage): void {
-    if (heldBytes > 0) this.budget.give(heldBytes);
+    if (heldBytes > 0) this.budget.release(heldBytes);
   }
 
   evict(): void {
-    this.refuse(
+    this.reject(
       'TOO_MANY_REQUESTS',
       'the node reached its memory limit for requests and dropped this one, ' +
         'the oldest incomplete request; nothing was done: try again',
@@ -219,7 +219,7 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
       if (!(error instanceof FlotillaError)) throw error;
       // Clients see this as UNAVAILABLE, so they retry and then get the authentication error.
       if (!requestStream) this.close(constants.NGHTTP2_REFUSED_STREAM);
-      else if (this.state === 'open') this.refuse(error.code, error.message);
+      else if (this.state === 'open') this.reject(error.code, error.message);
     }
   }
 
@@ -246,12 +246,12 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
     const bytesMax = standard || admits === 'everybody' ? LIMITS.standardRequestBytes : MESSAGE_BYTES_MAX;
     this.missingBytes = this.prefix.readUInt32BE(1);
     if (this.missingBytes > bytesMax)
-      this.refuse(
+      this.reject(
         'MESSAGE_TOO_LARGE',
         `the message of ${this.missingBytes} bytes is larger than this node's limit of ${bytesMax}`,
       );
     else if (this.prefix[0] !== 0 && (this.prefix[0] !== 1 || compression === undefined))
-      this.refuse('INVALID_ARGUMENT', 'received a compressed message without a grpc-encoding header');
+      this.reject('INVALID_ARGUMENT', 'received a compressed message without a grpc-encoding header');
   }
 
   private keep(piece: Buffer): void {
@@ -284,9 +284,9 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
     if (this.state !== 'open') return;
     const { length } = this.messages;
     if (this.prefixBytes > 0) {
-      this.refuse('INVALID_ARGUMENT', 'the request ends within a message');
+      this.reject('INVALID_ARGUMENT', 'the request ends within a message');
     } else if (!this.options.requestStream && length !== 1) {
-      this.refuse('INVALID_ARGUMENT', `expected one request message, but received ${length}`);
+      this.reject('INVALID_ARGUMENT', `expected one request message, but received ${length}`);
     } else {
       this.state = 'ended';
       this.unlist();
@@ -299,12 +299,12 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
     if (this.giving) return;
     this.giving = true;
     // A single request is delivered only after the request stream ends, so that it can be evicted until then.
-    while (this.wanted && this.mayGive()) {
+    while (this.wanted && this.canDeliver()) {
       const message = this.messages[this.given];
       if (message === undefined) break;
       if (this.options.standard) {
         this.messages.shift();
-        this.giveStandard(message);
+        this.deliverStandard(message);
       } else {
         this.given++;
         this.givenBytes += message.heldBytes;
@@ -322,7 +322,7 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
     else this.stream.pause();
   }
 
-  private giveStandard(message: InboundMessage): void {
+  private deliverStandard(message: InboundMessage): void {
     this.release(message);
     try {
       const { bytes, compression, refusal } = message;
@@ -340,13 +340,13 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
     }
   }
 
-  private mayGive(): boolean {
+  private canDeliver(): boolean {
     if (!this.options.requestStream && this.state === 'open') return false;
     return this.given === 0 || this.givenBytes < LIMITS.handedOverBytes;
   }
 
   /** Replaces the incoming message with an error for the handler's side, and ignores all further input. */
-  private refuse(code: ErrorCode, why: string): void {
+  private reject(code: ErrorCode, why: string): void {
     // A single request is rejected entirely. On a request stream, the earlier messages are still delivered.
     if (this.options.requestStream) this.dropArriving();
     else this.dropAll();
@@ -357,7 +357,7 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
 
   private dropArriving(): void {
     this.unlist();
-    this.budget.give(this.arrivingBytes);
+    this.budget.release(this.arrivingBytes);
     this.arrivingBytes = 0;
     this.pieces = [];
   }
@@ -372,7 +372,7 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
   private unlist(): void {
     if (!this.listed) return;
     this.listed = false;
-    this.budget.unlist(this);
+    this.budget.unmarkEvictable(this);
   }
 
   /** After this, `take` returns `CALLER_GONE` for any placeholders that grpc-js still delivers. */

@@ -136,7 +136,7 @@ export class Inbound {
   }
 
   /** Replaces the grpc-js stream listener on `server`, and passes it an {@link InboundStream} for each call. */
-  standBefore(server: Http2Server): void {
+  intercept(server: Http2Server): void {
     const handle = takeStreamListener(server);
     server.on('stream', (stream, headers) => {
       // There is no other error listener while the stream is queued.
@@ -260,7 +260,7 @@ export class Inbound {
       rejectStream(stream, foreignCluster('this node belongs to', clusterId, String(wanted)));
       return;
     }
-    if (method.admits !== 'nodes') this.tellOf(session, connection, caller);
+    if (method.admits !== 'nodes') this.reportConnection(session, connection, caller);
     const budgets = connection.budgets.begin(caller);
     if (budgets === undefined) {
       rejectStream(stream, tooManyCalls(caller.principal));
@@ -298,7 +298,7 @@ export class Inbound {
     handle(inbound, headers);
   }
 
-  private tellOf(session: ServerHttp2Session, connection: Connection, caller: Caller): void {
+  private reportConnection(session: ServerHttp2Session, connection: Connection, caller: Caller): void {
     if (connection.isTold || caller === UNAUTHENTICATED_CALLER) return;
     connection.isTold = true;
     const onClosed = this.onConnected?.(caller);

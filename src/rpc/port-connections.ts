@@ -43,7 +43,7 @@ export class ConnectionShare implements BudgetUse {
       const left = (this.calls.get(connection) ?? 0) - 1;
       if (left > 0) this.calls.set(connection, left);
       else this.calls.delete(connection);
-      connection.limit.rested(connection);
+      connection.limit.idle(connection);
     };
   }
 }

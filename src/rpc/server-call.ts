@@ -177,12 +177,12 @@ class Call implements CallContext {
   /** Logs `error` and returns the status to respond with. */
   failure(error: unknown): StatusObject {
     if (!(error instanceof FlotillaError)) this.support.onInternalError(error, this.surface.getPath());
-    this.tell(error instanceof FlotillaError ? error.code : 'INTERNAL');
+    this.reportOutcome(error instanceof FlotillaError ? error.code : 'INTERNAL');
     return statusFromError(error);
   }
 
   /** Reports the call's outcome to the audit log. */
-  tell(code: ErrorCode | 'OK'): void {
+  reportOutcome(code: ErrorCode | 'OK'): void {
     this.support.onAnswered?.(this.surface.getPath(), this, code, this.request);
   }
 
@@ -225,7 +225,7 @@ function unaryCall(handler: AnyHandler, support: CallSupport): handleUnaryCall<B
     const call = new Call(surface, support);
     withRequest(call, surface, support, (request) => handler(request, call)).then(
       (response) => {
-        call.tell('OK');
+        call.reportOutcome('OK');
         if (call.end()) callback(null, response);
       },
       (error: unknown) => {
@@ -348,6 +348,6 @@ async function settle(
     if (call.end()) surface.emit('error', status);
     return;
   }
-  call.tell('OK');
+  call.reportOutcome('OK');
   if (call.end()) surface.end();
 }

@@ -141,8 +141,7 @@ export class RpcServer {
     assert(this.listener === undefined, 'the server is already listening');
     addReflection(this.server, protocol().descriptorSet);
     const injector = this.server.createConnectionInjector(ServerCredentials.createInsecure());
-    for (const http2Server of http2ServersOf(this.server))
-      this.inbound.standBefore(http2Server.on('session', keepAlive));
+    for (const http2Server of http2ServersOf(this.server)) this.inbound.intercept(http2Server.on('session', keepAlive));
     this.listener = new Listener(this.options.security, this.inbound.sockets.port, (socket) =>
       injector.injectConnection(socket),
     );

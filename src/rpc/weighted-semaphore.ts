@@ -33,7 +33,7 @@ export class WeightedSemaphore {
     return undefined;
   }
 
-  give(amount: number): void {
+  release(amount: number): void {
     this.left += amount;
     if (this.waiting.size > 0) setImmediate(this.next);
   }
@@ -55,7 +55,7 @@ export class WeightedSemaphore {
     return this.left > 0 && this.waiting.size === 0;
   }
 
-  get isUsedUp(): boolean {
+  get isExhausted(): boolean {
     return this.left <= 0;
   }
 

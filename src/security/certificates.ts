@@ -46,7 +46,7 @@ export class CertificateAuthority {
   }
 
   /** Issues a certificate with a new key pair. `hosts` lists the names and IP addresses that it is valid for. */
-  identify(name: string, hosts: readonly string[], now = new Date()): Identity {
+  issueIdentity(name: string, hosts: readonly string[], now = new Date()): Identity {
     const { x509 } = libraries();
     const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'prime256v1' });
     const names = [...new Set([NODE_NAME, ...hosts])].map((host) =>

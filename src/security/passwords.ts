@@ -17,7 +17,7 @@ const DUMMY_HASH = textOf(COSTS, Buffer.alloc(SALT_BYTES), Buffer.alloc(HASH_BYT
  * its thread pool with disk writes.
  */
 export class Passwords {
-  private readonly turn = new WeightedSemaphore({
+  private readonly semaphore = new WeightedSemaphore({
     amount: 1,
     refusal: 'too many concurrent logins; try again or use another node',
   });
@@ -37,12 +37,12 @@ export class Passwords {
   }
 
   private async derive(password: string, salt: Buffer, costs: ScryptOptions): Promise<Buffer> {
-    await this.turn.take(1);
+    await this.semaphore.take(1);
     try {
       // Normalize, because keyboards can encode the same character differently.
       return await derive(password.normalize('NFKC'), salt, HASH_BYTES, { ...costs, maxmem: 64 * 1024 * 1024 });
     } finally {
-      this.turn.give(1);
+      this.semaphore.release(1);
     }
   }
 }

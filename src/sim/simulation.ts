@@ -154,7 +154,7 @@ export class Simulation {
     await this.within(200, 'consumer groups receive all events', () => this.groupMembers.haveAll);
     this.groupMembers.end();
     await this.within(100, 'expired events are deleted once clocks are correct', () => this.nothingIsTooOld());
-    if (this.quiescence) await this.restAndWake();
+    if (this.quiescence) await this.checkQuiescence();
     if (this.losses !== undefined) await this.loseMajority(this.losses);
   }
 
@@ -175,7 +175,7 @@ export class Simulation {
   }
 
   /** Checks that an idle Raft group quiesces, and that it elects a new leader if the current one crashes. */
-  private async restAndWake(): Promise<void> {
+  private async checkQuiescence(): Promise<void> {
     const { cluster, members } = this;
     const whole = members.every((actor) => cluster.hosts.get(actor)?.condition === 'whole');
     if (!whole || members.length < 3) return;

@@ -94,14 +94,14 @@ export class Quarantine implements ReplicaQuarantine {
     this.listeners.push(listener);
   }
 
-  isCondemned(group: GroupId): boolean {
+  isMarkedCorrupt(group: GroupId): boolean {
     return this.options.stores.get(group)?.damage !== undefined;
   }
 
   contain(group: GroupId, error: unknown): boolean {
     const { stores, going, settings } = this.options;
     const store = stores.get(group);
-    if (this.isCondemned(group)) return true;
+    if (this.isMarkedCorrupt(group)) return true;
     if (store === undefined || this.isClosed || !isDataLoss(error)) return false;
     if (!this.allows([group], [...stores.keys()])) return false;
     // The writer runs this step, so the journal cannot drop the replica's records before it has been moved.

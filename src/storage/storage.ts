@@ -83,13 +83,13 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
   private readonly onFailure: ((error: unknown) => void) | undefined;
   private readonly stores = new Map<GroupId, GroupStore>();
   /** Raft groups that are being removed and accept no more writes. */
-  private readonly going = new Set<GroupId>();
+  private readonly removing = new Set<GroupId>();
   /** Replicas whose creation has not completed. They have not participated in consensus. */
   private readonly unopened = new Set<GroupId>();
   private readonly notes: ReplicaMarkers;
   private readonly writer: Writer;
   private readonly opening = new Semaphore(LIMITS.groupsOpenedAtOnce);
-  private readonly healing: RepairContext;
+  private readonly repairContext: RepairContext;
   private readonly scrubber: Scrubber;
   /** In-flight creations and removals of Raft groups. */
   private readonly changes = new Set<Promise<unknown>>();
@@ -118,7 +118,7 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
     this.hasSpaceFor = hasSpaceFor;
     this.onFailure = onFailure;
     this.notes = new ReplicaMarkers(disk, directory.groupsPath);
-    this.healing = { source: undefined, observer, disk: { hasSpaceFor } };
+    this.repairContext = { source: undefined, observer, disk: { hasSpaceFor } };
     this.settings = {
       disk,
       clock,
@@ -134,14 +134,14 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
         hasSpaceFor: (bytes) => isDiskOk() && bytes <= spareBytes(),
         mergeInThread: disk.isOfHost === true ? mergeInThread : undefined,
       },
-      healing: this.healing,
+      healing: this.repairContext,
       onFailure: fail,
     };
     const { stores } = this;
     const { writeBuffers } = this.settings.openDatabases;
     const writing = { disk, clock, groupsPath: directory.groupsPath, stores, isDiskOk, onFailure: fail };
     this.writer = new Writer({ ...writing, writeBuffers, sharingGroups, boot: directory.identity.bootCounter });
-    const { settings, going, notes: held, writer } = this;
+    const { settings, removing: going, notes: held, writer } = this;
     this.quarantine = new Quarantine({
       policy,
       groupsPath: directory.groupsPath,
@@ -196,7 +196,7 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
 
   /** Enables repairs that fetch records from `source`, and starts the background scrub. */
   heal(source: RecordSource): void {
-    this.healing.source = source;
+    this.repairContext.source = source;
     this.scrubber.start();
   }
 
@@ -221,7 +221,7 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
 
   /** See `GroupDirectory`. Replaces an unused Raft group that an interrupted cluster formation left behind. */
   createGroup(created: NewGroup): Promise<StreamLog> {
-    return this.untilDone(this.opening.run(() => this.create(created)));
+    return this.trackChange(this.opening.run(() => this.create(created)));
   }
 
   private async create(created: NewGroup): Promise<StreamLog> {
@@ -288,16 +288,16 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
         openStorage({ directory: { path, groupsPath, identity }, clock, machines, disk, segmentBytes }),
       publish: async (move) => {
         if (this.closed) throw closedStorage();
-        await this.untilDone(move().then(() => this.adopt(created.group, directory.identity)));
+        await this.trackChange(move().then(() => this.adopt(created.group, directory.identity)));
       },
     });
   }
 
   /** See `GroupDirectory`. */
   async retireGroup(id: GroupId): Promise<void> {
-    await this.lastWriteTo(id);
+    await this.drainWritesTo(id);
     const written = this.settings.tombstones.write(id, this.storeOf(id).tombstone);
-    await this.untilDone(written.then(() => this.remove(id)));
+    await this.trackChange(written.then(() => this.remove(id)));
     await this.quarantine.release(id);
   }
 
@@ -308,27 +308,27 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
   /** See `GroupDirectory`. Readers of the Raft group fail with SHUTTING_DOWN. */
   async removeGroup(id: GroupId): Promise<void> {
     if (this.stores.has(id)) {
-      await this.lastWriteTo(id);
-      await this.untilDone(this.remove(id));
+      await this.drainWritesTo(id);
+      await this.trackChange(this.remove(id));
     }
-    await this.untilDone(this.settings.tombstones.remove(id));
+    await this.trackChange(this.settings.tombstones.remove(id));
     await this.quarantine.release(id);
   }
 
   /** Waits for all pending writes to the Raft group, by queuing an empty write after them, and rejects later ones. */
-  private async lastWriteTo(id: GroupId): Promise<void> {
-    if (this.quarantine.isCondemned(id)) return await this.quarantine.requireIntact(id);
+  private async drainWritesTo(id: GroupId): Promise<void> {
+    if (this.quarantine.isMarkedCorrupt(id)) return await this.quarantine.requireIntact(id);
     // An earlier attempt to remove the Raft group may have failed.
-    this.going.delete(id);
+    this.removing.delete(id);
     const written = this.persist([{ group: id, records: [] }]);
-    if (this.stores.has(id)) this.going.add(id);
+    if (this.stores.has(id)) this.removing.add(id);
     await Promise.allSettled([written]);
     await this.quarantine.requireIntact(id);
     await written;
   }
 
   /** Tracks a change, so that closing the storage waits for it. */
-  private async untilDone<Result>(change: Promise<Result>): Promise<Result> {
+  private async trackChange<Result>(change: Promise<Result>): Promise<Result> {
     this.changes.add(change);
     try {
       return await change;
@@ -340,7 +340,7 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
   private async remove(id: GroupId): Promise<void> {
     const store = this.storeOf(id);
     await this.writer.dismiss(id);
-    this.going.delete(id);
+    this.removing.delete(id);
     await store.close(false);
     await this.notes.remove(id);
     await removeDirectories(this.settings.disk, this.pathOf(id));
@@ -349,7 +349,7 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
   persist(requests: readonly PersistRequest[]): Promise<void> {
     if (this.failure !== undefined) return Promise.reject(this.failure);
     if (this.closed) return Promise.reject(closedStorage());
-    const unknown = requests.find(({ group }) => !this.stores.has(group) || this.going.has(group));
+    const unknown = requests.find(({ group }) => !this.stores.has(group) || this.removing.has(group));
     if (unknown !== undefined) return Promise.reject(notStored(unknown.group));
     return this.writer.persist(requests);
   }

@@ -25,7 +25,7 @@ export interface ConditionLookupOptions {
 export class ConditionLookup {
   private readonly options: ConditionLookupOptions;
   private readonly turns: TimeSlicer;
-  private lookedAt = Number.NEGATIVE_INFINITY;
+  private lastUsedIndex = Number.NEGATIVE_INFINITY;
 
   constructor(options: ConditionLookupOptions) {
     this.options = options;
@@ -34,11 +34,11 @@ export class ConditionLookup {
 
   /** Whether a condition was checked recently. If so, unconditional appends must also report their last events. */
   private get areInUse(): boolean {
-    return this.options.group.state.appliedIndex < this.lookedAt + UNUSED_RECORDS;
+    return this.options.group.state.appliedIndex < this.lastUsedIndex + UNUSED_RECORDS;
   }
 
-  /** Whether the batch must be inspected in time slices, with {@link lastEventsInTurns}. */
-  takesTurns(body: PackedBody): boolean {
+  /** Whether the batch must be inspected in time slices, with {@link lastEventsSliced}. */
+  needsSlicing(body: PackedBody): boolean {
     return !isSmall(body) && this.areInUse && this.options.group.role === 'leader';
   }
 
@@ -46,13 +46,13 @@ export class ConditionLookup {
    * Returns the last events of a small batch, which later conditions are checked against. Returns undefined if the
    * batch is large or conditions are not in use.
    */
-  lastEventsAtOnce(body: PackedBody): readonly LastEvent[] | undefined {
+  lastEventsSync(body: PackedBody): readonly LastEvent[] | undefined {
     if (!this.areInUse || !isSmall(body)) return undefined;
     return body.count === 0 ? [] : [...lastEventsOf(openBody(body.body))].flat();
   }
 
   /** Collects the last events of a large batch, in time slices. */
-  async lastEventsInTurns({ body }: PackedBody): Promise<UnplacedEvents> {
+  async lastEventsSliced({ body }: PackedBody): Promise<UnplacedEvents> {
     return await runSliced(this.turns, collectLastEvents(body));
   }
 
@@ -60,26 +60,26 @@ export class ConditionLookup {
    * Looks up the facts that the leader needs to accept or reject a conditional append. `before` is the result of the
    * previous lookup. A follower skips the lookup, because it forwards the append.
    */
-  look(conditions: readonly AppendCondition[], before?: Guard): Promise<Guard> {
+  lookUp(conditions: readonly AppendCondition[], before?: Guard): Promise<Guard> {
     return retryIfOvertaken(this.options.group, () => this.search(conditions, before));
   }
 
   private async search(conditions: readonly AppendCondition[], before?: Guard): Promise<Guard> {
     const { role, state } = this.options.group;
     if (role !== 'leader') return { conditions, through: logIndex(0) };
-    this.lookedAt = state.appliedIndex;
-    let refusal = await this.refusalOf(conditions);
+    this.lastUsedIndex = state.appliedIndex;
+    let refusal = await this.rejectionOf(conditions);
     if (refusal !== undefined) {
       // This leader may have been deposed, and its successor may have committed events that this node lacks.
       await this.options.group.confirmReadIndex();
       if (this.options.group.role !== 'leader') return { conditions, through: logIndex(0) };
-      refusal = await this.refusalOf(conditions);
+      refusal = await this.rejectionOf(conditions);
     }
     const through = state.appliedIndex;
     if (refusal !== undefined) return { conditions, through, refusal };
     let brokenBy = before?.brokenBy;
     const seen = before?.refusal === undefined ? (before?.through ?? 0) : 0;
-    for (const condition of conditions) brokenBy = later(await this.newestBreaking(condition, seen, through), brokenBy);
+    for (const condition of conditions) brokenBy = later(await this.newestConflict(condition, seen, through), brokenBy);
     // Retention may have removed a conflicting event during the search. Searching again rejects that condition.
     if (conditions.some(({ terms }) => this.isRemoved(terms.after))) return await this.search(conditions, before);
     // A removed event is not a conflict. It is the newest match, so all other matches have been removed too.
@@ -88,7 +88,7 @@ export class ConditionLookup {
   }
 
   /** Finds the newest event that violates a condition in the records after `seen`, up to `through`. */
-  private async newestBreaking(
+  private async newestConflict(
     condition: AppendCondition,
     seen: number,
     through: LogIndex,
@@ -115,7 +115,7 @@ export class ConditionLookup {
     return after !== undefined && after.counter + 1 < firstOf(this.options.group).firstCounter;
   }
 
-  private async refusalOf(conditions: readonly AppendCondition[]): Promise<FlotillaError | undefined> {
+  private async rejectionOf(conditions: readonly AppendCondition[]): Promise<FlotillaError | undefined> {
     const { group } = this.options;
     // A current leader's log contains every acknowledged event, including events that are not applied yet.
     const { nextCounter } = group.tail;

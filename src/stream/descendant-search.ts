@@ -80,7 +80,7 @@ export class DescendantSearch {
     this.known.set(id.counter, { actor: id.actor, depth, order: ++this.additions });
     if (depth < this.maxDepth) this.addParent(id.counter);
     this.textLength += namespace.length + type.length;
-    if (this.found.length >= 2 * PAGE_EVENTS || this.textLength >= 2 * PAGE_TEXT_LENGTH) this.forgetLater();
+    if (this.found.length >= 2 * PAGE_EVENTS || this.textLength >= 2 * PAGE_TEXT_LENGTH) this.dropLaterHalf();
   }
 
   /** Returns the found events in ascending order. If `isWhole` is false, the same span must be searched again. */
@@ -114,7 +114,7 @@ export class DescendantSearch {
   }
 
   /** Discards the later half of the found events. The rest stays complete, because no event has a later parent. */
-  private forgetLater(): void {
+  private dropLaterHalf(): void {
     const events = this.sorted();
     const later = events.splice(Math.max(1, events.length >>> 1));
     this.end = later[0]?.id.counter ?? this.end;

@@ -67,7 +67,7 @@ export class Listener {
   }
 
   /** Queues a batch if any of its events match the filter, and returns whether it did. */
-  async hear(unheard: BufferedBatch): Promise<boolean> {
+  async offer(unheard: BufferedBatch): Promise<boolean> {
     const selection = await runSliced(this.budget.turns, selecting(unheard.batch, this.filter));
     if (selection === 'none') return false;
     this.waiting.set(unheard, positionsOf(selection, unheard.batch.header.count).length);
@@ -129,13 +129,13 @@ export class Listeners {
    */
   async hand(batch: NonDurableBatch): Promise<boolean> {
     if (this.listening.size === 0) return false;
-    return await this.line.run(batch.body.body.byteLength, () => this.handNext(asStoredBatch(batch)));
+    return await this.line.run(batch.body.body.byteLength, () => this.publishNext(asStoredBatch(batch)));
   }
 
-  private async handNext(batch: StoredBatch): Promise<boolean> {
+  private async publishNext(batch: StoredBatch): Promise<boolean> {
     const unheard: BufferedBatch = { batch, listeners: new Set() };
     let isWanted = false;
-    for (const listener of this.listening) if (await listener.hear(unheard)) isWanted = true;
+    for (const listener of this.listening) if (await listener.offer(unheard)) isWanted = true;
     if (unheard.listeners.size > 0) this.budget.unheard.add(unheard);
     return isWanted;
   }

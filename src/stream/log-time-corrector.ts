@@ -29,10 +29,10 @@ export class LogTimeCorrector {
     }
     if (this.ahead?.term !== group.term) this.ahead = { term: group.term, sinceMs: nowMs };
     if (this.isProposing || nowMs - this.ahead.sinceMs < trustMs(group.state.machine.settings?.maxAgeMs)) return;
-    void this.setBack(Math.ceil(latestMs));
+    void this.reset(Math.ceil(latestMs));
   }
 
-  private async setBack(timeMs: number): Promise<void> {
+  private async reset(timeMs: number): Promise<void> {
     const { group, onFatal } = this.options;
     this.isProposing = true;
     try {

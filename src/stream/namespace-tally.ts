@@ -124,7 +124,7 @@ class Window {
     const tally = new Tally(text);
     const { name } = tally;
     if (Buffer.compare(name, this.after) <= 0) return undefined;
-    if (!this.isWhole && Buffer.compare(name, this.greatest.least?.name ?? name) > 0) return undefined;
+    if (!this.isWhole && Buffer.compare(name, this.greatest.min?.name ?? name) > 0) return undefined;
     this.tallies.set(text, tally);
     this.greatest.push(tally);
     this.bytes += 2 * name.byteLength + NAME_OVERHEAD_BYTES;

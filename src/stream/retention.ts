@@ -27,7 +27,7 @@ export class Retention {
   private checkedIndex = -1;
   private checkedMs = Number.NEGATIVE_INFINITY;
   /** When the oldest retained event expires, or a failed check is retried. */
-  private againMs = Number.POSITIVE_INFINITY;
+  private nextCheckMs = Number.POSITIVE_INFINITY;
 
   constructor(options: Omit<StreamOptions, 'random'>, removeBefore: Retention['removeBefore']) {
     this.options = options;
@@ -60,10 +60,10 @@ export class Retention {
     const { state } = this;
     if (group.role !== 'leader' || this.isChecking) return Number.POSITIVE_INFINITY;
     const isNews = state.appliedIndex !== this.checkedIndex;
-    if (this.lacksSettings) return isNews ? clock.nowMs() : this.againMs;
+    if (this.lacksSettings) return isNews ? clock.nowMs() : this.nextCheckMs;
     const { maxEvents, maxBytes, maxAgeMs } = state.settings ?? {};
     if (maxEvents === undefined && maxBytes === undefined && maxAgeMs === undefined) return Number.POSITIVE_INFINITY;
-    return isNews ? Math.max(clock.nowMs(), Math.min(this.checkedMs + intervalMs, this.againMs)) : this.againMs;
+    return isNews ? Math.max(clock.nowMs(), Math.min(this.checkedMs + intervalMs, this.nextCheckMs)) : this.nextCheckMs;
   }
 
   private async check(): Promise<void> {
@@ -73,19 +73,19 @@ export class Retention {
     this.isChecking = true;
     this.checkedIndex = this.state.appliedIndex;
     this.checkedMs = clock.nowMs();
-    this.againMs = Number.POSITIVE_INFINITY;
+    this.nextCheckMs = Number.POSITIVE_INFINITY;
     try {
-      await this.bringAbout();
+      await this.enforce();
     } catch (error) {
       if (!(error instanceof FlotillaError)) onFatal(error);
       else if (!EXPECTED.has(error.code)) streamObserver?.retentionFailed(error);
-      this.againMs = clock.nowMs() + LIMITS.retentionRetryMs;
+      this.nextCheckMs = clock.nowMs() + LIMITS.retentionRetryMs;
     }
     this.isChecking = false;
     this.notice();
   }
 
-  private async bringAbout(): Promise<void> {
+  private async enforce(): Promise<void> {
     const { group, initialSettings } = this.options;
     if (!group.isEstablishedLeader) return;
     const { appliedIndex, nextCounter, settings } = this.state;
@@ -102,7 +102,7 @@ export class Retention {
       if (index !== undefined) await this.removeBefore({ firstCounter: counter(firstCounter), index });
     }
     const { maxAgeMs } = this.state.settings ?? {};
-    if (maxAgeMs !== undefined) await this.planAge(maxAgeMs);
+    if (maxAgeMs !== undefined) await this.scheduleExpiry(maxAgeMs);
   }
 
   private async firstToKeep({ maxEvents, maxBytes, maxAgeMs }: StreamSettings, applied: Applied): Promise<number> {
@@ -147,7 +147,7 @@ export class Retention {
   }
 
   /** Schedules a check for when the oldest event expires. The Raft group may quiesce until then. */
-  private async planAge(maxAgeMs: number): Promise<void> {
+  private async scheduleExpiry(maxAgeMs: number): Promise<void> {
     const { group, clock, retentionCheckMs: intervalMs = LIMITS.retentionCheckMs } = this.options;
     const { time } = group;
     const { firstCounter } = firstOf(group);
@@ -163,7 +163,7 @@ export class Retention {
         : this.state.appendedByMs(oldest) + maxAgeMs + 1 - reachedMs;
     // Clocks that disagree may converge soon, which makes the confirmed time jump forward.
     const mostMs = time.verdict.kind === 'agreed' ? LIMITS.retentionAgeMs : LIMITS.retentionRetryMs;
-    this.againMs = clock.nowMs() + Math.min(Math.max(intervalMs, inMs), mostMs);
+    this.nextCheckMs = clock.nowMs() + Math.min(Math.max(intervalMs, inMs), mostMs);
   }
 }
 

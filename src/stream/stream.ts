@@ -77,7 +77,7 @@ export class Stream {
   private readonly positions: LogPositions;
   private readonly conditions: ConditionLookup;
   readonly checks: EventChecks;
-  private readonly line = new ValidationQueue();
+  private readonly validationQueue = new ValidationQueue();
   readonly consumers: Consumers;
   readonly webhooks: Pick<Webhooks, 'try'>;
   readonly schedule: Pick<Scheduler, 'list' | 'cancel'>;
@@ -181,8 +181,8 @@ export class Stream {
         `only producer "${writer}" may write to this stream, and only durable events`,
       );
     const check = (): Promise<CheckedBatch> => this.checks.check(body, false);
-    const isChecked = !this.line.isEmpty || this.checks.areNeededFor(body);
-    const { refusal } = isChecked ? await this.line.run(body.body.byteLength, check) : {};
+    const isChecked = !this.validationQueue.isEmpty || this.checks.areNeededFor(body);
+    const { refusal } = isChecked ? await this.validationQueue.run(body.body.byteLength, check) : {};
     if (refusal !== undefined) throw refusal;
     if (this.group.role !== 'leader')
       throw new FlotillaError('NOT_LEADER', 'this node is no longer the leader; nothing was done: try again');
@@ -227,10 +227,10 @@ export class Stream {
       throw new FlotillaError('NOT_READY', 'the stream was just created and is not accepting events yet; try again');
     let guard: Guard | undefined;
     for (let tries = 1; ; tries++) {
-      const { check, unplaced } = this.goesInLine(sent) ? await this.lookInLine(sent) : {};
+      const { check, unplaced } = this.mustQueue(sent) ? await this.validateQueued(sent) : {};
       const body = check?.body ?? sent;
-      if (conditions.length > 0) guard = await this.conditions.look(conditions, guard);
-      const lastEvents = unplaced ?? this.conditions.lastEventsAtOnce(body);
+      if (conditions.length > 0) guard = await this.conditions.lookUp(conditions, guard);
+      const lastEvents = unplaced ?? this.conditions.lastEventsSync(body);
       try {
         return await propose(
           appendCommand(actor, { body, stamp, lastEvents, progress, schedule, check, guard, isOwn }),
@@ -243,19 +243,19 @@ export class Stream {
   }
 
   /** Whether a batch must pass through the validation queue. Later batches wait for a slow one, to preserve order. */
-  private goesInLine(body: PackedBody): boolean {
-    const mustWait = !this.line.isEmpty || this.isThrottled || hasSchedules(body.body);
-    return body.count > 0 && (mustWait || this.checks.areNeededFor(body) || this.conditions.takesTurns(body));
+  private mustQueue(body: PackedBody): boolean {
+    const mustWait = !this.validationQueue.isEmpty || this.isThrottled || hasSchedules(body.body);
+    return body.count > 0 && (mustWait || this.checks.areNeededFor(body) || this.conditions.needsSlicing(body));
   }
 
   private get isThrottled(): boolean {
     return this.index.isOverloaded && this.group.role === 'leader';
   }
 
-  private lookInLine(sent: PackedBody): Promise<{ check: CheckedBatch; unplaced: UnplacedEvents | undefined }> {
+  private validateQueued(sent: PackedBody): Promise<{ check: CheckedBatch; unplaced: UnplacedEvents | undefined }> {
     const { checks, conditions } = this;
     const arrivedMs = this.options.clock.nowMs();
-    return this.line.run(plainLengthOf(sent.body), async () => {
+    return this.validationQueue.run(plainLengthOf(sent.body), async () => {
       if (this.isThrottled) await this.index.throttle(arrivedMs);
       const isScheduled = hasSchedules(sent.body);
       if (isScheduled) await requireScheduling(this.options, this.startedMs, arrivedMs);
@@ -263,7 +263,7 @@ export class Stream {
       const refusal = isScheduled ? maxAgeRejection(this.options, sent) : undefined;
       const check = refusal === undefined ? checked : { ...checked, refusal };
       const { body } = check;
-      return { check, unplaced: conditions.takesTurns(body) ? await conditions.lastEventsInTurns(body) : undefined };
+      return { check, unplaced: conditions.needsSlicing(body) ? await conditions.lastEventsSliced(body) : undefined };
     });
   }
 

@@ -27,7 +27,7 @@ export class Subscribers {
     const subscriber = { channel, end: () => deleted.abort() };
     this.subscribers.add(subscriber);
     try {
-      if (!this.isThere(channel)) subscriber.end();
+      if (!this.exists(channel)) subscriber.end();
       return await read(AbortSignal.any([signal, deleted.signal]));
     } catch (error) {
       if (deleted.signal.aborted && !signal.aborted) throw unknownChannel(channel.name);
@@ -42,10 +42,10 @@ export class Subscribers {
     const { channels } = this.group.state.machine;
     if (channels === this.seen) return;
     this.seen = channels;
-    for (const { channel, end } of this.subscribers) if (!this.isThere(channel)) end();
+    for (const { channel, end } of this.subscribers) if (!this.exists(channel)) end();
   }
 
-  private isThere({ madeAt }: Channel): boolean {
+  private exists({ madeAt }: Channel): boolean {
     return this.group.state.machine.channels.some((channel) => channel.madeAt === madeAt);
   }
 }

@@ -16,11 +16,11 @@ export class EventLoopMonitor {
   private timer: NodeJS.Timeout;
   private windowStartMs = performance.now();
   private longestStallMs = 0;
-  private lookedMs = performance.now();
+  private sampledMs = performance.now();
   private processorMs = processorMs();
 
   constructor() {
-    this.timer = this.lookAfter(SAMPLE_MS);
+    this.timer = this.sampleAfter(SAMPLE_MS);
   }
 
   /** Returns the delays in the current window, and the longest stall since the process started. */
@@ -43,24 +43,24 @@ export class EventLoopMonitor {
     clearTimeout(this.timer);
   }
 
-  private lookAfter(pauseMs: number): NodeJS.Timeout {
-    return setTimeout(() => this.look(pauseMs), pauseMs).unref();
+  private sampleAfter(pauseMs: number): NodeJS.Timeout {
+    return setTimeout(() => this.sample(pauseMs), pauseMs).unref();
   }
 
   /**
    * Takes a sample. A stall is capped at the CPU time that the process used, so time spent waiting for a CPU does not
    * count.
    */
-  private look(pauseMs: number): void {
+  private sample(pauseMs: number): void {
     const nowMs = performance.now();
-    const lateMs = nowMs - this.lookedMs - pauseMs;
+    const lateMs = nowMs - this.sampledMs - pauseMs;
     // The histogram is in microseconds and does not accept 0.
     this.histogram.record(Math.max(1, Math.round(lateMs * 1000)));
     const workedMs = processorMs() - this.processorMs;
     this.longestStallMs = Math.max(this.longestStallMs, Math.min(lateMs, workedMs));
-    this.lookedMs = nowMs;
+    this.sampledMs = nowMs;
     this.processorMs += workedMs;
-    this.timer = this.lookAfter(workedMs < IDLE_SHARE * pauseMs ? IDLE_SAMPLE_MS : SAMPLE_MS);
+    this.timer = this.sampleAfter(workedMs < IDLE_SHARE * pauseMs ? IDLE_SAMPLE_MS : SAMPLE_MS);
   }
 }
 

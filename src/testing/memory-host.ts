@@ -15,7 +15,7 @@ const NO_BALLAST: Ballast = {
   missingBytes: 0,
   freeBytes: async () => 2 ** 40,
   refill: async () => 0,
-  leave: async () => undefined,
+  ensureFree: async () => undefined,
 };
 
 /** One machine of a test cluster: a simulated disk, and the node that runs on it. */

@@ -51,7 +51,7 @@ export class SkippingClock implements Clock {
   after(delayMs: number, run: () => void): Timer {
     const alarm: Alarm = { dueMs: this.nowMs() + Math.max(1, delayMs), run };
     this.alarms.push(alarm);
-    if (this.alarms.least === alarm) this.arm();
+    if (this.alarms.min === alarm) this.arm();
     return {
       cancel: () => {
         alarm.run = undefined;
@@ -77,8 +77,8 @@ export class SkippingClock implements Clock {
 
   private get nextMs(): number {
     const { alarms } = this;
-    while (alarms.least !== undefined && alarms.least.run === undefined) alarms.pop();
-    return alarms.least?.dueMs ?? Number.POSITIVE_INFINITY;
+    while (alarms.min !== undefined && alarms.min.run === undefined) alarms.pop();
+    return alarms.min?.dueMs ?? Number.POSITIVE_INFINITY;
   }
 
   private arm(): void {

@@ -27,7 +27,7 @@ export class AddressGuard {
   }
 
   /** Returns the reason why an address is blocked, or undefined if it is allowed. */
-  refusalOf(address: string): string | undefined {
+  rejectionOf(address: string): string | undefined {
     if (isPublic(address) || isIn(this.allowed, address)) return undefined;
     return `${address} is not a public address; to allow it, start every node with --webhook-allow ${address}`;
   }
@@ -39,10 +39,10 @@ export class AddressGuard {
         onResult(error, '');
         return;
       }
-      const open = addresses.filter(({ address }) => this.refusalOf(address) === undefined);
+      const open = addresses.filter(({ address }) => this.rejectionOf(address) === undefined);
       const [first] = open;
       if (first === undefined) {
-        const refusals = addresses.map(({ address }) => this.refusalOf(address));
+        const refusals = addresses.map(({ address }) => this.rejectionOf(address));
         onResult(new Error(`${hostname}: ${refusals[0] ?? 'it has no address'}`), '');
       } else if (options.all === true) onResult(null, open);
       else onResult(null, first.address, first.family);

@@ -119,7 +119,7 @@ export class WebhookSender implements WebhookTransport {
   private async send(url: URL, post: Post, signal: AbortSignal): Promise<HttpResponse> {
     const host = url.hostname.replace(/^\[|\]$/g, '');
     // A literal IP address bypasses the DNS lookup, so check it here.
-    const refusal = isIP(host) === 0 ? undefined : this.options.guard.refusalOf(host);
+    const refusal = isIP(host) === 0 ? undefined : this.options.guard.rejectionOf(host);
     if (refusal !== undefined) throw new Error(refusal);
     const exchange = await this.exchange(url, post, signal);
     const { statusCode: status = 0, headers: said } = exchange.response;

@@ -20,8 +20,8 @@ class Holder implements Evictable {
 
   evict(): void {
     this.evicted = true;
-    this.budget.unlist(this);
-    this.budget.give(this.bytes);
+    this.budget.unmarkEvictable(this);
+    this.budget.release(this.bytes);
     this.bytes = 0;
   }
 }
@@ -49,7 +49,7 @@ test('never evicts unlisted bytes, and reports failure if they exceed the budget
   const budget = new ByteBudget(100);
   assert.equal(budget.take(100), true);
   assert.equal(budget.take(1), false);
-  budget.give(51);
+  budget.release(51);
   const holder = new Holder(budget);
   assert.equal(holder.take(51), true);
   assert.equal(holder.evicted, true);

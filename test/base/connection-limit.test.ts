@@ -24,7 +24,7 @@ test('above the limit, each new connection evicts the connection that has been i
   const [first, ...others] = opened(limit, 3);
   assert.ok(first !== undefined);
   limit.busy(first);
-  limit.rested(first);
+  limit.idle(first);
   const later = opened(limit, 2);
   assert.deepEqual(gone([first, ...others, ...later]), [false, true, true, false, false]);
 });
@@ -41,7 +41,7 @@ test('a closed connection frees its slot and does not become idle when its last 
   const [first] = opened(limit, 1);
   assert.ok(first !== undefined);
   limit.closed(first);
-  limit.rested(first);
+  limit.idle(first);
   assert.deepEqual(gone([first, ...opened(limit, 2)]), [false, true, false]);
 });
 
@@ -50,7 +50,7 @@ test('a flood of silent connections displaces neither a handshake nor an idle cl
   const [client, greeting] = opened(limit, 2);
   assert.ok(client !== undefined && greeting !== undefined);
   limit.busy(client);
-  limit.rested(client);
+  limit.idle(client);
   greeting.hasSpoken = true;
   assert.equal(opened(limit, 100).filter((each) => !each.gone).length, 4);
   assert.deepEqual(gone([client, greeting]), [false, false]);

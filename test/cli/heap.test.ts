@@ -36,7 +36,7 @@ for (const halfMiB of [4, 16]) {
 it('collects garbage twice after a burst even under steady load, and never for steady load alone', () => {
   const collectionsAt = (shares: readonly number[]): number[] => {
     const bursts = new BurstDetector();
-    return shares.flatMap((share, at) => (bursts.look(share, 0) ? [at] : []));
+    return shares.flatMap((share, at) => (bursts.sample(share, 0) ? [at] : []));
   };
   const steady = Array.from({ length: 20 }, (_, at) => (at % 2 === 0 ? 0.15 : 0.2));
   assert.deepEqual(collectionsAt([0.9, ...steady]), [2, 5]);

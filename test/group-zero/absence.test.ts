@@ -113,7 +113,7 @@ test('a member that joins while streams lack a majority gets its replicas once t
   const member = memberOf(actorId(5));
   cluster.start(5);
   const voucher = { actor: member.actor, instance: member.instance, index: 1, by: 'key', signature: 'it' };
-  await done(cluster, leader.takeIn(member, voucher, { unreachable }));
+  await done(cluster, leader.addMember(member, voucher, { unreachable }));
   await cluster.advanceUntil('it has its share of replicas', 5000, () => heldBy(cluster, 5) === 2);
   await isInPlace(cluster);
 });

@@ -34,7 +34,7 @@ async function led(cluster: TestCluster): Promise<number> {
     [...cluster.nodes.keys()].filter(
       (actor) => clusterOn(cluster, actor).group.role === 'leader' && stateOn(cluster, actor).clusterId !== '',
     );
-  await cluster.advanceUntil('group 0 has a leader', 10_000, () => leaders().length === 1 && cluster.allLed);
+  await cluster.advanceUntil('group 0 has a leader', 10_000, () => leaders().length === 1 && cluster.allHaveLeaders);
   return leaders()[0] ?? assert.fail();
 }
 
@@ -79,7 +79,7 @@ test('an added node becomes a voter in every Raft group once it has caught up', 
   const leader = await led(cluster);
   cluster.start(4);
   const member = memberOf(actorId(4));
-  const taken = trackPromise(clusterOn(cluster, leader).takeIn(member, voucherOf(member)));
+  const taken = trackPromise(clusterOn(cluster, leader).addMember(member, voucherOf(member)));
   await cluster.advance(2000);
   assert.equal(taken.state, 'resolved');
   const all = [1, 2, 3, 4].map((actor) => memberOf(actorId(actor)));
@@ -135,7 +135,7 @@ test('a resynced node replaces its predecessor in every Raft group', async () =>
   cluster.crash(lost, 'refused');
   const before = memberOf(actorId(lost)).instance;
   const taken = trackPromise(
-    clusterOn(cluster, leader).takeIn(successor, voucherOf(successor), { predecessor: before }),
+    clusterOn(cluster, leader).addMember(successor, voucherOf(successor), { predecessor: before }),
   );
   await cluster.advance(1000);
   assert.equal(taken.state, 'resolved');
@@ -150,7 +150,7 @@ test('a leaving leader of group 0 does not transfer to a node that is still repl
   const leader = await led(cluster);
   const fourth = memberOf(actorId(4));
   cluster.start(4);
-  void clusterOn(cluster, leader).takeIn(fourth, voucherOf(fourth));
+  void clusterOn(cluster, leader).addMember(fourth, voucherOf(fourth));
   await cluster.advance(2000);
   const lost = present(
     [1, 2, 3].find((actor) => actor !== leader),
@@ -162,7 +162,7 @@ test('a leaving leader of group 0 does not transfer to a node that is still repl
   cluster.start(lost, successor);
   // Block the stream. Group 0 is reconfigured last, so it keeps the old instance in the meantime.
   cluster.loses = (letter) => letter.message !== undefined && letter.group === STREAM;
-  void clusterOn(cluster, leader).takeIn(successor, voucherOf(successor), {
+  void clusterOn(cluster, leader).addMember(successor, voucherOf(successor), {
     predecessor: memberOf(actorId(lost)).instance,
   });
   await cluster.advance(100);
@@ -183,7 +183,7 @@ test('a stream leader that lags in group 0 does not remove a member that it does
   cluster.loses = (letter) => letter.message !== undefined && letter.group === CLUSTER_GROUP && letter.to === lagging;
   cluster.start(4);
   const member = memberOf(actorId(4));
-  void clusterOn(cluster, leader).takeIn(member, voucherOf(member));
+  void clusterOn(cluster, leader).addMember(member, voucherOf(member));
   await cluster.advance(2000);
   void cluster.stream(ofStream, STREAM).group.handOver(1000, actorId(lagging));
   await cluster.advance(2000);
@@ -202,7 +202,7 @@ test('a leader of group 0 that has not joined a stream keeps members that the st
   cluster.loses = (letter) => letter.message !== undefined && letter.group === STREAM && letter.to === 4;
   cluster.start(4);
   const member = memberOf(actorId(4));
-  void clusterOn(cluster, leader).takeIn(member, voucherOf(member));
+  void clusterOn(cluster, leader).addMember(member, voucherOf(member));
   await cluster.advanceUntil('it votes in group 0', 5000, () =>
     groupOn(cluster, leader, CLUSTER_GROUP).membership.voters.includes(member.actor),
   );
@@ -234,7 +234,7 @@ test('a node stays in group 0 while an uncommitted configuration of a stream lis
     letter.message.entries.length > 0;
   cluster.start(4);
   const member = memberOf(actorId(4));
-  void clusterOn(cluster, leader).takeIn(member, voucherOf(member));
+  void clusterOn(cluster, leader).addMember(member, voucherOf(member));
   const named = (group: typeof STREAM): boolean =>
     groupOn(cluster, leader, group).membership.members.some(({ actor }) => actor === 4);
   await cluster.advanceUntil('both Raft groups list it', 5000, () => named(STREAM) && named(CLUSTER_GROUP));
@@ -258,7 +258,7 @@ test('a node added to a stream after its removal from group 0 does not stay its 
   cluster.loses = (letter) => letter.message !== undefined && letter.group === CLUSTER_GROUP && letter.to === lagging;
   cluster.start(4);
   const member = memberOf(actorId(4));
-  void clusterOn(cluster, leader).takeIn(member, voucherOf(member));
+  void clusterOn(cluster, leader).addMember(member, voucherOf(member));
   await cluster.advanceUntil('it votes in group 0', 5000, votes);
   await cluster.advance(200);
   cluster.holds = (letter) => letter.message !== undefined && letter.group === CLUSTER_GROUP && !votes();
@@ -298,7 +298,7 @@ test('the last voter is not removed until the added node has caught up', async (
   await led(cluster);
   cluster.start(4);
   const member = memberOf(actorId(4));
-  const taken = trackPromise(clusterOn(cluster, 1).takeIn(member, voucherOf(member)));
+  const taken = trackPromise(clusterOn(cluster, 1).addMember(member, voucherOf(member)));
   await cluster.advanceUntil('it is a member', 1000, () => taken.state === 'resolved');
   const removed = trackPromise(clusterOn(cluster, 1).remove(memberOf(actorId(1))));
   await cluster.advanceUntil('the other one is removed', 9000, () => removed.state !== 'pending');
@@ -313,7 +313,7 @@ test('one of three voters is not removed until its replacement has become a vote
   cluster.loses = (letter) => letter.message !== undefined && letter.group === STREAM && letter.to === 4;
   cluster.start(4);
   const member = memberOf(actorId(4));
-  void clusterOn(cluster, leader).takeIn(member, voucherOf(member));
+  void clusterOn(cluster, leader).addMember(member, voucherOf(member));
   await cluster.advance(1000);
   const removed = trackPromise(clusterOn(cluster, leader).remove(memberOf(actorId(leaving))));
   await cluster.advance(2000);

@@ -161,7 +161,7 @@ test('a stream that lost its majority does not block a resynced node in other Ra
   cluster.emptyDisk(3);
   cluster.start(3, successor);
   const voucher = { ...successor, index: 100, by: 'key', signature: 'it' };
-  trackPromise(cluster.node(1).cluster.takeIn(successor, voucher, { predecessor: memberOf(actorId(3)).instance }));
+  trackPromise(cluster.node(1).cluster.addMember(successor, voucher, { predecessor: memberOf(actorId(3)).instance }));
   await cluster.advanceUntil('it votes', WITHIN_MS, () =>
     [CLUSTER_GROUP, GROUP, healthy].every((id) => {
       const { voters = [], members = [] } = cluster.node(1).groups.group(id)?.membership ?? {};
@@ -199,7 +199,7 @@ for (const [what, obstruct] of Object.entries(OBSTRUCTIONS))
     for (const actor of [2, 3]) {
       const member = memberOf(actorId(actor));
       trackPromise(
-        cluster.node(1).cluster.takeIn(member, { ...member, index: 100 + actor, by: 'key', signature: 'it' }),
+        cluster.node(1).cluster.addMember(member, { ...member, index: 100 + actor, by: 'key', signature: 'it' }),
       );
       await cluster.advance(2000);
     }

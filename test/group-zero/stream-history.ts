@@ -64,7 +64,7 @@ export class StreamHistory {
     this.cluster.start(actor);
     await this.insist(`node ${actor} has joined`, (leader) => {
       if (hasMember(leader, actor)) return undefined;
-      return leader.takeIn(member, { ...member, index: ++this.vouchers, by: 'key', signature: 'it' });
+      return leader.addMember(member, { ...member, index: ++this.vouchers, by: 'key', signature: 'it' });
     });
   }
 

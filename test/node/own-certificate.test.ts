@@ -6,15 +6,15 @@ import { CertificateAuthority, ClusterKey } from '../../src/security/index.js';
 test('rejects an unusable certificate at startup and names the option and the file', async () => {
   const key = ClusterKey.generate();
   const authority = new CertificateAuthority(key.authorityKey);
-  const [own, other] = [authority.identify('own', ['a']), authority.identify('other', ['a'])];
+  const [own, other] = [authority.issueIdentity('own', ['a']), authority.issueIdentity('other', ['a'])];
   const files: Readonly<Record<string, string>> = {
     'cluster.key': key.text,
     'own.pem': own.certificate,
     'own.key': own.key,
     'cut.pem': own.certificate + other.certificate.slice(0, 200),
     'other.key': other.key,
-    'old.pem': authority.identify('old', ['a'], new Date('2020-01-01')).certificate,
-    'early.pem': authority.identify('early', ['a'], new Date('2100-01-01')).certificate,
+    'old.pem': authority.issueIdentity('old', ['a'], new Date('2020-01-01')).certificate,
+    'early.pem': authority.issueIdentity('early', ['a'], new Date('2100-01-01')).certificate,
   };
   const problemsOf = async (certificate?: string, keyFile?: string, clusterKey = 'cluster.key'): Promise<string> => {
     const flags = {

@@ -50,8 +50,8 @@ test('retries failed writes in order, and creates the stream if it is missing', 
   ]);
   context.after(() => log.stop());
   start();
-  log.tell('a', 'first', {});
-  log.tell('a', 'second', {});
+  log.record('a', 'first', {});
+  log.record('a', 'second', {});
   await until('it is written', () => written.length === 1);
   assert.deepEqual(
     written[0]?.map(({ type }) => type),
@@ -64,8 +64,8 @@ test('does not retry a write whose outcome is unknown', async (context) => {
   const { log, written, start } = statusLog([new FlotillaError('OUTCOME_UNKNOWN', 'perhaps')]);
   context.after(() => log.stop());
   start();
-  log.tell('a', 'first', {});
-  log.tell('a', 'second', {});
+  log.record('a', 'first', {});
+  log.record('a', 'second', {});
   await until('it is written', () => written.length === 1);
   assert.deepEqual(
     written[0]?.map(({ type }) => type),

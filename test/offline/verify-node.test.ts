@@ -246,7 +246,7 @@ test('verify detects a replica restored from an old copy, even though it is self
   const { dir, chain } = await written(t);
   const old = await copyOf(t, dir);
   const node = await openNode(t, dir, SEGMENT_BYTES);
-  await node.directory.noteStamped();
+  await node.directory.recordStamped();
   await node.storage.persist(append(chain.addMany(3)));
   await node.close();
   rmSync(groupPath(dir), { recursive: true });

@@ -20,7 +20,7 @@ test('the installed package runs a demo cluster and traces an application', asyn
   const node = { address: `127.0.0.1:${port}`, port };
   const args = blocksOf('guides/local-cluster.md', node)[0]?.text.trim().split(' ').slice(2) ?? [];
   const dev = new CommandProcess(command, [...args, '--port-base', String(port)], { cwd: elsewhere });
-  await dev.says(READY);
+  await dev.waitForOutput(READY);
   assert.deepEqual(readdirSync(join(elsewhere, '.flotilla')), ['dev']);
   await using client = new FlotillaClient({ hosts: node.address });
   await until('three orders are parked', async () => (await client.group('demo-billing').info()).parked === 3);

@@ -250,7 +250,7 @@ test('clock checks are delivered but do not count as a sign of life', async (con
   });
   await until(() => heard.length > 0, 'the probe append has arrived');
   heard.length = 0;
-  a.links.tellClock(two.actor, { type: 'clock-request', requestId: 4 });
+  a.links.sendClock(two.actor, { type: 'clock-request', requestId: 4 });
   await until(() => told.length > 0, 'the request has arrived');
   assert.deepEqual(told, [{ type: 'clock-request', requestId: 4 }]);
   assert.deepEqual(heard, []);

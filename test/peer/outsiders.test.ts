@@ -55,7 +55,7 @@ async function intrude(
 ): Promise<FlotillaError | undefined> {
   const call = outsider.duplex('deliver', { metadata: handshake.metadata });
   call.onHeaders((header) => {
-    handshake.takeHeaders(header);
+    handshake.verifyHeaders(header);
     const value = proof();
     if (value !== undefined)
       void call.send({ group: 0, message: { $case: 'proof', value }, more: [], replicas: undefined });
@@ -121,7 +121,7 @@ test('only members can relay calls', async (context) => {
     const handshake = new CallerHandshake(helloOf(self, one), key, 'Relay');
     const stream = outsider.duplex('relay', { metadata: handshake.metadata });
     stream.onHeaders((header) => {
-      handshake.takeHeaders(header);
+      handshake.verifyHeaders(header);
       void stream.send({ proof: proofBy(handshake, key)(), call, said: Buffer.alloc(0) });
       void stream.send({ proof: undefined, call, said: Buffer.alloc(0) });
     });
@@ -140,7 +140,7 @@ test('a proof cannot be replayed on another stream', async (context) => {
   const seen = outsider.duplex('deliver', { metadata: handshake.metadata });
   await new Promise<void>((resolve) =>
     seen.onHeaders((header) => {
-      handshake.takeHeaders(header);
+      handshake.verifyHeaders(header);
       signature = Uint8Array.from(handshake.signature());
       resolve();
     }),
@@ -168,7 +168,7 @@ class ReplayedHandshake extends CallerHandshake {
     this.metadata = seen.metadata;
   }
 
-  override takeHeaders(): void {
+  override verifyHeaders(): void {
     // Skip verifying the receiver.
   }
 }
@@ -227,7 +227,7 @@ test("joining as a member's successor requires that member's key", async (contex
     const handshake = new CallerHandshake(helloOf(joiner, one), keyOf(joiner), 'Join');
     const call = outsider.duplex('join', { metadata: handshake.metadata, timeoutMs: 5000 });
     call.onHeaders((header) => {
-      handshake.takeHeaders(header);
+      handshake.verifyHeaders(header);
       void call.send({
         proof: { signature: handshake.signature(), vouchers: [] },
         predecessorInstance: predecessor?.instance ?? '',
@@ -254,7 +254,7 @@ test('rejects a joining node that is unreachable at its advertised address', asy
   const handshake = new CallerHandshake(helloOf(joiner, one), keyOf(joiner), 'Join');
   const call = outsider.duplex('join', { metadata: handshake.metadata, timeoutMs: 5000 });
   call.onHeaders((header) => {
-    handshake.takeHeaders(header);
+    handshake.verifyHeaders(header);
     const nothing = new Uint8Array(0);
     const proof = { signature: handshake.signature(), vouchers: [] };
     void call.send({ proof, predecessorInstance: '', predecessorKey: nothing, predecessorSignature: nothing });

@@ -130,7 +130,7 @@ export class RememberedBoots implements BootRegistry {
     return this.boots.get(instance);
   }
 
-  async saw(...[instance, boot]: Parameters<BootRegistry['saw']>): Promise<void> {
+  async recordBoot(...[instance, boot]: Parameters<BootRegistry['recordBoot']>): Promise<void> {
     this.boots.set(instance, boot);
   }
 }

@@ -66,7 +66,7 @@ test("holds a peer's messages until that peer has accepted this node's hello", a
   });
   const memory = new RememberedBoots();
   // Node 1 accepts node 2 only after recording its boot, which the test delays.
-  const slow = { lastBoot: (instance: string) => memory.lastBoot(instance), saw: async () => await remembered };
+  const slow = { lastBoot: (instance: string) => memory.lastBoot(instance), recordBoot: async () => await remembered };
   const a = await startNode(context, { members: [one, two], self: one, memory: slow });
   const b = await startNode(context, { members: [one, two], self: two });
   await until(() => isOpen(a, two), 'node 1 has been accepted');

@@ -99,7 +99,7 @@ test('aligns times only while many Raft groups are awake, and does not count oth
   deadlines.add(() => undefined).set(10);
   for (const dueMs of [10, 20]) for (const each of all) each.set(dueMs);
   all[0]?.set(Number.POSITIVE_INFINITY);
-  assert.equal(deadlines.gathered(11, 10), 20);
+  assert.equal(deadlines.coalesced(11, 10), 20);
   all[1]?.cancel();
-  assert.equal(deadlines.gathered(11, 10), 11);
+  assert.equal(deadlines.coalesced(11, 10), 11);
 });

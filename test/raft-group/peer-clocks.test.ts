@@ -34,7 +34,7 @@ class Measured {
     const asked = present(this.questions.at(-1), 'a request was sent');
     const utcMs = this.clock.utcMs() + roundTripMs / 2 + aheadMs;
     this.clock.stall(roundTripMs);
-    this.clocks.answered(PEER, asked, utcMs);
+    this.clocks.onResponse(PEER, asked, utcMs);
   }
 
   aheadMs(): number | undefined {
@@ -92,13 +92,13 @@ test("changing the local clock changes the measured skew but not the peer's read
 
 test('ignores unsolicited and duplicate responses, and drops a reading when its link closes', () => {
   const measured = new Measured();
-  measured.clocks.answered(PEER, 1, 5);
+  measured.clocks.onResponse(PEER, 1, 5);
   measured.clocks.onLink(PEER, 'open');
   const [asked] = measured.questions;
-  measured.clocks.answered(PEER, (asked ?? 0) + 1, 5);
+  measured.clocks.onResponse(PEER, (asked ?? 0) + 1, 5);
   assert.equal(measured.aheadMs(), undefined);
   measured.answer(0);
-  measured.clocks.answered(PEER, asked ?? 0, 5);
+  measured.clocks.onResponse(PEER, asked ?? 0, 5);
   assert.equal(measured.aheadMs(), 0);
   measured.clocks.onLink(PEER, 'closed');
   assert.equal(measured.aheadMs(), undefined);
@@ -111,7 +111,7 @@ test('forgets the oldest unanswered request once too many are pending', () => {
   measured.advance(LIMITS.clockAskMs * 4);
   const [first] = measured.questions;
   assert.ok(measured.questions.length > LIMITS.clockQuestions);
-  measured.clocks.answered(PEER, first ?? 0, measured.clock.utcMs());
+  measured.clocks.onResponse(PEER, first ?? 0, measured.clock.utcMs());
   assert.equal(measured.aheadMs(), undefined);
 });
 

@@ -91,7 +91,7 @@ test('expired proposals fail with OUTCOME_UNKNOWN, and newer ones stay pending',
   const [old, young] = [proposal(1), proposal(1)];
   pending.add(entry(7, 2, 11, old.proposal));
   pending.add(entry(8, 4, 12, young.proposal));
-  assert.equal(pending.giveUpBefore(4), 1);
+  assert.equal(pending.abandonBefore(4), 1);
   await handled();
   assert.equal(old.fate.code, 'OUTCOME_UNKNOWN');
   assert.equal(young.fate.state, 'pending');

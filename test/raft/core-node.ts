@@ -183,7 +183,7 @@ export class CoreNode {
 
   /** Compacts the log through `index`, which must be committed and durable. */
   cutThrough(index: LogIndex, nowMs: number): void {
-    this.core.cutThrough(index);
+    this.core.compactThrough(index);
     this.disk.begin = { index, term: present(this.entries[index - 1], 'a settled entry is in the log').term };
     this.drive(nowMs);
   }
@@ -256,7 +256,7 @@ export class CoreNode {
     const output = this.core.takeOutput();
     const { acceptedFrom, ownEntries, snapshotChunk } = output;
     if (snapshotChunk !== undefined) this.takeChunk(snapshotChunk.from, snapshotChunk.message);
-    for (const result of output.snapshotResults) this.snapshotSender.answered(result);
+    for (const result of output.snapshotResults) this.snapshotSender.acknowledged(result);
     if (acceptedFrom !== undefined)
       for (const entry of received.filter(({ index }) => index >= acceptedFrom && index <= this.core.lastIndex))
         this.put(entry);

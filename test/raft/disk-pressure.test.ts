@@ -9,7 +9,7 @@ function led(quiescence = false): Cluster {
   return cluster;
 }
 
-const refusal = (cluster: Cluster, actor: number) => cluster.node(actor).core.refusalOfEvents();
+const refusal = (cluster: Cluster, actor: number) => cluster.node(actor).core.eventRejection();
 
 /** Runs heartbeat rounds and settles the cluster after each. */
 function beat(cluster: Cluster, rounds = 2): void {

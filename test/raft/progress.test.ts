@@ -66,11 +66,11 @@ test('an acknowledgement beyond the last sent entry advances nextIndex', () => {
 
 test('rejections of outdated appends are ignored', () => {
   const probing = new Progress(logIndex(6), 0, true);
-  assert.equal(probing.isCurrentRefusal(logIndex(5)), true);
-  assert.equal(probing.isCurrentRefusal(logIndex(8)), false);
+  assert.equal(probing.isCurrentRejection(logIndex(5)), true);
+  assert.equal(probing.isCurrentRejection(logIndex(8)), false);
   const streaming = replicating(5);
-  assert.equal(streaming.isCurrentRefusal(logIndex(5)), false);
-  assert.equal(streaming.isCurrentRefusal(logIndex(6)), true);
+  assert.equal(streaming.isCurrentRejection(logIndex(5)), false);
+  assert.equal(streaming.isCurrentRejection(logIndex(6)), true);
 });
 
 const TIMING = { heartbeatIntervalMs: 100, electionTimeoutMs: 1000 };
@@ -101,12 +101,12 @@ test('a pipeline is overdue after a heartbeat interval, at most once per half el
 
 test('a snapshot transfer is abandoned if the follower stops responding', () => {
   const progress = replicating(5);
-  progress.snapshotBegun(logIndex(9), 100);
-  progress.giveUpSnapshot(100);
+  progress.snapshotStarted(logIndex(9), 100);
+  progress.restartStalledSnapshot(100);
   assert.equal(progress.isTakingSnapshot(logIndex(9)), true);
-  progress.snapshotHeard(200);
-  progress.giveUpSnapshot(200);
+  progress.snapshotProgressed(200);
+  progress.restartStalledSnapshot(200);
   assert.equal(progress.isTakingSnapshot(logIndex(9)), true);
-  progress.giveUpSnapshot(201);
+  progress.restartStalledSnapshot(201);
   assert.equal(progress.isTakingSnapshot(logIndex(9)), false);
 });

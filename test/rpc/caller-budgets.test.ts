@@ -18,8 +18,8 @@ function hold(connection: ConnectionBudgets, caller: Caller, bytes: number): () 
   const holder = {
     evict: () => {
       evicted = true;
-      inbound.unlist(holder);
-      inbound.give(bytes);
+      inbound.unmarkEvictable(holder);
+      inbound.release(bytes);
     },
   };
   inbound.list(holder);

@@ -10,7 +10,7 @@ const TIMEOUT_MS = 10_000;
 
 test("cancelling a call while another call's reset is being read does not hang the process", async () => {
   const caller = new CommandProcess(process.execPath, ['--import', import.meta.resolve('tsx'), WOKEN_CALLER]);
-  await caller.says(/^connected$/m);
+  await caller.waitForOutput(/^connected$/m);
   const { code, stdout, stderr } = await caller.result(TIMEOUT_MS);
   assert.deepEqual({ code, stdout, stderr }, { code: 0, stdout: 'connected\nended\n', stderr: '' });
 });

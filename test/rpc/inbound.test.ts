@@ -138,7 +138,7 @@ async function startSecured(
     {
       open,
       security: {
-        certificates: new ServerCertificates([ca], authority.identify('a node', ['127.0.0.1'])),
+        certificates: new ServerCertificates([ca], authority.issueIdentity('a node', ['127.0.0.1'])),
         authenticate: ({ authorization: name = '' }) => ({
           ...unrestricted(name),
           account: { kind: 'key', name, fingerprint: '' },

@@ -27,7 +27,7 @@ async function startServer(context: TestContext, authority: CertificateAuthority
     {},
     {
       security: {
-        certificates: new ServerCertificates([authority.certificate], authority.identify('a node', [])),
+        certificates: new ServerCertificates([authority.certificate], authority.issueIdentity('a node', [])),
         authenticate: ({ hasClusterKey }) => {
           believed.push(hasClusterKey);
           return unrestricted('a test');
@@ -61,8 +61,8 @@ test('a resumed TLS session has the same privileges as the original one', async 
   const authority = newAuthority();
   const server = await startServer(context, authority);
   assert.deepEqual(await server.believes(), [false, false]);
-  assert.deepEqual(await server.believes(newAuthority().identify('a stranger', [])), [false, false]);
-  assert.deepEqual(await server.believes(authority.identify('a node', [])), [true, true]);
+  assert.deepEqual(await server.believes(newAuthority().issueIdentity('a stranger', [])), [false, false]);
+  assert.deepEqual(await server.believes(authority.issueIdentity('a node', [])), [true, true]);
 });
 
 test('a call ends when its token expires by the wall clock, even if the clock jumps', (context) => {
@@ -88,7 +88,9 @@ test('a call ends when its token expires by the wall clock, even if the clock ju
 test('server and client certificates can be replaced without a restart', async (context) => {
   const authority = newAuthority();
   const authorities = [authority.certificate];
-  const [expired, identity] = [new Date('2020-01-01'), new Date()].map((now) => authority.identify('a node', [], now));
+  const [expired, identity] = [new Date('2020-01-01'), new Date()].map((now) =>
+    authority.issueIdentity('a node', [], now),
+  );
   assert.ok(expired !== undefined && identity !== undefined);
   const certificates = new ServerCertificates(authorities, expired);
   const believed: boolean[] = [];

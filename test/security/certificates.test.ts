@@ -7,7 +7,7 @@ import { CertificateAuthority, ClusterKey } from '../../src/security/index.js';
 const key = ClusterKey.generate();
 const authority = new CertificateAuthority(key.authorityKey);
 const certificateOf = (hosts: readonly string[]): X509Certificate =>
-  new X509Certificate(authority.identify('actor 1', hosts).certificate);
+  new X509Certificate(authority.issueIdentity('actor 1', hosts).certificate);
 
 test('a CA derived from the same cluster key verifies a node certificate, and a CA from another key does not', () => {
   const same = new X509Certificate(new CertificateAuthority(ClusterKey.parse(key.text).authorityKey).certificate);
@@ -28,7 +28,7 @@ test('a certificate lists all hosts of its node and the name shared by all nodes
 
 test('a certificate is backdated to tolerate clock skew and is valid for two years', () => {
   const now = new Date('2026-12-01T12:00:00Z');
-  const node = new X509Certificate(authority.identify('actor 1', [], now).certificate);
+  const node = new X509Certificate(authority.issueIdentity('actor 1', [], now).certificate);
   assert.equal(new Date(node.validFrom).toISOString(), '2026-11-29T12:00:00.000Z');
   const days = (new Date(node.validTo).getTime() - now.getTime()) / 86_400_000;
   assert.ok(days > 730 && days < 825, `${days} days`);

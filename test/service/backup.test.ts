@@ -69,7 +69,7 @@ async function produce(cluster: TestCluster): Promise<void> {
   const fate = trackPromise(cluster.stream(1).submit(batch(3)));
   await cluster.settle();
   assert.equal(fate.state, 'resolved');
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
 }
 
 test('readLog on any node returns the whole log up to the confirmed commit index', async () => {
@@ -139,7 +139,7 @@ test('readLog of a compacted log starts with its checkpoint and rejects removed 
   const [second] = await cluster.recordsOf(1, 2).then((records) => records.slice(1));
   assert.ok(second !== undefined);
   const changed = cluster.stream(1).changeSettings({ maxEvents: 9 });
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   await changed;
   await cluster.advance(1100);
   const { begin, commitIndex } = cluster.stream(1).group;

@@ -173,7 +173,7 @@ test('if the response is lost, a write has an unknown outcome and a read is retr
     [change, question].map((outcome) => outcome instanceof FlotillaError && outcome.code),
     ['OUTCOME_UNKNOWN', 'NO_LEADER'],
   );
-  await nodes.cluster.commitIsKnown();
+  await nodes.cluster.propagateCommit();
   assert.equal(nodes.cluster.stream(2).state.producerNamed('till')?.epoch, FIRST_NAMED_EPOCH, 'it was done');
 });
 

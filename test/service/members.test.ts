@@ -14,7 +14,7 @@ async function viewOf(
   await cluster.advanceUntil(
     'it is founded',
     10_000,
-    () => cluster.allLed && [1, 2, 3].every((actor) => stateOf(actor).state.clusterId !== ''),
+    () => cluster.allHaveLeaders && [1, 2, 3].every((actor) => stateOf(actor).state.clusterId !== ''),
   );
   const leader = [1, 2, 3].find((actor) => stateOf(actor).group.role === 'leader') ?? assert.fail();
   const [other = 0, third = 0] = [1, 2, 3].filter((actor) => actor !== leader);

@@ -291,7 +291,7 @@ test('reports that an event does not exist only after a majority confirms it', a
   await cluster.elect(1);
   cluster.cut(3);
   void cluster.stream(1).submit(packBody([{ namespace: '/a', data: new Uint8Array(0) }]));
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   for (const actor of [1, 2]) cluster.cut(actor);
   const stream = cluster.stream(3);
   for (const bound of ['startAfter', 'startAt', 'endAt'] as const) {
@@ -353,7 +353,7 @@ test('a stalled reader releases its memory and still gets every event once', asy
           return new Promise((resolve, reject) => {
             setTimeout(() => {
               const all = reading.records.take(LIMITS.readRecordsBytes);
-              reading.records.give(LIMITS.readRecordsBytes);
+              reading.records.release(LIMITS.readRecordsBytes);
               const rest = reading.records.take(0);
               if (all === undefined && rest === undefined) resolve();
               else reject(new Error('a stalled reader holds records'));

@@ -6,7 +6,7 @@ import { TestCluster } from '../support/fakes/test-cluster.js';
 test('a node without a leader returns NO_LEADER for another incarnation, as it may be stale', async () => {
   const cluster = new TestCluster();
   await cluster.elect(1);
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   const ask = (): void => requireIncarnation(cluster.stream(3), 'f'.repeat(32));
   assert.throws(ask, { code: 'POSITION_MISMATCH' });
   for (const actor of [1, 2]) cluster.crash(actor, 'refused');

@@ -121,7 +121,7 @@ export function markEarly(store: unknown): void {
   store.write = async (request: GroupWrite) => {
     const last = request.records.at(-1);
     if (last !== undefined)
-      marker.note({ ...marker.current, index: last.index, term: last.term, checksum: last.checksum });
+      marker.writeUnsynced({ ...marker.current, index: last.index, term: last.term, checksum: last.checksum });
     await write(request);
   };
 }

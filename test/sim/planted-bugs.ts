@@ -147,7 +147,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
     foundWith: 1,
     bug: {
       started(stream) {
-        serverOf(stream).hearsLeader = () => false;
+        serverOf(stream).hasRecentLeader = () => false;
       },
     },
   },

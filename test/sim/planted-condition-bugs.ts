@@ -47,8 +47,8 @@ export const PLANTED_CONDITION_BUGS: Readonly<Record<string, Planted>> = {
       concernsClients: true,
       started(stream) {
         const lookup = stream['conditions'];
-        const search = lookup['newestBreaking'].bind(lookup);
-        lookup['newestBreaking'] = (condition, seen, through) =>
+        const search = lookup['newestConflict'].bind(lookup);
+        lookup['newestConflict'] = (condition, seen, through) =>
           search(condition, seen, logIndex(Math.max(0, through - 8)));
       },
     },
@@ -59,8 +59,8 @@ export const PLANTED_CONDITION_BUGS: Readonly<Record<string, Planted>> = {
       concernsClients: true,
       started(stream) {
         const lookup = stream['conditions'];
-        const search = lookup['newestBreaking'].bind(lookup);
-        lookup['newestBreaking'] = (condition, seen, through) =>
+        const search = lookup['newestConflict'].bind(lookup);
+        lookup['newestConflict'] = (condition, seen, through) =>
           search(condition, Math.max(seen, through - 8), through);
       },
     },

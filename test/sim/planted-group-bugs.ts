@@ -69,8 +69,8 @@ export const PLANTED_GROUP_BUGS: Readonly<Record<string, Planted>> = {
     foundWith: 2,
     bug: inRunners((runner) => {
       const progress = runner['progress'];
-      const note = progress.note.bind(progress);
-      progress.note = async (changes) => void note(changes).catch(() => undefined);
+      const note = progress.commit.bind(progress);
+      progress.commit = async (changes) => void note(changes).catch(() => undefined);
     }),
   },
   'an acknowledgement is applied twice': {
@@ -92,18 +92,18 @@ export const PLANTED_GROUP_BUGS: Readonly<Record<string, Planted>> = {
   'an event that awaits a retry unblocks its namespace': {
     foundWith: 6,
     bug: inRunners((runner) => {
-      const againAfter = runner['againAfter'].bind(runner);
-      runner['againAfter'] = (pauseMs, open) => {
+      const redeliverAfter = runner['redeliverAfter'].bind(runner);
+      runner['redeliverAfter'] = (pauseMs, open) => {
         runner['lanes'].settled(open);
-        againAfter(pauseMs, open);
+        redeliverAfter(pauseMs, open);
       };
     }),
   },
   'all leases expire with the first one': {
     foundWith: 6,
     bug: inRunners((runner) => {
-      const takeBack = runner['takeBack'].bind(runner);
-      runner['takeBack'] = (nowMs) => takeBack(nowMs + runner['options'].group.settings.ackTimeoutMs - 1);
+      const expireLeases = runner['expireLeases'].bind(runner);
+      runner['expireLeases'] = (nowMs) => expireLeases(nowMs + runner['options'].group.settings.ackTimeoutMs - 1);
     }),
   },
   /** A re-elected leader keeps its old leases, although their events have since been settled under another leader. */
@@ -126,9 +126,9 @@ function inRunners(plant: (runner: Runner) => void): PlantedBug {
   return {
     concernsClients: true,
     started({ consumers }) {
-      const begin = consumers['begin'].bind(consumers);
-      consumers['begin'] = (state) => {
-        const running = begin(state);
+      const startRunner = consumers['startRunner'].bind(consumers);
+      consumers['startRunner'] = (state) => {
+        const running = startRunner(state);
         plant(running.runner);
         return running;
       };

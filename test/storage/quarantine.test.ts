@@ -124,7 +124,7 @@ test('a replica from an older copy fails the whole storage, even if it is also c
   await (await newNode(context, dataDir)).close();
   await cp(replica, copy, { recursive: true });
   const later = await openNode(context, dataDir);
-  await later.directory.noteStamped();
+  await later.directory.recordStamped();
   await later.close();
   await rm(replica, { recursive: true });
   await cp(copy, replica, { recursive: true });

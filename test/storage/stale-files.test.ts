@@ -68,7 +68,7 @@ async function runTwice(t: TestContext): Promise<History> {
     ]);
   const follow = (...others: number[]) => {
     const self = { actor: actorId(1), instance: node.directory.identity.instance, address: '' };
-    return node.directory.follow(CLUSTER, self, { members: membersOf(...others), vouchers: [] });
+    return node.directory.updateMembers(CLUSTER, self, { members: membersOf(...others), vouchers: [] });
   };
 
   for (const group of [...chains.keys(), MOVED, DELETED]) await create(group);
@@ -83,7 +83,7 @@ async function runTwice(t: TestContext): Promise<History> {
   await node.close();
 
   node = await openNode(t, stopped, SEGMENT_BYTES);
-  await node.directory.noteStamped();
+  await node.directory.recordStamped();
   await follow(2, 3);
   await create(MOVED);
   await vote(2);

@@ -59,7 +59,7 @@ class Harness {
     const { cluster } = this;
     for (const actor of [1, 2, 3]) cluster.crash(actor, 'refused');
     for (const actor of [1, 2, 3]) cluster.start(actor);
-    await cluster.advanceUntil('a leader is elected', 10_000, () => cluster.allLed);
+    await cluster.advanceUntil('a leader is elected', 10_000, () => cluster.allHaveLeaders);
     this.leader = present(cluster.leaders()[0], 'there is a leader');
     await this.run(this.stream.group.confirmReadIndex());
   }

@@ -12,7 +12,7 @@ test('log entries and read steps are limited by their decompressed size', async 
   const first = logIndex(stream.group.commitIndex + 1);
   const body = compressBody(packBody([{ namespace: '/a', data: Buffer.alloc(300_000) }]));
   const appended = Promise.all(Array.from({ length: 30 }, () => stream.submit(body)));
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   await appended;
   for (const backwards of [false, true]) {
     const search = stream.search(compileGlob('/a'), { backwards });

@@ -24,7 +24,7 @@ async function elected(): Promise<TestCluster> {
 
 async function submitted(cluster: TestCluster, at: number, namespace: string, terms?: BatchOptions): Promise<string> {
   const fate = trackPromise(cluster.stream(at).submit(body(namespace), terms));
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   return outcomeOf(fate);
 }
 
@@ -33,7 +33,7 @@ test('commits exactly one of several conflicting appends sent to different nodes
   const fates = [1, 2, 3, 1, 2, 3].map((at) =>
     trackPromise(cluster.stream(at).submit(body('/user/ann'), none('/user/ann'))),
   );
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   const told = fates.map(outcomeOf).sort();
   assert.deepEqual(told, ['1', ...Array.from({ length: 5 }, () => 'CONDITION_FAILED')]);
   assert.equal((await cluster.eventsOf(2)).length, 1);
@@ -48,7 +48,7 @@ test('commits exactly one of several conflicting appends sent to different nodes
 test('a condition can be limited to later events or to types, and all conditions must hold', async () => {
   const cluster = await elected();
   const made = trackPromise(cluster.stream(1).submit(body('/course/1', 'made')));
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   assert.equal(outcomeOf(made), '1');
   assert.equal(await submitted(cluster, 1, '/a', only({ globs: ['/course/*'], types: ['sold'] })), '2');
   assert.equal(await submitted(cluster, 1, '/a', only({ globs: ['/course/*'], types: ['sold', 'made'] })), failed);

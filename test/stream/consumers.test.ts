@@ -23,7 +23,7 @@ async function create(cluster: TestCluster, name: string, settings: Partial<Grou
   const made = cluster
     .stream(1)
     .consumers.change({ action: 'create', name, settings: { ...GROUP_SETTINGS, ...settings }, position: 0 });
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   await made;
 }
 
@@ -39,7 +39,7 @@ async function join(cluster: TestCluster, leader: number, credit: number, group 
     deliver: (given) => void deliveries.push(...given),
     ended: () => undefined,
   });
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   const seat = await joining;
   if (credit > 0) seat.grant(credit);
   await cluster.settle();
@@ -52,7 +52,7 @@ async function withBacklog(count: number, settings: Partial<GroupSettings>): Pro
   const data = new Uint8Array(0);
   const body = packBody(Array.from({ length: 10_000 }, (_, at) => ({ namespace: `/${at % 1000}`, data })));
   for (let sent = 0; sent < count; sent += 10_000) void cluster.stream(1).submit(body);
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   return cluster;
 }
 
@@ -89,7 +89,7 @@ test('delivers a whole backlog that exceeds the limit on open events', async () 
 test('enforces the in-flight limits per consumer group and per consumer', async () => {
   const cluster = await withGroup({ order: 'none', maxInFlight: 5, maxInFlightPerMember: 3 });
   void cluster.stream(1).submit(batch(20));
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   const one = await join(cluster, 1, 10);
   assert.equal(one.deliveries.length, 3);
   const other = await join(cluster, 1, 10);
@@ -105,7 +105,7 @@ test('limits the memory held for unresponsive consumers, and frees it when they 
   const cluster = await withGroup();
   const large = packBody([{ namespace: '/a', data: new Uint8Array(MiB) }]);
   for (let sent = 0; sent < 20; sent++) void cluster.stream(1).submit(large);
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   const members: TestConsumer[] = [];
   for (let group = 0; group < 70; group++) {
     await create(cluster, `g${group}`, { order: 'none' });
@@ -125,7 +125,7 @@ test('limits the memory held for unresponsive consumers, and frees it when they 
 test('rejects a settlement that lists a delivery twice, and leaves the event with its consumer', async () => {
   const cluster = await withGroup();
   void cluster.stream(1).submit(batch(1));
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   const { seat, deliveries } = await join(cluster, 1, 10);
   const [{ id } = { id: 0 }] = deliveries;
   await assert.rejects(seat.settle({ ...NOTHING, acknowledged: [id, id] }), { code: 'INVALID_ARGUMENT' });
@@ -133,7 +133,7 @@ test('rejects a settlement that lists a delivery twice, and leaves the event wit
     code: 'INVALID_ARGUMENT',
   });
   const settled = seat.settle({ ...NOTHING, acknowledged: [id] });
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   await settled;
   assert.equal(cluster.stream(1).state.groups.get('a')?.acknowledged, 1);
 });
@@ -148,20 +148,20 @@ test('replays parked events unchanged, and redelivers only unacknowledged ones a
       { namespace: '/orders/3', data: Buffer.from('three') },
     ]),
   );
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   const member = await join(cluster, 1, 10);
   const before = member.deliveries.map(({ event }) => event);
   assert.equal(before.length, 3);
   const refused = member.deliveries.map(({ id }) => ({ id, parkedFor: 'no such order' }));
   void member.seat.settle({ ...NOTHING, refused });
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   const state = () => cluster.stream(2).state.groups.get('a');
   assert.equal(state()?.parked, 3);
 
   const { nextCounter } = cluster.stream(1).state;
   const copies = [[1, nextCounter - 1]] as const;
   const replay = cluster.stream(1).consumers.unpark('A', async () => ({ copies, count: 3, lost: 0, isReplay: true }));
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   await replay;
   assert.deepEqual([state()?.parked, member.deliveries.length], [0, 6]);
   const again = member.deliveries.slice(3);
@@ -175,7 +175,7 @@ test('replays parked events unchanged, and redelivers only unacknowledged ones a
   );
   // Acknowledge one event. The other two are still in flight when the leader crashes.
   const settled = member.seat.settle({ ...NOTHING, acknowledged: [again[1]?.id ?? 0] });
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   await settled;
   cluster.crash(1);
   await cluster.elect(2);
@@ -185,7 +185,7 @@ test('replays parked events unchanged, and redelivers only unacknowledged ones a
     ['one', 'three'],
   );
   const rest = next.seat.settle({ ...NOTHING, acknowledged: next.deliveries.map(({ id }) => id) });
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   await rest;
   assert.deepEqual([state()?.replays, state()?.replaying, state()?.parked, state()?.acknowledged], [[], 0, 0, 3]);
 });
@@ -195,11 +195,11 @@ test('a retry delay survives a failover and keeps blocking its namespace', async
   void cluster
     .stream(1)
     .submit(packBody(['/a', '/a', '/b'].map((namespace, at) => ({ namespace, data: Buffer.from(String(at)) }))));
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   const member = await join(cluster, 1, 1);
   const refused = [{ id: member.deliveries[0]?.id ?? 0, retryMs: 20_000 }];
   void member.seat.settle({ ...NOTHING, refused });
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   cluster.crash(1);
   await cluster.elect(2);
   const next = await join(cluster, 2, 10);
@@ -212,11 +212,11 @@ test('a retry delay survives a failover and keeps blocking its namespace', async
 test("a retry delay does not grow after a failover if the old leader's clock was ahead", async () => {
   const cluster = await withGroup();
   void cluster.stream(1).submit(batch(1));
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   const member = await join(cluster, 1, 1);
   cluster.node(1).clock.utcOffsetMs = 3_600_000;
   void member.seat.settle({ ...NOTHING, refused: [{ id: member.deliveries[0]?.id ?? 0, retryMs: 5000 }] });
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   cluster.crash(1);
   await cluster.elect(2);
   const next = await join(cluster, 2, 1);
@@ -229,7 +229,7 @@ test("a consumer group's position advances past filtered events without any ackn
   const cluster = await withGroup({ filter: { ...GROUP_SETTINGS.filter, globs: ['/none'] } });
   await join(cluster, 1, 1);
   void cluster.stream(1).submit(batch(5));
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   await cluster.advance(2 * LIMITS.groupPositionMs);
   assert.equal(cluster.stream(2).state.groups.get('a')?.position, 5);
   const { commitIndex } = cluster.stream(1).group;
@@ -240,7 +240,7 @@ test("a consumer group's position advances past filtered events without any ackn
 test('confirms a retry or a park only after it is committed', async () => {
   const cluster = await withGroup({ order: 'none' });
   void cluster.stream(1).submit(batch(2));
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   const { seat, deliveries } = await join(cluster, 1, 2);
   const { group } = cluster.stream(1);
   for (const [at, { id }] of deliveries.entries()) {
@@ -255,7 +255,7 @@ test('confirms a retry or a park only after it is committed', async () => {
 test('delivers events to a consumer that joins after a failed log read', async (context) => {
   const cluster = await withGroup();
   void cluster.stream(1).submit(batch(1));
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   const fail = () => Promise.reject(new FlotillaError('DATA_LOSS', 'the segment is being repaired'));
   context.mock.method(cluster.stream(1).group, 'indexOfCounter', fail, { times: 1 });
   assert.equal((await join(cluster, 1, 1)).deliveries.length, 0);
@@ -266,7 +266,7 @@ test('does not redeliver an event whose acknowledgement is pending during a cons
   const cluster = await withGroup();
   const { consumers } = cluster.stream(1);
   void cluster.stream(1).submit(batch(1));
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   // Delay the append, as a condition that needs a disk lookup would.
   let goOn = (): void => undefined;
   const held = new Promise<void>((resolve) => {
@@ -277,11 +277,11 @@ test('does not redeliver an event whose acknowledgement is pending during a cons
   const { seat, deliveries } = await join(cluster, 1, 1);
   const answered = seat.settle({ ...NOTHING, acknowledged: deliveries.map(({ id }) => id) });
   void consumers.change({ action: 'set', name: 'a', settings: { ...GROUP_SETTINGS, order: 'none' } });
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   const port = { address: '', deliver: () => undefined, ended: () => undefined };
-  await Promise.all([assert.rejects(consumers.join('a', port), { code: 'NOT_READY' }), cluster.commitIsKnown()]);
+  await Promise.all([assert.rejects(consumers.join('a', port), { code: 'NOT_READY' }), cluster.propagateCommit()]);
   goOn();
-  await Promise.all([answered, cluster.commitIsKnown()]);
+  await Promise.all([answered, cluster.propagateCommit()]);
   assert.equal((await join(cluster, 1, 1)).deliveries.length, 0);
 });
 

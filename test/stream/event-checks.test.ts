@@ -26,13 +26,13 @@ async function elected(): Promise<TestCluster> {
 
 async function setSchema(cluster: TestCluster, glob: string, schema: string, at = 1): Promise<void> {
   const changed = cluster.stream(at).changeSettings({}, { schemas: [{ glob, schema }] });
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   await changed;
 }
 
 async function submitted(cluster: TestCluster, at: number, ...event: Parameters<typeof body>): Promise<string> {
   const fate = trackPromise(cluster.stream(at).submit(body(...event)));
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   return outcomeOf(fate);
 }
 
@@ -73,7 +73,7 @@ test('a schema error names the event, the JSON path and the schema, and the whol
     assert.rejects(refused('/orders/2', 'x'), { message: /^events\[2\]\.data must be JSON: .* "\/orders\/\*\*"\); / }),
     assert.rejects(refused('/orders/2', `{"total":1}${' '.repeat(262_144)}`), { message: /at most 262144 bytes/ }),
   ];
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   await Promise.all(refusals);
   assert.deepEqual(await cluster.eventsOf(2), []);
 });
@@ -88,13 +88,13 @@ test('a schema change applies only to later batches and does not reorder batches
   const behind = [3, 4, 5].map((sequence) =>
     trackPromise(stream.submit(body('/orders/1', '{"total":1}'), stamped(sequence))),
   );
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   assert.deepEqual([...before, ...behind].map(outcomeOf), ['1', '2', '3', '4', '5']);
   assert.equal(changed.state, 'resolved');
   // A retried batch keeps its position, although it would be invalid now.
   const again = trackPromise(stream.submit(body('/orders/1', 'text'), stamped(2)));
   const next = trackPromise(stream.submit(body('/orders/1', 'text'), stamped(6)));
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   assert.deepEqual([outcomeOf(again), outcomeOf(next)], ['2', 'SCHEMA_VIOLATION']);
 });
 
@@ -104,7 +104,7 @@ test('a new leader enforces the schemas from its first event', async () => {
   cluster.crash(1);
   await cluster.elect(2);
   const early = [2, 3].map((at) => trackPromise(cluster.stream(at).submit(body('/orders/1', 'text'))));
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   assert.deepEqual(early.map(outcomeOf), ['SCHEMA_VIOLATION', 'SCHEMA_VIOLATION']);
   assert.equal(await submitted(cluster, 3, '/orders/1', '{"total":1}'), '1');
 });
@@ -118,7 +118,7 @@ test('rejects an invalid schema or glob without changing any setting', async () 
     assert.rejects(change('/a', '{'), { code: 'INVALID_ARGUMENT', message: /not valid JSON/ }),
     assert.rejects(change('/a**', 'true'), { message: /^schemas\[0\]\.glob: / }),
   ];
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   await Promise.all(refusals);
   assert.deepEqual([cluster.stream(1).state.validation, cluster.stream(1).state.settings], [undefined, undefined]);
 });
@@ -128,7 +128,7 @@ test("a dead letter takes its event's position, is stored once, and is reported 
   const set = (deadLetters: boolean) => cluster.stream(1).changeSettings({}, { deadLetters });
   await setSchema(cluster, '/orders/**', ORDER);
   const on = set(true);
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   await on;
   const batch = packBody(
     ['{"total":1}', 'text', '{"total":-1}'].map((data, n) => ({ namespace: `/orders/${n}`, data: Buffer.from(data) })),
@@ -136,7 +136,7 @@ test("a dead letter takes its event's position, is stored once, and is reported 
   const submit = async (at: number): Promise<readonly unknown[]> => {
     const stream = cluster.stream(at);
     const appended = stream.submit(batch, stamped(1));
-    await cluster.commitIsKnown();
+    await cluster.propagateCommit();
     const place = await appended;
     return [place.firstCounter, await stream.deadLettersOf(place)];
   };
@@ -156,19 +156,19 @@ test('rejects or dead-letters an event without a namespace, whichever node recei
   const cluster = await elected();
   const set = async (changes: ValidationChanges): Promise<void> => {
     const changed = cluster.stream(1).changeSettings({}, changes);
-    await cluster.commitIsKnown();
+    await cluster.propagateCommit();
     await changed;
   };
   const refusal = assert.rejects(cluster.stream(2).submit(packBody([{ namespace: '/a', data: NO_DATA }, NAMELESS])), {
     code: 'INVALID_ARGUMENT',
     message: 'events[1].namespace: a namespace must not be empty; nothing was appended',
   });
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   await refusal;
   await set({ deadLetters: true });
   for (const at of [1, 2]) {
     const kept = cluster.stream(at).submit(packBody([{ namespace: '/a', data: NO_DATA }, NAMELESS]), stamped(at));
-    await cluster.commitIsKnown();
+    await cluster.propagateCommit();
     assert.deepEqual(await cluster.stream(at).deadLettersOf(await kept), [1]);
   }
   await set({ deadLetters: false });
@@ -182,7 +182,7 @@ test('a stream with a writer accepts events only from the latest producer with t
   const cluster = await elected();
   const stream = cluster.stream(1);
   const done = async <Value>(result: Promise<Value>): Promise<Value> => {
-    await cluster.commitIsKnown();
+    await cluster.propagateCommit();
     return await result;
   };
   const former = await done(stream.openProducer('import'));
@@ -190,7 +190,7 @@ test('a stream with a writer accepts events only from the latest producer with t
   await done(stream.changeSettings({}, { writer: 'import' }));
   const append = async (at: number, { id: producer, epoch }: OpenedProducer, sequence = 1): Promise<string> => {
     const fate = trackPromise(cluster.stream(at).submit(body('/a', 'x'), { stamp: { producer, epoch, sequence } }));
-    await cluster.commitIsKnown();
+    await cluster.propagateCommit();
     return outcomeOf(fate);
   };
   assert.deepEqual([await append(2, former), await append(3, other)], ['1', 'PERMISSION_DENIED']);
@@ -209,13 +209,13 @@ test('rejects a batch that exceeds the limit on dead letters', async () => {
   const cluster = await elected();
   await setSchema(cluster, '/**/*', 'false');
   const on = cluster.stream(1).changeSettings({}, { deadLetters: true });
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   await on;
   const of = (count: number) => packBody(Array.from({ length: count }, () => ({ namespace: '/a', data: JSON_NULL })));
   const fates = [LIMITS.deadLettersPerBatch, LIMITS.deadLettersPerBatch + 1].map((count) =>
     trackPromise(cluster.stream(2).submit(of(count))),
   );
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   assert.deepEqual(fates.map(outcomeOf), ['1', 'SCHEMA_VIOLATION']);
 });
 const JSON_NULL = Buffer.from('null');

@@ -11,7 +11,7 @@ const GROUPS = 20;
 /** Returns a cluster in which every Raft group has a leader and has quiesced. */
 async function quiesced(streams = GROUPS, options: TestClusterOptions = { random: seededRandom(1) }) {
   const cluster = new TestCluster({ streams, quiescence: true, ...options });
-  await cluster.advanceUntil('every group has a leader', 5000, () => cluster.allLed);
+  await cluster.advanceUntil('every group has a leader', 5000, () => cluster.allHaveLeaders);
   await cluster.advanceUntil('every group has quiesced', 1000, () => cluster.allQuiesced);
   return cluster;
 }
@@ -68,7 +68,7 @@ test('node heartbeats are sent only between the leaders and followers of quiesce
 
 test('awake Raft groups send their heartbeats at the same time', async () => {
   const cluster = new TestCluster({ streams: GROUPS, random: seededRandom(1) });
-  await cluster.advanceUntil('every group has a leader', 5000, () => cluster.allLed);
+  await cluster.advanceUntil('every group has a leader', 5000, () => cluster.allHaveLeaders);
   await cluster.advance(200);
   const moments = new Set<number>();
   for (let passed = 0; passed < 100; passed += 10) {
@@ -82,7 +82,7 @@ test('awake Raft groups send their heartbeats at the same time', async () => {
 test('a node with many awake Raft groups sends heartbeats less often without triggering elections', async () => {
   const perSecondWith = async (streams: number): Promise<number> => {
     const cluster = new TestCluster({ streams, random: seededRandom(1) });
-    await cluster.advanceUntil('every group has a leader', 5000, () => cluster.allLed);
+    await cluster.advanceUntil('every group has a leader', 5000, () => cluster.allHaveLeaders);
     await cluster.advance(1000);
     cluster.said = [];
     await cluster.advance(2000);
@@ -97,7 +97,7 @@ test('a node with many awake Raft groups sends heartbeats less often without tri
 
 test('an isolated node with many awake Raft groups is replaced as leader in about two election timeouts', async () => {
   const cluster = new TestCluster({ streams: 2 * LIMITS.awakeGroups, random: seededRandom(1) });
-  await cluster.advanceUntil('every group has a leader', 5000, () => cluster.allLed);
+  await cluster.advanceUntil('every group has a leader', 5000, () => cluster.allHaveLeaders);
   await cluster.advance(3000);
   const lost = cluster.leaders()[0] ?? 1;
   cluster.cut(lost);
@@ -113,7 +113,7 @@ test('all Raft groups led by a killed node elect a new leader within 200 ms', as
   await cluster.advance(60_000);
   const lost = cluster.leaders()[0] ?? 1;
   cluster.crash(lost, 'refused');
-  const tookMs = await cluster.advanceUntil('every group has a leader', 2000, () => cluster.allLed);
+  const tookMs = await cluster.advanceUntil('every group has a leader', 2000, () => cluster.allHaveLeaders);
   context.diagnostic(`${tookMs} ms`);
   assert.ok(tookMs <= 200, `${tookMs} ms`);
 });
@@ -122,7 +122,7 @@ test('all Raft groups elect a leader after a cluster start, even if slow disks d
   const cluster = new TestCluster({ streams: 200, random: seededRandom(1) });
   for (const { storage } of cluster.nodes.values()) storage.held = true;
   let passedMs = 0;
-  for (; !cluster.allLed; passedMs += 10) {
+  for (; !cluster.allHaveLeaders; passedMs += 10) {
     assert.ok(passedMs < 30_000, `${cluster.leaders().filter((leader) => leader !== undefined).length} groups are led`);
     await cluster.advance(10);
     // Each disk completes two writes every 10 ms.
@@ -136,7 +136,7 @@ test('a leader that disappears silently is replaced within about two election ti
   await cluster.advance(60_000);
   const lost = cluster.leaders()[0] ?? 1;
   cluster.crash(lost, 'none');
-  const tookMs = await cluster.advanceUntil('every group has a leader', 4000, () => cluster.allLed);
+  const tookMs = await cluster.advanceUntil('every group has a leader', 4000, () => cluster.allHaveLeaders);
   context.diagnostic(`${tookMs} ms`);
   assert.ok(tookMs >= SETTINGS.electionTimeoutMs / 2 && tookMs <= 2.2 * SETTINGS.electionTimeoutMs, `${tookMs} ms`);
 });
@@ -156,7 +156,7 @@ test('a restarted node catches up with quiesced Raft groups and quiesces without
   const leaders = cluster.leaders();
   const away = [1, 2, 3].find((actor) => leaders[0] !== actor) ?? 1;
   cluster.crash(away, 'refused');
-  await cluster.advanceUntil('every group has a leader', 2000, () => cluster.allLed);
+  await cluster.advanceUntil('every group has a leader', 2000, () => cluster.allHaveLeaders);
   const group = 1;
   const written = trackPromise(cluster.stream(Number(leaders[0]), group).submit(batch()));
   await cluster.settle();
@@ -201,7 +201,7 @@ test('stopping the host cancels all timers', async () => {
 
 test('a Raft group added at run time elects a leader and commits over the existing links', async () => {
   const cluster = new TestCluster({ quiescence: true });
-  await cluster.advanceUntil('the group has a leader', 5000, () => cluster.allLed);
+  await cluster.advanceUntil('the group has a leader', 5000, () => cluster.allHaveLeaders);
   const streams = [...cluster.nodes.values()].map(({ streams, storage }) => {
     storage.add(groupId(2), emptyGroupDisk(cluster.stream(1).group.membership, STREAM_KIND));
     return streams.add({ group: groupId(2), observer: new RecordingObserver() });

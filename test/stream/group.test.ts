@@ -14,7 +14,7 @@ async function elected(leader = 1, actors = [1, 2, 3]): Promise<TestCluster> {
 test('commits produced batches as identical records on all nodes', async () => {
   const cluster = await elected();
   const receipts = [1, 2, 3].map((count) => trackPromise(cluster.stream(1).submit(batch(count))));
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   assert.deepEqual(
     receipts.map(({ value }) => value?.firstCounter),
     [1, 2, 4],
@@ -42,7 +42,7 @@ test('batches that exceed the entry size limit go into the next entry', async ()
   const half = Math.ceil(LIMITS.entryBytes / 2);
   for (let position = 0; position < 3; position++) trackPromise(cluster.stream(1).submit(batch(1, half)));
   trackPromise(cluster.stream(1).submit(batch(1, 2 * LIMITS.entryBytes)));
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   assert.equal(cluster.stream(1).group.tail.index, before + 4);
   assert.equal(cluster.stream(3).group.commitIndex, before + 4);
 });
@@ -52,7 +52,7 @@ test("a forwarded batch gets the receiving node's actor id and is acknowledged o
   const receipt = trackPromise(cluster.stream(3).submit(batch(2)));
   await cluster.settle();
   const own = trackPromise(cluster.stream(1).submit(batch(1)));
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   assert.equal(own.state, 'resolved');
   assert.equal(receipt.state, 'resolved');
   assert.ok(cluster.stream(3).group.commitIndex >= (receipt.value?.index ?? Number.POSITIVE_INFINITY));

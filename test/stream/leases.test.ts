@@ -21,7 +21,7 @@ test('leases are found by id and expire on time after any sequence of grants, ex
         const [chosen] = step === 'give' ? [] : held.splice(choice % held.length, 1);
         if (chosen === undefined) {
           const open = openEvent(untilMs + 1);
-          held.push({ id: leases.give(open, { member, untilMs, isStarted: false }), open, untilMs });
+          held.push({ id: leases.grant(open, { member, untilMs, isStarted: false }), open, untilMs });
         } else if (step === 'extend') {
           leases.extend(chosen.open, { member, untilMs, isStarted: true });
           held.push({ ...chosen, untilMs });
@@ -34,7 +34,7 @@ test('leases are found by id and expire on time after any sequence of grants, ex
       assert.equal(leases.size, held.length);
       assert.ok(held.every(({ untilMs }) => untilMs >= leases.firstEndMs));
       const ending = held.filter(({ untilMs }) => untilMs <= steps.length / 2).map(({ open }) => open.counter);
-      assert.deepEqual(new Set(leases.endingBy(steps.length / 2).map(({ counter }) => counter)), new Set(ending));
+      assert.deepEqual(new Set(leases.expiringBy(steps.length / 2).map(({ counter }) => counter)), new Set(ending));
       assert.equal(leases.firstEndMs, held[ending.length]?.untilMs ?? Number.POSITIVE_INFINITY);
       assert.equal(leases.get(FIRST_ID - 15), undefined, 'an id of another leader');
     }),

@@ -15,7 +15,7 @@ async function elected(leader = 1): Promise<TestCluster> {
 
 async function opened(cluster: TestCluster, at = 1, name = 'n'): Promise<OpenedProducer> {
   const fate = trackPromise(cluster.stream(at).openProducer(name));
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   assert.ok(fate.value !== undefined, fate.code);
   return fate.value;
 }
@@ -31,7 +31,7 @@ async function submitted(
   body = batch(stamp.sequence),
 ): Promise<AppendState> {
   const fate = trackPromise(cluster.stream(at).submit(body, { stamp }));
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   return fate;
 }
 
@@ -55,7 +55,7 @@ test('an anonymous producer is created by its first batch, through any node, and
   const first = [1, 2, 3].map((sequence) =>
     trackPromise(cluster.stream(2).submit(batch(sequence), { stamp: stamp(sequence) })),
   );
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   assert.deepEqual(first.map(outcomeOf), ['1.2', '2.2', '4.2']);
   for (const at of [1, 2, 3]) assert.equal(outcomeOf(await submitted(cluster, at, stamp(2))), '2.2', `at ${at}`);
   cluster.cut(1);

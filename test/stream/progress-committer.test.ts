@@ -19,7 +19,7 @@ test('an event stays open and holds the position back if its progress record can
   const events = [1, 2, 3].map((each) => openEvent(each));
   const [first, second, third] = events;
   assert.ok(first !== undefined && second !== undefined && third !== undefined);
-  const done = (event: OpenEvent) => keeper.note({ settled: [event], failed: [], acknowledged: 1, parked: 0 });
+  const done = (event: OpenEvent) => keeper.commit({ settled: [event], failed: [], acknowledged: 1, parked: 0 });
   keeper.read(events, 3, 5);
   await assert.rejects(done(first), { code: 'DISK_NEARLY_FULL' });
   isFull = false;
@@ -45,7 +45,7 @@ test('an open event holds the position back, however many later events are settl
   };
   const keeper = new ProgressCommitter(groupAt(0), term(1), append);
   const settle = (settled: readonly OpenEvent[]) =>
-    keeper.note({ settled, failed: [], acknowledged: settled.length, parked: 0 });
+    keeper.commit({ settled, failed: [], acknowledged: settled.length, parked: 0 });
   const first = openEvent(1);
   keeper.read([first], 1, 0);
   for (let at = 2; at <= 30; at += 3) {
@@ -72,7 +72,7 @@ test('releases events that were settled together with a batch, even if no positi
   for (let at = 1; at <= 100; at++) {
     const settled = [openEvent(at)];
     keeper.read(settled, at, 0);
-    await keeper.noteWith({ settled, failed: [], acknowledged: 1, parked: 0 }, batch);
+    await keeper.commitWithBatch({ settled, failed: [], acknowledged: 1, parked: 0 }, batch);
   }
   assert.deepEqual(keeper['open'], []);
 });

@@ -88,7 +88,7 @@ test('waitCommitted resolves at the commit, and rejects if its signal is aborted
   await cluster.settle();
   assert.deepEqual([left.code, gone.code, stays.state, known.state], ['CANCELLED', 'CANCELLED', 'pending', 'resolved']);
   trackPromise(cluster.stream(1).submit(batch()));
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   assert.equal(stays.state, 'resolved');
 });
 
@@ -111,7 +111,7 @@ test('a tail fails with NO_LEADER if its node has no leader for longer than an e
   await cluster.advanceUntil('it follows again', 3000, () => group.leader !== undefined);
   const goesOn = next();
   trackPromise(cluster.stream(1).submit(batch()));
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   assert.equal(goesOn.state, 'resolved');
 });
 

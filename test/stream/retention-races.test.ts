@@ -34,7 +34,7 @@ async function leaderWithEvents(t: TestContext, ...namespaces: string[]) {
     );
   const append = async (namespace: string, ...terms: ConditionTerms[]) => {
     const fate = submit(namespace, ...terms);
-    await cluster.commitIsKnown();
+    await cluster.propagateCommit();
     return outcomeOf(fate);
   };
   /** Resolves once all events before counter `first` have been deleted from the log. */
@@ -60,7 +60,7 @@ async function leaderWithEvents(t: TestContext, ...namespaces: string[]) {
     });
     return async (): Promise<void> => {
       assert.ok(gate.emit('open'), `no ${step} has stalled`);
-      await cluster.commitIsKnown();
+      await cluster.propagateCommit();
     };
   };
   for (const namespace of namespaces) await append(namespace);
@@ -115,16 +115,16 @@ test('a condition on types continues its search after events that are removed me
 test('a recheck finds a newer violating event after the first one has been removed', async (t) => {
   const { stream, append, keepFrom } = await leaderWithEvents(t, '/user');
   const conditions = compileConditions([{ globs: ['/user'] }]);
-  const before = await stream['conditions'].look(conditions);
+  const before = await stream['conditions'].lookUp(conditions);
   assert.equal(before.brokenBy?.counter, 1);
   await append('/user');
   await keepFrom(2);
-  assert.equal((await stream['conditions'].look(conditions, before)).brokenBy?.counter, 2);
+  assert.equal((await stream['conditions'].lookUp(conditions, before)).brokenBy?.counter, 2);
 });
 
 test('finds retained parked events if retention removes older events during the search', async (t) => {
   const { cluster, stream, append, keepFrom, stall } = await leaderWithEvents(t, '/a', '/a');
-  await Promise.all([stream.appendOwn(actorId(1), [{ namespace: '/$parked/g/a', data }]), cluster.commitIsKnown()]);
+  await Promise.all([stream.appendOwn(actorId(1), [{ namespace: '/$parked/g/a', data }]), cluster.propagateCommit()]);
   await append('/b');
   const goOn = stall('before', 'indexOfCounter', 1);
   const copies = all(stream.parkedCopies('g', [1, 4], UNSLICED));
@@ -177,9 +177,9 @@ test('a read or get that retention overtakes reports the first retained event', 
 test('a batch gets its receipt if retention removes it while its dead letters are being read', async (t) => {
   const { cluster, stream, submit, append, keepFrom, stall } = await leaderWithEvents(t);
   const fate = submit('/a');
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   await append('/b');
-  await Promise.all([stream.changeSettings({}, { deadLetters: true }), cluster.commitIsKnown()]);
+  await Promise.all([stream.changeSettings({}, { deadLetters: true }), cluster.propagateCommit()]);
   const goOn = stall('before', 'read');
   const deadLetters = trackPromise(stream.deadLettersOf(present(fate.value, 'it is committed')));
   await keepFrom(2);
@@ -194,7 +194,7 @@ test("a consumer group continues if retention removes its cursor's record but no
   const terms = { quota: () => Number.POSITIVE_INFINITY, isDeferred: () => false, onSettled: () => undefined };
   const read = async () => (await Promise.all([feed.read(terms), cluster.settle()]))[0];
   assert.equal((await read()).length, 2);
-  await Promise.all([stream.changeSettings({ maxEvents: 100 }), cluster.commitIsKnown()]);
+  await Promise.all([stream.changeSettings({ maxEvents: 100 }), cluster.propagateCommit()]);
   await append('/b');
   await keepFrom(3);
   assert.deepEqual(

@@ -15,13 +15,13 @@ async function filled(settings?: SettingsChanges): Promise<TestCluster> {
 
 async function produce(cluster: TestCluster, count = 1): Promise<void> {
   const produced = cluster.stream(1).submit(batch(count));
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   await produced;
 }
 
 async function set(cluster: TestCluster, settings: SettingsChanges): Promise<void> {
   const changed = cluster.stream(1).changeSettings(settings);
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   await changed;
 }
 
@@ -42,7 +42,7 @@ test('concurrent changes to different settings both take effect', async () => {
     stream.changeSettings({ maxBytes: 5000 }),
     stream.changeSettings({ maxEvents: NO_BOUND, maxAgeMs: 60_000 }),
   ];
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   await Promise.all(both);
   for (const actor of [1, 2, 3])
     assert.deepEqual(cluster.stream(actor).state.settings, { maxBytes: 5000, maxAgeMs: 60_000 });
@@ -128,7 +128,7 @@ test('a restarted node recovers the settings and the start of the stream', async
   await cluster.advance(1100);
   cluster.crash(3);
   cluster.start(3);
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   await cluster.advance(200);
   assert.deepEqual(cluster.stream(3).state.settings, { maxEvents: 4 });
   assert.deepEqual(firsts(cluster), [7, 7, 7]);

@@ -108,7 +108,7 @@ class Harness {
     cluster.crash(leader, 'refused');
     files.files.clear();
     cluster.start(leader);
-    await cluster.advanceUntil('a new leader is elected', 10_000, () => cluster.allLed);
+    await cluster.advanceUntil('a new leader is elected', 10_000, () => cluster.allHaveLeaders);
     this.leader = present(cluster.leaders()[0], 'there is a leader');
   }
 }
@@ -315,7 +315,7 @@ test('across failovers, each scheduled event is either cancelled or released exa
     await cluster.advance(3100);
     const delivered = counters(await harness.consume('g', { order: 'none' }));
     assert.deepEqual([...delivered, ...cancelled].sort(), counters(stored).sort());
-    await cluster.commitIsKnown();
+    await cluster.propagateCommit();
     for (const actor of [1, 2, 3])
       assert.deepEqual(cluster.stream(actor).state.encode(), harness.stream.state.encode());
   });

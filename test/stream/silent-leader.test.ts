@@ -59,7 +59,7 @@ test('a read that the old leader did not confirm is retried as soon as there is 
   const read = trackPromise(cluster.stream(3).group.confirmReadIndex());
   const { group } = cluster.stream(2);
   await cluster.advanceUntil('node 2 leads', SUCCESSOR_MS, () => group.role === 'leader', 2, 3);
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   assert.equal(read.state, 'resolved');
 });
 

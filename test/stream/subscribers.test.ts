@@ -12,7 +12,7 @@ const DELETE: ChannelChange = { action: 'delete', name: 'a' };
 async function change(cluster: TestCluster, ...changes: readonly ChannelChange[]): Promise<void> {
   const { group } = cluster.stream(1);
   const changed = changes.map((given) => group.execute(channelCommand(group.self, given)));
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   await Promise.all(changed);
 }
 

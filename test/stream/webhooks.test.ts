@@ -48,10 +48,10 @@ async function withWebhook(settings: Partial<GroupSettings> = {}, webhook: Parti
     position: 0,
     webhook: { ...WEBHOOK, incarnation: cluster.stream(1).group.incarnation, ...webhook },
   });
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   const answer = async (status: number, rest?: Partial<WebhookResponse>): Promise<void> => {
     target.sent.at(-1)?.answer(status, rest);
-    await cluster.commitIsKnown();
+    await cluster.propagateCommit();
   };
   const state = (actor = 1) => cluster.stream(actor).state.groups.webhooks()[0];
   return { target, cluster, answer, state };
@@ -109,7 +109,7 @@ test('a deleted webhook stops sending, and one with the same name waits for its 
   assert.deepEqual(target.events, [1, 4]);
   assert.deepEqual([state()?.acknowledged, state()?.attempts], [0, []], 'the response was for the deleted one');
   void consumers.change({ action: 'delete', name: 'a' });
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   await answer(200);
   await cluster.advance(60_000);
   assert.deepEqual(target.events, [1, 4]);
@@ -121,7 +121,7 @@ test('a webhook of a restored stream sends nothing until it is resumed', async (
   assert.deepEqual(target.events, []);
   const { consumers, group } = cluster.stream(1);
   void consumers.change({ action: 'set', name: 'a', webhook: { pausedFor: '', incarnation: group.incarnation } });
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   assert.deepEqual(target.events, [1]);
 });
 

@@ -15,14 +15,14 @@ async function filled(actors: readonly number[] = [1, 2, 3]): Promise<TestCluste
   await cluster.elect(1);
   for (let event = 0; event < 10; event++) await produce(cluster);
   const changed = cluster.stream(1).changeSettings({ maxAgeMs: MAX_AGE_MS });
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   await changed;
   return cluster;
 }
 
 async function produce(cluster: TestCluster, leader = 1): Promise<void> {
   const produced = cluster.stream(leader).submit(batch(1));
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   await produced;
 }
 
@@ -77,7 +77,7 @@ test('nothing expires while the only two clocks are 30 days apart, and log time 
   );
 
   cluster.start(3);
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   await cluster.advance(MAX_AGE_MS - 10_000);
   assert.ok(
     cluster.stream(1).state.timeMs > cluster.node(1).clock.utcMs() + 29 * DAY_MS,
@@ -92,12 +92,12 @@ test('nothing expires while the only two clocks are 30 days apart, and log time 
 
 test('a leader holds a batch until it can check its clock against a peer', async () => {
   const cluster = await filled();
-  cluster.telling = () => false;
+  cluster.receivesClockChecks = () => false;
   await cluster.advance(LIMITS.clockReadingMs + 1000);
   const produced = cluster.stream(1).submit(batch(1));
   await cluster.advance(1000);
   assert.equal(cluster.stream(1).state.nextCounter, 11);
-  cluster.telling = () => true;
+  cluster.receivesClockChecks = () => true;
   await cluster.advance(LIMITS.clockAskMs);
   assert.equal((await produced).firstCounter, 11);
 });
@@ -134,7 +134,7 @@ test('a re-elected leader restarts its measurement of how long log time has been
   };
   const handOver = async (from: number, to: number): Promise<void> => {
     const handed = cluster.stream(from).group.handOver(1000, actorId(to));
-    await cluster.commitIsKnown();
+    await cluster.propagateCommit();
     assert.ok(await handed);
   };
   await runWith(-30 * DAY_MS, 25_000);
@@ -148,7 +148,7 @@ test('a re-elected leader restarts its measurement of how long log time has been
 test('a single clock jump of 30 days does not expire producers', async () => {
   const cluster = await filled([1]);
   const opened = cluster.stream(1).openProducer('anna');
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   const { id } = await opened;
   setClock(cluster, 1, 30 * DAY_MS);
   await produce(cluster);

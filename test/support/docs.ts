@@ -74,7 +74,7 @@ async function runDocumentedCommand(
   const process = new CommandProcess('/bin/sh', ['-c', `exec ${line}`], options);
   const expected = output.replace(/\^C\n$/, '');
   if (expected !== output) {
-    await process.says(expected);
+    await process.waitForOutput(expected);
     process.kill('SIGINT');
   }
   const { code, stdout, stderr } = await process.result();

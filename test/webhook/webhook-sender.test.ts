@@ -177,9 +177,9 @@ describe('webhook: allowed destinations', () => {
       '127.0.0.1 10.2.0.1 172.16.0.1 192.168.1.1 169.254.169.254 100.64.0.1 0.0.0.0 224.0.0.1 255.255.255.255 ' +
       '::1 :: fe80::1 fe80::1%eth0 fc00::1 ff02::1 ::ffff:127.0.0.1 ::ffff:169.254.169.254 64:ff9b::7f00:1 ' +
       '2002:7f00:1:: 2001:db8::1';
-    for (const address of allowed) assert.equal(guard.refusalOf(address), undefined, address);
+    for (const address of allowed) assert.equal(guard.rejectionOf(address), undefined, address);
     for (const address of refused.split(' '))
-      assert.match(guard.refusalOf(address) ?? '', /not a public address/, address);
+      assert.match(guard.rejectionOf(address) ?? '', /not a public address/, address);
   });
 
   it('rejects a private address in any notation, or a name that resolves to one, without connecting', async () => {

@@ -43,7 +43,7 @@ export class Workload {
       await cluster.client({ hosts: address, ca: cluster.key.ca, identity: cluster.key.identity }).access.keys();
     const workload = new Workload(cluster, names, secret);
     for (const ledger of workload.ledgers.slice(0, BUSY_STREAMS)) await workload.keepBusy(ledger);
-    workload.visitInTurn();
+    workload.writeRoundRobin();
     return workload;
   }
 
@@ -149,7 +149,7 @@ export class Workload {
     );
   }
 
-  private visitInTurn(): void {
+  private writeRoundRobin(): void {
     this.write(50, async (turn) => {
       const ledger = this.ledgers[turn % this.ledgers.length] ?? assert.fail();
       await this.withClient({ stream: ledger.stream }, async (client) => {

@@ -19,6 +19,7 @@ export function applyOnUnknown(
     return true;
   }
   // Deferred, so that a callback that throws or produces cannot interrupt the sender.
-  if (onRetry !== undefined && batch.isWaitedFor) queueMicrotask(() => onRetry({ events: batch.packed.count, cause }));
+  if (onRetry !== undefined && batch.hasPendingCalls)
+    queueMicrotask(() => onRetry({ events: batch.packed.count, cause }));
   return false;
 }

@@ -9,7 +9,7 @@ import type { Hosts } from './hosts.js';
 export class AdaptiveTimeout {
   private readonly hosts: Pick<Hosts, 'all'>;
   private readonly firstContact: Pick<FirstContact, 'minTimeoutMs'> | undefined;
-  private tooSlow = 0;
+  private consecutiveTimeouts = 0;
   private lengthenedMs: number = LIMITS.clientOverdueMs;
   private lengthenedUntilMs = 0;
 
@@ -29,16 +29,16 @@ export class AdaptiveTimeout {
   }
 
   /** Records a timely response, which shows that the network is not slow. */
-  answered(): void {
-    if (performance.now() >= this.lengthenedUntilMs) this.tooSlow = 0;
+  recordResponse(): void {
+    if (performance.now() >= this.lengthenedUntilMs) this.consecutiveTimeouts = 0;
   }
 
   /** Records that an attempt failed after `waitedMs` without a response. */
-  gaveUpAfter(waitedMs: number): void {
+  recordTimeout(waitedMs: number): void {
     if (waitedMs < this.ms) return;
-    this.tooSlow++;
-    if (this.tooSlow < this.hosts.all.length) return;
-    this.tooSlow = 0;
+    this.consecutiveTimeouts++;
+    if (this.consecutiveTimeouts < this.hosts.all.length) return;
+    this.consecutiveTimeouts = 0;
     this.lengthenedMs = Math.min(this.ms * 3, LIMITS.clientOverdueMsMax);
     this.lengthenedUntilMs = performance.now() + LIMITS.clientOverdueMsMax;
   }

@@ -40,10 +40,10 @@ export async function callWithRetry<Service extends RpcService, Name extends Met
     try {
       if (!isRead || options.feature !== undefined) await probeNode(context, attempts, options);
       const limitMs = Math.max(attemptMs, context.pool.firstContact.minTimeoutMs);
-      const timeoutMs = isRead ? attempts.overdueMs() : Math.min(attempts.changeMs(), limitMs);
+      const timeoutMs = isRead ? attempts.attemptTimeoutMs() : Math.min(attempts.writeTimeoutMs(), limitMs);
       const call = { timeoutMs, signal };
       const response = await callNode(context, attempts.address, service, name, request, call);
-      attempts.contact();
+      attempts.recordResponse();
       return response;
     } catch (error) {
       const failure = toFlotillaError(error);
@@ -62,7 +62,7 @@ export async function probeNode(
   { signal, feature, since = '0.2.0' }: RetryCallOptions,
 ): Promise<void> {
   const { address } = attempts;
-  const timeoutMs = attempts.overdueMs();
+  const timeoutMs = attempts.attemptTimeoutMs();
   try {
     const call = { timeoutMs, signal };
     const { highestVersion } = await callNode(
@@ -82,7 +82,7 @@ export async function probeNode(
     // UNAUTHENTICATED still proves that the node responds, and the actual request may not need a credential.
     if (cause.code !== 'UNAUTHENTICATED' || feature !== undefined) throw cause;
   }
-  attempts.contact();
+  attempts.recordResponse();
 }
 
 /** Makes one attempt, over a pooled connection. */

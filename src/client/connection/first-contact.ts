@@ -44,7 +44,7 @@ export class FirstContact {
   /** Records an attempt that failed after `waitedMs`, and starts probes if needed. The call has `leftMs` remaining. */
   failedAfter(waitedMs: number, leftMs: number): void {
     const { hosts, cluster } = this.options;
-    if (waitedMs < SLOW_MS || leftMs <= 1 || cluster.isMet || this.hasResponded) return;
+    if (waitedMs < SLOW_MS || leftMs <= 1 || cluster.isPinned || this.hasResponded) return;
     for (const address of hosts.all) if (!this.probing.has(address)) void this.probe(address, Math.ceil(leftMs));
   }
 

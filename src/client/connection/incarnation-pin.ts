@@ -9,12 +9,12 @@ export class IncarnationPin {
   /** The highest event id acknowledged to this client, or empty. Ids sort as strings. */
   lastAcknowledgedId = '';
 
-  meet(incarnation: string): void {
+  observe(incarnation: string): void {
     this.first ||= incarnation;
   }
 
   acknowledged({ incarnation, lastId }: { readonly incarnation: string; readonly lastId: string }): void {
-    this.meet(incarnation);
+    this.observe(incarnation);
     if (lastId > this.lastAcknowledgedId) this.lastAcknowledgedId = lastId;
   }
 

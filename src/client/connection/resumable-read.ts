@@ -56,16 +56,22 @@ export async function* resumableRead<Response, Item>(
   while (!read.complete) {
     attempts.throwIfStopped();
     const { address } = attempts;
-    const beginTimeoutMs = attempts.overdueMs(
+    const beginTimeoutMs = attempts.attemptTimeoutMs(
       waitedAt !== undefined && waitedAt !== address ? 1 : FIRST_RESPONSE_TIMEOUT_FACTOR,
     );
-    const responses = read.open({ context, address, connectTimeoutMs: attempts.overdueMs(), beginTimeoutMs, signals });
+    const responses = read.open({
+      context,
+      address,
+      connectTimeoutMs: attempts.attemptTimeoutMs(),
+      beginTimeoutMs,
+      signals,
+    });
     let isAccepted = false;
     let failure: FlotillaError | undefined;
     try {
       for (let response = await responses.next(); response !== undefined; response = await responses.next()) {
         const item = read.take(response, address);
-        if (!isAccepted) attempts.contact();
+        if (!isAccepted) attempts.recordResponse();
         isAccepted = true;
         if (item !== undefined) {
           yield item;

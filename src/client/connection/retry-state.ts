@@ -78,16 +78,16 @@ export class RetryState {
   private readonly answerTimeout: AdaptiveTimeout;
   private lastProgressMs = performance.now();
   /** When the timeout started to run for the failures since the last progress. */
-  private runsOutSinceMs: number | undefined;
+  private timeoutStartMs: number | undefined;
   /** Whether the last failure is retried without a time limit. */
   private isEndless = false;
   /** When the current attempt started. Undefined once the node has responded. */
-  private askedMs: number | undefined = performance.now();
+  private attemptStartMs: number | undefined = performance.now();
   private answered = false;
   /** The most informative error so far, which is reported if the call times out. */
   private reason: FlotillaError | undefined;
   /** The error of a write attempt that may have taken effect. Later rejections do not rule that out. */
-  private doubt: FlotillaError | undefined;
+  private uncertainFailure: FlotillaError | undefined;
   /** The addresses at which another cluster has responded since this client's cluster last did. */
   private foreign: Set<string> | undefined;
 
@@ -103,7 +103,7 @@ export class RetryState {
    * How long to wait for the current node before trying another: `times` the response timeout, capped at the call's
    * remaining time.
    */
-  overdueMs(times = 1): number {
+  attemptTimeoutMs(times = 1): number {
     return Math.ceil(Math.min(this.leftMs, times * this.answerTimeout.ms));
   }
 
@@ -111,22 +111,22 @@ export class RetryState {
    * The timeout for a write attempt: the call's remaining time, capped at `times` the response timeout. Even the last
    * attempt gets a full response timeout, because cutting it short would turn a rejection into an unknown outcome.
    */
-  changeMs(times = Number.POSITIVE_INFINITY): number {
+  writeTimeoutMs(times = Number.POSITIVE_INFINITY): number {
     const usualMs = this.answerTimeout.ms;
-    return Math.ceil(Math.max(Math.min(this.leftMs, times * usualMs), Math.min(usualMs, this.patienceMs)));
+    return Math.ceil(Math.max(Math.min(this.leftMs, times * usualMs), Math.min(usualMs, this.timeLimitMs)));
   }
 
   /** The time remaining until the call times out. */
   private get leftMs(): number {
     if (this.isEndless) return Number.POSITIVE_INFINITY;
-    return Math.max(1, (this.runsOutSinceMs ?? this.lastProgressMs) + this.patienceMs - performance.now());
+    return Math.max(1, (this.timeoutStartMs ?? this.lastProgressMs) + this.timeLimitMs - performance.now());
   }
 
   /** Records that the current node has responded. */
-  contact(): void {
+  recordResponse(): void {
     this.answered = true;
-    this.answerTimeout.answered();
-    this.askedMs = undefined;
+    this.answerTimeout.recordResponse();
+    this.attemptStartMs = undefined;
     this.context.onConnected(this.address);
   }
 
@@ -134,9 +134,9 @@ export class RetryState {
   progress(): void {
     this.backOff.succeeded();
     this.reason = undefined;
-    this.doubt = undefined;
+    this.uncertainFailure = undefined;
     this.foreign = undefined;
-    this.runsOutSinceMs = undefined;
+    this.timeoutStartMs = undefined;
     this.isEndless = false;
     this.lastProgressMs = performance.now();
   }
@@ -158,10 +158,10 @@ export class RetryState {
     // Another host may belong to the right cluster, or run a version that supports the call.
     const isForeign = failure.code === 'FOREIGN_NODE' && hosts.all.length > 1;
     if (!goesOn && !isForeign && !failure.retryable && !(isRead && failure.uncertain)) throw this.final(failure);
-    if (!isRead && failure.uncertain) this.doubt = failure;
-    if (this.askedMs !== undefined) {
-      const waitedMs = performance.now() - this.askedMs;
-      this.answerTimeout.gaveUpAfter(waitedMs);
+    if (!isRead && failure.uncertain) this.uncertainFailure = failure;
+    if (this.attemptStartMs !== undefined) {
+      const waitedMs = performance.now() - this.attemptStartMs;
+      this.answerTimeout.recordTimeout(waitedMs);
       pool.firstContact.failedAfter(waitedMs, Math.min(this.leftMs, connectTimeoutMs));
     }
     if (!isForeign && !isNoResponse(failure)) this.answered = true;
@@ -170,16 +170,18 @@ export class RetryState {
     if (isNoResponse(failure)) hosts.failed(this.address);
     const isEndless = outlastsOutages && !this.isClusterReplaced(failure);
     // A preceding outage does not count against the timeout, because a restarted node may still be catching up.
-    if (!isEndless) this.runsOutSinceMs ??= this.isEndless || mayIdle ? performance.now() : this.lastProgressMs;
+    if (!isEndless) this.timeoutStartMs ??= this.isEndless || mayIdle ? performance.now() : this.lastProgressMs;
     this.isEndless = isEndless;
     const { retryAfterMs = 0 } = failure;
     if (!isEndless && this.leftMs <= Math.max(1, retryAfterMs))
-      throw this.final(isNoResponse(this.reason) ? unreachableError(hosts, this.reason, this.patienceMs) : this.reason);
+      throw this.final(
+        isNoResponse(this.reason) ? unreachableError(hosts, this.reason, this.timeLimitMs) : this.reason,
+      );
     // Rate limits are per node. Stay on this node instead of evading its limit by switching to the next.
     if (retryAfterMs === 0) this.address = (isRead ? undefined : failure.leader) ?? hosts.after(this.address);
     await pause(Math.max(retryAfterMs, this.backOff.nextMs()), [closing, signal, stop]);
     this.throwIfStopped();
-    this.askedMs = performance.now();
+    this.attemptStartMs = performance.now();
   }
 
   /** Records a failure. If most addresses now belong to another cluster, as after a restore, waiting is pointless. */
@@ -187,14 +189,14 @@ export class RetryState {
     if (failure.code === 'FOREIGN_NODE') this.foreign = new Set(this.foreign).add(this.address);
     else if (this.foreign !== undefined && !isNoResponse(failure)) {
       this.foreign = undefined;
-      this.runsOutSinceMs = undefined;
+      this.timeoutStartMs = undefined;
     }
     return (this.foreign?.size ?? 0) > this.context.hosts.all.length / 2;
   }
 
   private final(failure: FlotillaError): FlotillaError {
-    if (this.doubt === undefined || failure.uncertain) return failure;
-    const message = `an earlier attempt may have taken effect (${this.doubt.message}); last error: ${failure.message}`;
+    if (this.uncertainFailure === undefined || failure.uncertain) return failure;
+    const message = `an earlier attempt may have taken effect (${this.uncertainFailure.message}); last error: ${failure.message}`;
     return new FlotillaError('OUTCOME_UNKNOWN', message, { cause: failure });
   }
 
@@ -202,10 +204,10 @@ export class RetryState {
    * The call's time limit. The shorter connect timeout applies if the addresses may be wrong: no node of this cluster
    * has ever responded, or a node of another cluster has.
    */
-  private get patienceMs(): number {
+  private get timeLimitMs(): number {
     const { cluster, pool, timeoutMs, connectTimeoutMs } = this.context;
     const isFound =
-      (this.answered || cluster.isMet || pool.firstContact.hasResponded) && this.reason?.code !== 'FOREIGN_NODE';
+      (this.answered || cluster.isPinned || pool.firstContact.hasResponded) && this.reason?.code !== 'FOREIGN_NODE';
     return isFound ? timeoutMs : connectTimeoutMs;
   }
 }

@@ -154,16 +154,19 @@ export class ConsumerSession {
   }
 
   async refuse(id: number, refusal: Nack): Promise<void> {
-    if ('parkedFor' in refusal) await this.ask(answersFor([id], { $case: 'park', value: refusal.parkedFor }));
+    if ('parkedFor' in refusal)
+      await this.requestOrThrow(answersFor([id], { $case: 'park', value: refusal.parkedFor }));
     else {
       // In the protocol, 0 selects the group's backoff.
       const { afterMs = 0, error = '' } = refusal;
-      await this.ask(answersFor([id], { $case: 'retry', value: { afterMs, error: this.tracksLeases ? error : '' } }));
+      await this.requestOrThrow(
+        answersFor([id], { $case: 'retry', value: { afterMs, error: this.tracksLeases ? error : '' } }),
+      );
     }
   }
 
   async extend(id: number): Promise<void> {
-    await this.ask(answersFor([id], { $case: 'extend', value: true }));
+    await this.requestOrThrow(answersFor([id], { $case: 'extend', value: true }));
   }
 
   async respond({ id, event }: Delivered, inputs: readonly EventInput[], options?: AppendOptions): Promise<Receipt> {
@@ -175,7 +178,7 @@ export class ConsumerSession {
   private async sendResponse(id: number, events: readonly NewEvent[], options?: AppendOptions): Promise<Receipt> {
     checkCallSize(events);
     const { body, count, checksum } = packBody(events);
-    const receipt = await this.askInTime(answersFor([id], { $case: 'done', value: true }), {
+    const receipt = await this.requestWithRetry(answersFor([id], { $case: 'done', value: true }), {
       stream: this.context.stream,
       events: [],
       packed: { body, count, checksum },
@@ -188,11 +191,14 @@ export class ConsumerSession {
   }
 
   /** Sends the request, and retries after a rate limit as long as the client's timeout allows. */
-  private async askInTime(answers: proto.Answer[], append: proto.AppendRequest): Promise<proto.Receipt | undefined> {
+  private async requestWithRetry(
+    answers: proto.Answer[],
+    append: proto.AppendRequest,
+  ): Promise<proto.Receipt | undefined> {
     const untilMs = performance.now() + this.context.timeoutMs;
     for (;;) {
       try {
-        return await this.ask(answers, append);
+        return await this.requestOrThrow(answers, append);
       } catch (error) {
         const { retryAfterMs = Number.POSITIVE_INFINITY } = toFlotillaError(error);
         if (performance.now() + retryAfterMs > untilMs) throw error;
@@ -201,17 +207,20 @@ export class ConsumerSession {
     }
   }
 
-  private async ask(answers: proto.Answer[], append?: proto.AppendRequest): Promise<proto.Receipt | undefined> {
+  private async requestOrThrow(
+    answers: proto.Answer[],
+    append?: proto.AppendRequest,
+  ): Promise<proto.Receipt | undefined> {
     const { receipt, failure } = await this.request({ answers, append });
     if (failure !== undefined) throw failure;
     return receipt;
   }
 
   private receive({ response, incarnation, tracksLeases }: proto.ConsumeResponse, events: ConsumerSessionEvents): void {
-    this.watch?.heard();
+    this.watch?.recordResponse();
     if (response?.$case === 'joined') {
       const { order, ackTimeoutMs } = infoOf({ group: response.value });
-      this.context.incarnation.meet(incarnation);
+      this.context.incarnation.observe(incarnation);
       this.state = 'joined';
       this.tracksLeases = tracksLeases;
       this.ackTimeoutMs = ackTimeoutMs;

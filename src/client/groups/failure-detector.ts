@@ -38,7 +38,7 @@ export class FailureDetector {
     return this.wasLate || this.isLate;
   }
 
-  heard(): void {
+  recordResponse(): void {
     if (this.silence.ticks > 0) this.silence = { ticks: 0, limit: LIMIT_TICKS };
   }
 
@@ -58,14 +58,14 @@ export class FailureDetector {
     if (ticks === PROBE_TICKS) probe();
     // The response to the probe may be queued behind a large event. A separate call bypasses that queue.
     if (ticks === PROBE_TICKS + 1)
-      void tryRefreshMembers(context, connection).then((isAlive) => isAlive && this.heard());
+      void tryRefreshMembers(context, connection).then((isAlive) => isAlive && this.recordResponse());
     if (ticks >= this.silence.limit) {
       const evidence = ticks < LIMIT_TICKS ? ', and another node has a leader' : '';
       onLost(new FlotillaError('UNREACHABLE', `${connection.address} is not responding${evidence}`));
-    } else if (ticks >= SUSPECT_TICKS) void this.askAnotherNode();
+    } else if (ticks >= SUSPECT_TICKS) void this.probeAnotherNode();
   }
 
-  private async askAnotherNode(): Promise<void> {
+  private async probeAnotherNode(): Promise<void> {
     const { silence } = this;
     const { hosts, pool, stream, closing: signal } = this.options.context;
     const others = hosts.all.filter((address) => address !== this.options.connection.address);

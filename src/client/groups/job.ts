@@ -50,7 +50,7 @@ export class Job implements DeliveryActions {
   }
 
   /** Queues the automatic acknowledgement after a handler returns. It is batched with others. */
-  acknowledgeTogether(): ReturnType<ConsumerSession['answer']> {
+  acknowledgeBatched(): ReturnType<ConsumerSession['answer']> {
     this.answer = 'sent';
     return this.membership.answer('done', this.delivered.id);
   }

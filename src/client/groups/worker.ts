@@ -114,11 +114,11 @@ export class Worker<Out, In> {
       const membership = new ConsumerSession(context, attempts.address);
       this.membership = membership;
       const join = { group, leaderOnly: context.followLeader && !isRelayed, incarnation };
-      const failure = await membership.follow(join, attempts.overdueMs(), {
+      const failure = await membership.follow(join, attempts.attemptTimeoutMs(), {
         joined: (joined, order) => {
           incarnation = joined;
           silent.clear();
-          attempts.contact();
+          attempts.recordResponse();
           attempts.progress();
           this.joined = membership;
           this.jobs.joined(membership, order);
@@ -182,7 +182,7 @@ export class Worker<Out, In> {
       return;
     }
     delivery.isSettled = true;
-    const result = job.acknowledgeTogether();
+    const result = job.acknowledgeBatched();
     if (this.acknowledging?.result !== result) {
       this.acknowledging = { result, jobs: [], deliveries: [] };
       void this.confirm(this.acknowledging);

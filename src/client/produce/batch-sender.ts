@@ -36,9 +36,9 @@ export class BatchSender implements ProduceLinkEvents {
   readonly pending: PendingBatches;
   readonly numbering: Sequencer;
   private readonly context: ClientContext;
-  private readonly keeper: ProducerConnection;
+  private readonly connection: ProducerConnection;
   private readonly answers: ResponseTimer;
-  private readonly news = new LeaderHints();
+  private readonly leaderHints = new LeaderHints();
   private readonly signalled = new SignalledCalls((calls) => this.stopped(calls));
   private readonly pace: CongestionWindow;
   private readonly compression: CompressionGate | undefined;
@@ -46,7 +46,7 @@ export class BatchSender implements ProduceLinkEvents {
   private awaitsAnswers = false;
   private pumpScheduled = false;
   /** Whether any call was abandoned since the last pump. */
-  private hasGivenUp = false;
+  private hasAbandonedCalls = false;
   private lastError: FlotillaError | undefined;
   private deadlineTimer: NodeJS.Timeout | undefined;
   /** Created by `close`, and resolved once every call has settled. */
@@ -59,7 +59,7 @@ export class BatchSender implements ProduceLinkEvents {
     const widest = this.numbering.isOrdered ? LIMITS.clientBatchesInFlight : LIMITS.clientIndependentInFlight;
     this.pace = new CongestionWindow(widest, context.timeoutMs);
     this.compression = context.compression ? new CompressionGate(context, () => this.schedule()) : undefined;
-    this.keeper = new ProducerConnection({
+    this.connection = new ProducerConnection({
       openLink: (address, timeoutMs) => RpcProduceLink.open(address, timeoutMs, context, this),
       onReady: () => this.schedule(),
       onFailedAttempt: (error) => this.connectingFailed(error),
@@ -68,7 +68,7 @@ export class BatchSender implements ProduceLinkEvents {
       ...context,
     });
     this.answers = new ResponseTimer(
-      () => this.pace.overdueMs(this.keeper.overdueMs, performance.now()),
+      () => this.pace.overdueMs(this.connection.overdueMs, performance.now()),
       () => this.overdue(),
     );
   }
@@ -101,14 +101,14 @@ export class BatchSender implements ProduceLinkEvents {
     if (this.pending.isEmpty) this.closing.resolve();
     await this.closing.promise;
     this.answers.end();
-    this.keeper.close();
+    this.connection.close();
   }
 
   onReceipt(link: ProduceLink, requestId: number, receipt: proto.Receipt): void {
     const batch = this.answered(requestId);
     if (batch === undefined) return;
-    this.keeper.succeeded({ wasSentBefore: batch.maybeProposed });
-    this.news.acknowledged(link);
+    this.connection.succeeded({ wasSentBefore: batch.maybeProposed });
+    this.leaderHints.acknowledged(link);
     this.lastError = undefined;
     this.pace.acknowledged(batch.sentMs, performance.now());
     this.numbering.settle(batch, receipt.incarnation);
@@ -122,8 +122,8 @@ export class BatchSender implements ProduceLinkEvents {
   }
 
   onFailure(link: ProduceLink, requestId: number, error: FlotillaError): void {
-    if (error.uncertain && this.goesToSuccessor(link)) return;
-    if (LEADERSHIP_LOST.has(error.code) && this.leavesLateLeader(link)) return;
+    if (error.uncertain && this.switchToNewLeader(link)) return;
+    if (LEADERSHIP_LOST.has(error.code) && this.dropLateLeader(link)) return;
     const batch = this.answered(requestId);
     if (batch === undefined) return;
     this.pace.refused(error, performance.now());
@@ -131,19 +131,19 @@ export class BatchSender implements ProduceLinkEvents {
     if (batch.number !== undefined && (error.uncertain || error.retryable || isOutOfTurn)) {
       this.lastError = error;
       if (error.uncertain) this.markUncertain(batch, error);
-      this.keeper.leave(link, error);
-    } else if (batch.number !== undefined && this.refused(batch, error)) {
-      this.keeper.leave(link, error);
+      this.connection.leave(link, error);
+    } else if (batch.number !== undefined && this.onBatchRejected(batch, error)) {
+      this.connection.leave(link, error);
     }
     this.schedule();
   }
 
   onLeader(link: ProduceLink, { address, members, isThisNode }: proto.LeaderNotice): void {
     for (const member of members) this.context.hosts.learn(member);
-    this.keeper.leaderKnown(link, address);
-    const hasChanged = this.news.isChange(link, address);
-    if (hasChanged && this.leavesLateLeader(link)) return;
-    this.news.told(link, { address, isThisNode });
+    this.connection.leaderKnown(link, address);
+    const hasChanged = this.leaderHints.isChange(link, address);
+    if (hasChanged && this.dropLateLeader(link)) return;
+    this.leaderHints.record(link, { address, isThisNode });
     if (!hasChanged) this.answers.extend();
     if (!hasChanged || this.pending.inFlightCount === 0) return;
     // The node forwarded the batches in flight to the former leader, which may never respond.
@@ -152,13 +152,13 @@ export class BatchSender implements ProduceLinkEvents {
   }
 
   onEnd(link: ProduceLink, error: FlotillaError, answers = false): void {
-    if (this.keeper.current !== link) return;
+    if (this.connection.current !== link) return;
     this.answers.end();
     this.lastError = error;
     const lost = this.pending.takeInFlight();
-    if (isPermanentRejection(error)) this.refusedStream(lost, error);
-    else this.lostAnswers(lost, error);
-    this.keeper.lost(link, error, answers);
+    if (isPermanentRejection(error)) this.onStreamRejected(lost, error);
+    else this.onResponsesLost(lost, error);
+    this.connection.lost(link, error, answers);
   }
 
   private answered(requestId: number): Batch | undefined {
@@ -170,18 +170,18 @@ export class BatchSender implements ProduceLinkEvents {
 
   /** Fails over to another node. The batches in flight are resent with the same sequence numbers and deduplicated. */
   private overdue(): void {
-    const link = this.keeper.current;
-    if (link === undefined || this.pending.inFlightCount === 0 || this.goesToSuccessor(link)) return;
+    const link = this.connection.current;
+    if (link === undefined || this.pending.inFlightCount === 0 || this.switchToNewLeader(link)) return;
     if (this.context.hosts.all.length === 1) this.answers.begin();
-    else this.giveUp(link, `has not answered for ${this.keeper.overdueMs} ms`);
+    else this.dropLink(link, `has not answered for ${this.connection.overdueMs} ms`);
   }
 
   /**
    * If the batches in flight went to a leader that has since been replaced, reconnects to the new leader and returns
    * true. The new leader may be the node that the link is connected to.
    */
-  private goesToSuccessor(link: ProduceLink): boolean {
-    const leader = this.news.successor(link);
+  private switchToNewLeader(link: ProduceLink): boolean {
+    const leader = this.leaderHints.successor(link);
     if (leader === undefined) return false;
     link.close();
     this.onEnd(link, new FlotillaError('OUTCOME_UNKNOWN', `${leader} is now the leader`, { leader }), true);
@@ -192,14 +192,14 @@ export class BatchSender implements ProduceLinkEvents {
    * Drops the link and returns true if its node lost leadership while a response was late. Such a node is probably
    * partitioned, because a leadership transfer is quick.
    */
-  private leavesLateLeader(link: ProduceLink): boolean {
-    if (!this.news.isAtLeader(link) || !this.answers.isLate || this.context.hosts.all.length === 1) return false;
-    this.giveUp(link, 'lost leadership before responding');
+  private dropLateLeader(link: ProduceLink): boolean {
+    if (!this.leaderHints.isAtLeader(link) || !this.answers.isLate || this.context.hosts.all.length === 1) return false;
+    this.dropLink(link, 'lost leadership before responding');
     return true;
   }
 
-  private giveUp(link: ProduceLink, why: string): void {
-    this.keeper.silent(link);
+  private dropLink(link: ProduceLink, why: string): void {
+    this.connection.onTimeout(link);
     link.close();
     this.onEnd(link, new FlotillaError('OUTCOME_UNKNOWN', `${link.address} ${why}`));
   }
@@ -219,20 +219,20 @@ export class BatchSender implements ProduceLinkEvents {
 
   private pump(): void {
     const nowMs = performance.now();
-    const lateMs = this.keeper.open === undefined ? 0 : nowMs + this.pace.marginMs(nowMs);
-    if (lateMs > nowMs && this.pending.shed(lateMs, () => tooLateToSend(this.lastError))) this.hasGivenUp = true;
-    if (this.hasGivenUp) this.dropAbandoned();
-    if (this.keeper.draining) {
-      if (this.pending.inFlightCount === 0) this.keeper.changeOver();
+    const lateMs = this.connection.open === undefined ? 0 : nowMs + this.pace.marginMs(nowMs);
+    if (lateMs > nowMs && this.pending.shed(lateMs, () => tooLateToSend(this.lastError))) this.hasAbandonedCalls = true;
+    if (this.hasAbandonedCalls) this.dropAbandoned();
+    if (this.connection.draining) {
+      if (this.pending.inFlightCount === 0) this.connection.finishDraining();
       return;
     }
     if (this.awaitsAnswers && this.pending.inFlightCount === 0) {
       this.awaitsAnswers = false;
       this.numbering.closeGap((other) => this.unknown(other, 'the previous batch was rejected', this.lastError));
     }
-    const link = this.keeper.open;
+    const link = this.connection.open;
     if (link === undefined) {
-      if (this.pending.hasWork) this.keeper.want();
+      if (this.pending.hasWork) this.connection.ensureConnected();
       return;
     }
     if (this.pending.hasWork && this.compression?.mustWait(link.address, nowMs)) return;
@@ -252,11 +252,11 @@ export class BatchSender implements ProduceLinkEvents {
     // An error returned by one node is more informative than another node being unreachable.
     if (error.code === 'UNREACHABLE') this.lastError ??= error;
     else this.lastError = error;
-    if (isPermanentRejection(error)) this.refusedStream([], error);
+    if (isPermanentRejection(error)) this.onStreamRejected([], error);
   }
 
   /** Handles batches whose responses were lost and that will be resent. */
-  private lostAnswers(lost: readonly Batch[], error: FlotillaError): void {
+  private onResponsesLost(lost: readonly Batch[], error: FlotillaError): void {
     if (error.retryable || error.code === 'FOREIGN_NODE') return;
     for (const batch of lost) if (batch.number !== undefined) this.markUncertain(batch, error);
   }
@@ -264,7 +264,7 @@ export class BatchSender implements ProduceLinkEvents {
   private markUncertain(batch: Batch, error: FlotillaError): void {
     batch.maybeProposed = true;
     if (this.numbering.isNamed || !applyOnUnknown(this.context.deprecated ?? {}, this.pending, batch, error)) return;
-    this.hasGivenUp = true;
+    this.hasAbandonedCalls = true;
     this.schedule();
   }
 
@@ -272,19 +272,19 @@ export class BatchSender implements ProduceLinkEvents {
    * Handles a node rejecting the whole produce stream because of one batch. The batches are resent one at a time, so
    * that only the offending one gets the error.
    */
-  private refusedStream(lost: readonly Batch[], error: FlotillaError): void {
+  private onStreamRejected(lost: readonly Batch[], error: FlotillaError): void {
     const [only] = lost;
     // No batch was in flight, so the rejection applies to the event stream or to the call as a whole.
     if (only === undefined) this.rejectAll(error);
-    else if (lost.length === 1) this.refused(only, error);
+    else if (lost.length === 1) this.onBatchRejected(only, error);
     else {
       this.pace.isolate();
-      this.lostAnswers(lost, error);
+      this.onResponsesLost(lost, error);
     }
   }
 
   /** Handles a batch rejected for its content or its sequence number. Returns true if the batch will be resent. */
-  private refused(batch: Batch, error: FlotillaError): boolean {
+  private onBatchRejected(batch: Batch, error: FlotillaError): boolean {
     if (isIncarnationMismatch(error) && !this.numbering.isNamed) {
       // All pending calls were meant for the old incarnation. Calls made after this error go to the new one.
       this.rejectAll(error);
@@ -294,7 +294,7 @@ export class BatchSender implements ProduceLinkEvents {
     if (batch.maybeProposed && !NEVER_APPENDED.has(error.code)) {
       // With any other code, a rejected retry does not prove that the first attempt failed.
       this.pending.reject(batch, this.unknown(batch, `the retry was rejected: ${error.message}`, error));
-      this.givenUp([batch]);
+      this.onAbandoned([batch]);
       return false;
     }
     const { isNamed, isOrdered } = this.numbering;
@@ -323,8 +323,8 @@ export class BatchSender implements ProduceLinkEvents {
       batch !== undefined && (batch.maybeProposed || batch.requestId !== 0)
         ? this.unknown(batch, STOPPED, this.lastError)
         : abortedBeforeSend();
-    for (const call of calls) this.pending.giveUp(call, errorFor);
-    this.hasGivenUp = true;
+    for (const call of calls) this.pending.abandon(call, errorFor);
+    this.hasAbandonedCalls = true;
     this.schedule();
   }
 
@@ -332,7 +332,7 @@ export class BatchSender implements ProduceLinkEvents {
   private expire(): void {
     const nowMs = performance.now();
     const next = this.pending.expire(nowMs, (batch) => this.timeOut(batch));
-    this.hasGivenUp = true;
+    this.hasAbandonedCalls = true;
     this.deadlineTimer = next === undefined ? undefined : setTimeout(() => this.expire(), Math.max(1, next - nowMs));
     this.schedule();
   }
@@ -342,29 +342,31 @@ export class BatchSender implements ProduceLinkEvents {
    * later batches are pending, because they cannot be appended without it.
    */
   private dropAbandoned(): void {
-    this.hasGivenUp = false;
+    this.hasAbandonedCalls = false;
     this.pending.dropSettledCalls();
     const numbered = this.pending.numbered();
-    for (const batch of numbered.filter((each) => !each.isWaitedFor && !each.maybeProposed)) {
+    for (const batch of numbered.filter((each) => !each.hasPendingCalls && !each.maybeProposed)) {
       this.pending.drop(batch);
       this.awaitsAnswers = this.numbering.isOrdered;
       this.numbering.skip(batch, (other) => this.unknown(other, 'the previous batch was abandoned', this.lastError));
     }
     const open = this.pending.numbered();
-    const lastWaited = open.findLastIndex(({ isWaitedFor }) => isWaitedFor);
-    const abandoned = open.filter(({ isWaitedFor }, at) => !isWaitedFor && (this.numbering.isNamed || at > lastWaited));
+    const lastWaited = open.findLastIndex(({ hasPendingCalls: isWaitedFor }) => isWaitedFor);
+    const abandoned = open.filter(
+      ({ hasPendingCalls: isWaitedFor }, at) => !isWaitedFor && (this.numbering.isNamed || at > lastWaited),
+    );
     if (abandoned.length === 0) return;
     for (const batch of abandoned) this.pending.drop(batch);
-    this.givenUp(abandoned);
+    this.onAbandoned(abandoned);
   }
 
   /**
    * Handles abandoned batches. For a named producer, their sequence numbers are unresolved, so all later calls are
    * rejected.
    */
-  private givenUp(batches: readonly Batch[]): void {
+  private onAbandoned(batches: readonly Batch[]): void {
     if (!this.numbering.isNamed) {
-      this.numbering.giveUp(batches);
+      this.numbering.abandon(batches);
       return;
     }
     const open = this.pending.numbered();
@@ -376,7 +378,7 @@ export class BatchSender implements ProduceLinkEvents {
             'this batch was not sent because the outcome of the previous batch is unknown; resolve that one first',
           ),
     );
-    this.numbering.giveUp([...batches, ...open]);
+    this.numbering.abandon([...batches, ...open]);
   }
 
   private rejectAll(error: FlotillaError): void {
@@ -384,7 +386,7 @@ export class BatchSender implements ProduceLinkEvents {
     this.pending.rejectAll((batch) =>
       batch?.maybeProposed === true ? this.unknown(batch, error.message, error) : error,
     );
-    this.numbering.giveUp(open);
+    this.numbering.abandon(open);
   }
 
   private timeOut(batch: Batch | undefined): FlotillaError {

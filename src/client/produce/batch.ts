@@ -94,7 +94,7 @@ export class Batch {
     return MergedConditions.of(this.calls);
   }
 
-  get lone(): boolean {
+  get mustSendAlone(): boolean {
     return plainLengthOf(this.packed.body) > LIMITS.clientLoneBatchBytes;
   }
 
@@ -102,7 +102,7 @@ export class Batch {
     return this.calls.filter((call) => !call.settled);
   }
 
-  get isWaitedFor(): boolean {
+  get hasPendingCalls(): boolean {
     return this.calls.some((call) => !call.settled);
   }
 

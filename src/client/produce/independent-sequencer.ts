@@ -53,7 +53,7 @@ export class IndependentSequencer implements Sequencer {
     this.idle.length = 0;
   }
 
-  giveUp(): void {
+  abandon(): void {
     // Their identities are not in the idle pool, so they are never reused.
   }
 }

@@ -13,7 +13,7 @@ export class LeaderHints {
     return (this.last.get(link)?.address ?? address) !== address;
   }
 
-  told(link: ProduceLink, notice: Notice): void {
+  record(link: ProduceLink, notice: Notice): void {
     this.last.set(link, { isNew: this.isChange(link, notice.address), ...notice });
   }
 

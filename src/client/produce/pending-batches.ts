@@ -88,12 +88,12 @@ export class PendingBatches {
       if (batch === undefined) return undefined;
       batch.wasRepeated = batch.number !== undefined;
       batch.dropSettledCalls();
-      if (batch.number === undefined && !batch.isWaitedFor) {
+      if (batch.number === undefined && !batch.hasPendingCalls) {
         // All its calls were abandoned. It has no sequence number, so no later batch depends on it.
         this.drop(batch);
         continue;
       }
-      if (this.inFlight.size > 0 && (batch.lone || this.isLoneInFlight())) return undefined;
+      if (this.inFlight.size > 0 && (batch.mustSendAlone || this.isLoneInFlight())) return undefined;
       batch.requestId = ++this.lastRequestId;
       batch.sentMs = nowMs;
       this.inFlight.set(batch.requestId, batch);
@@ -175,11 +175,11 @@ export class PendingBatches {
   /**
    * Rejects one call before its deadline. If it may have been appended, its batch is resent unchanged for the others.
    */
-  giveUp(call: PendingCall, errorFor: ErrorFor): void {
+  abandon(call: PendingCall, errorFor: ErrorFor): void {
     const { batch } = call;
     if (!call.settle(errorFor(batch))) return;
     this.settled(call);
-    if (batch !== undefined && !isUnsent(batch) && !batch.isWaitedFor) batch.maybeProposed = true;
+    if (batch !== undefined && !isUnsent(batch) && !batch.hasPendingCalls) batch.maybeProposed = true;
   }
 
   /** Removes the calls that were abandoned before they were assigned to a batch. */
@@ -237,7 +237,7 @@ export class PendingBatches {
   }
 
   private isLoneInFlight(): boolean {
-    for (const batch of this.inFlight.values()) return batch.lone;
+    for (const batch of this.inFlight.values()) return batch.mustSendAlone;
     return false;
   }
 }

@@ -91,19 +91,19 @@ export class ProducerConnection {
     return this.searchEndsMs - performance.now();
   }
 
-  private get isAskingOthers(): boolean {
+  private get isTryingOtherNodes(): boolean {
     return this.refusing !== undefined && this.refusing.address !== this.options.hosts.preferred;
   }
 
   /** Starts connecting if idle. Called when there are batches to send. */
-  want(): void {
+  ensureConnected(): void {
     if (this.state.name === 'idle') void this.connect();
   }
 
   /** Records an acknowledged batch. A fast response to a resent batch does not count as timely (Karn's algorithm). */
   succeeded({ wasSentBefore = false } = {}): void {
     this.backOff.succeeded();
-    if (!wasSentBefore) this.answerTimeout.answered();
+    if (!wasSentBefore) this.answerTimeout.recordResponse();
     this.refusing = undefined;
     this.foreignSinceMs = undefined;
     this.deposed = undefined;
@@ -112,7 +112,7 @@ export class ProducerConnection {
     if (leader !== undefined && open !== undefined && open.address !== leader) void this.follow(leader);
   }
 
-  /** Starts draining a link whose node rejected a batch. Call `changeOver` once no batches are in flight. */
+  /** Starts draining a link whose node rejected a batch. Call `finishDraining` once no batches are in flight. */
   leave(link: ProduceLink, error: FlotillaError): void {
     if (this.state.name !== 'open' || this.state.link !== link) return;
     // Leader notices include the member list, but a node without a leader sends none, so request the list.
@@ -121,12 +121,12 @@ export class ProducerConnection {
     const draining = { name: 'draining', link, next: undefined } as const;
     if (!awaitsLeader(link, error)) this.state = { ...draining, pauseMs: this.pauseAfter(link, error), listens: false };
     // Try the other nodes without pausing, so that the client is back on its original node when a leader is elected.
-    else if (this.isAskingOthers) this.state = { ...draining, pauseMs: 0, listens: false };
+    else if (this.isTryingOtherNodes) this.state = { ...draining, pauseMs: 0, listens: false };
     else this.state = { ...draining, pauseMs: LIMITS.clientListenMs, listens: true };
   }
 
   /** Replaces the draining link. Must be called only when it has no batches in flight. */
-  changeOver(): void {
+  finishDraining(): void {
     if (this.state.name !== 'draining') return;
     const { link, next, pauseMs, listens } = this.state;
     if (listens && link.endedWith === undefined) {
@@ -160,8 +160,8 @@ export class ProducerConnection {
   }
 
   /** Records a response timeout on the link. Its node is avoided for a while, even if it remains the leader. */
-  silent({ address }: ProduceLink): void {
-    this.answerTimeout.gaveUpAfter(this.overdueMs);
+  onTimeout({ address }: ProduceLink): void {
+    this.answerTimeout.recordTimeout(this.overdueMs);
     this.avoid(address);
     // If this is a follower, it may have been waiting for the same leader that the client was about to switch to.
     this.dropNext();
@@ -179,7 +179,7 @@ export class ProducerConnection {
 
   /** Handles the loss of the current link. `answers` is true if its node is still responsive. */
   lost(link: ProduceLink, error: FlotillaError, answers = false): void {
-    if (error.code === 'FOREIGN_NODE') this.metForeign(error);
+    if (error.code === 'FOREIGN_NODE') this.onForeignNode(error);
     if (error.leader !== undefined) this.dropNext(error.leader);
     const next = this.state.name === 'draining' ? this.state.next : undefined;
     this.chooseHost(link.address, error, answers);
@@ -207,7 +207,7 @@ export class ProducerConnection {
       return;
     this.following = true;
     try {
-      this.goOver(await this.options.openLink(address, this.answerTimeout.ms));
+      this.switchTo(await this.options.openLink(address, this.answerTimeout.ms));
     } catch {
       // The leader's address may be unreachable from here, for example inside a container network. Followers then
       // forward the batches.
@@ -222,7 +222,7 @@ export class ProducerConnection {
   }
 
   /** Switches to a newly opened link to the leader, unless the leader has changed since. */
-  private goOver(next: ProduceLink): void {
+  private switchTo(next: ProduceLink): void {
     const { state } = this;
     if (next.endedWith !== undefined) return;
     const isThere = state.name === 'open' && state.link.address === next.address;
@@ -266,7 +266,7 @@ export class ProducerConnection {
       else link.close();
     } catch (error) {
       const waitedMs = performance.now() - askedMs;
-      this.answerTimeout.gaveUpAfter(waitedMs);
+      this.answerTimeout.recordTimeout(waitedMs);
       this.options.firstContact?.failedAfter(waitedMs, Math.min(this.searchLeftMs, this.options.connectTimeoutMs));
       if (this.state === connecting) this.failedAttempt(address, toFlotillaError(error));
     }
@@ -354,7 +354,7 @@ export class ProducerConnection {
   }
 
   /** Handles a host that belongs to another cluster. The other hosts are tried for at most the connect timeout. */
-  private metForeign(error: FlotillaError): void {
+  private onForeignNode(error: FlotillaError): void {
     const nowMs = performance.now();
     const { hosts, connectTimeoutMs, onUnreachable } = this.options;
     this.foreignSinceMs ??= nowMs;

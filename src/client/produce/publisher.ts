@@ -63,13 +63,13 @@ export class Publisher {
       try {
         // A publish to an unresponsive host would have an unknown outcome and could not be retried, so probe the host
         // first.
-        if (!this.context.cluster.isMet) await probeNode(this.context, attempts, { signal });
+        if (!this.context.cluster.isPinned) await probeNode(this.context, attempts, { signal });
         // A short timeout helps only if the next call can go to another node.
         const timeoutMs =
-          this.context.hosts.all.length > 1 ? attempts.changeMs(TIMEOUT_FACTOR) : this.context.timeoutMs;
+          this.context.hosts.all.length > 1 ? attempts.writeTimeoutMs(TIMEOUT_FACTOR) : this.context.timeoutMs;
         const call = { timeoutMs, signal };
         const { nodes } = await this.clientTo(attempts.address).unary('publish', request, call);
-        attempts.contact();
+        attempts.recordResponse();
         return nodes;
       } catch (error) {
         await attempts.failed(toFlotillaError(error));

@@ -32,7 +32,7 @@ export interface Sequencer {
   /** Switches to a new unnamed identity that is not tied to any incarnation of the stream. */
   resetIdentity(): void;
   /** Records that the batches were abandoned. */
-  giveUp(batches: readonly Batch[]): void;
+  abandon(batches: readonly Batch[]): void;
 }
 
 /**
@@ -123,7 +123,7 @@ export class OrderedSequencer implements Sequencer {
    * For a named producer, marks the sequence numbers of batches that may have been appended as unresolved. An unnamed
    * producer switches to a new identity.
    */
-  giveUp(batches: readonly Batch[]): void {
+  abandon(batches: readonly Batch[]): void {
     for (const { number, maybeProposed, packed } of batches) {
       if (number?.identity !== this.identity) continue;
       if (!this.isNamed) {

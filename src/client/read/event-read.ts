@@ -19,7 +19,7 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
   private readonly options: ReadOptions;
   private readonly pin: ClientContext['incarnation'];
   /** The initial request. */
-  private readonly asked: proto.ReadRequest;
+  private readonly initialRequest: proto.ReadRequest;
   /** The counter of the last event delivered or skipped. Initially, the counter of `startAfter` in a forward read. */
   private lastCounter: number | undefined;
   /** The id of the last event delivered or skipped, or empty if there is none. */
@@ -49,8 +49,8 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
     this.signal = options.signal;
     this.pin = incarnation;
     const namesEvents = [asked.startAfter, asked.startAt, asked.endBefore, asked.endAt].some((id) => id !== '');
-    this.asked = namesEvents ? { ...asked, incarnation: incarnation.first } : asked;
-    const { backwards, startAfter, startAt, limit } = this.asked;
+    this.initialRequest = namesEvents ? { ...asked, incarnation: incarnation.first } : asked;
+    const { backwards, startAfter, startAt, limit } = this.initialRequest;
     const after = startAfter === '' ? undefined : parseEventId(startAfter, 'startAfter').counter;
     this.lastCounter = backwards ? undefined : after;
     this.floor = backwards ? (after ?? (startAt === '' ? 0 : parseEventId(startAt, 'startAt').counter - 1)) : 0;
@@ -67,7 +67,7 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
 
   /** Returns the initial request, adjusted to resume after the events already delivered. */
   request(): proto.ReadRequest {
-    const { asked, lastId, endId, incarnation } = this;
+    const { initialRequest: asked, lastId, endId, incarnation } = this;
     if (!this.hasStarted) return asked;
     const limit = this.remaining === Number.POSITIVE_INFINITY ? 0 : this.remaining;
     const request = { ...asked, limit, incarnation, latest: asked.latest && !this.hasCurrentState };
@@ -94,7 +94,7 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
         return undefined;
       case 'caughtUp':
         if (this.lacksLast) this.lastId = this.endId;
-        if (this.asked.latest && !this.hasCurrentState) this.skipSuperseded();
+        if (this.initialRequest.latest && !this.hasCurrentState) this.skipSuperseded();
         callBack(() => this.options.onCaughtUp?.());
         return undefined;
       case 'checkpointId':
@@ -107,11 +107,11 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
         return events.map((event) => nonDurableEvent(nonDurableFromProto(event)));
       }
       case 'events':
-        return this.wantedOf(content.value.events.map((event) => plainEvent(eventFromProto(event))));
+        return this.selectInRange(content.value.events.map((event) => plainEvent(eventFromProto(event))));
       case 'batches':
-        return this.wantedOf(eventsOfBatches(content.value.batches, this.asked.backwards));
+        return this.selectInRange(eventsOfBatches(content.value.batches, this.initialRequest.backwards));
       case 'gathered':
-        return this.wantedOf(eventsOfPacks(content.value.gathered));
+        return this.selectInRange(eventsOfPacks(content.value.gathered));
       default:
         throw new FlotillaError('INTERNAL', `${address} sent an unsupported response; upgrade the client`);
     }
@@ -126,14 +126,14 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
    * and then resumes tailing.
    */
   private get lacksLast(): boolean {
-    return this.asked.tail && this.asked.last > 0 && this.lastId === '' && this.endId !== '';
+    return this.initialRequest.tail && this.initialRequest.last > 0 && this.lastId === '' && this.endId !== '';
   }
 
   /** Moves the position past the older events that `latest` left out, so that a resumed tail does not return them. */
   private skipSuperseded(): void {
     this.hasCurrentState = true;
     const end = counterOf(this.attemptEndId);
-    if (end <= (this.lastCounter ?? counterOf(this.asked.startAt) - 1)) return;
+    if (end <= (this.lastCounter ?? counterOf(this.initialRequest.startAt) - 1)) return;
     this.lastCounter = end;
     this.lastId = this.attemptEndId;
   }
@@ -144,16 +144,16 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
     const end = counterOf(started.endId);
     if (!this.hasStarted) {
       this.incarnation = started.incarnation;
-      this.pin.meet(started.incarnation);
+      this.pin.observe(started.incarnation);
       this.endId = started.endId;
-      if (!this.asked.tail) this.endCounter = end;
-      if (this.asked.fromNow && end > (this.lastCounter ?? 0)) {
+      if (!this.initialRequest.tail) this.endCounter = end;
+      if (this.initialRequest.fromNow && end > (this.lastCounter ?? 0)) {
         this.lastCounter = end;
         this.lastId = started.endId;
       }
       const { confirmed, endId, incarnation } = started;
       callBack(() => this.options.onStarted?.({ confirmed, endId: endId || undefined, incarnation }));
-    } else if (!this.asked.tail && end < this.endCounter) {
+    } else if (!this.initialRequest.tail && end < this.endCounter) {
       throw new FlotillaError(
         'NOT_READY',
         `${address} is behind: it has ${end} events, but the read ends at ${this.endCounter}`,
@@ -162,7 +162,7 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
   }
 
   afterFailure({ code }: FlotillaError): RetryOverride | 'at once' {
-    if (code === 'POSITION_REMOVED' && this.asked.backwards && this.hasStarted) {
+    if (code === 'POSITION_REMOVED' && this.initialRequest.backwards && this.hasStarted) {
       // A backward read skips nothing here: either its lower bound was deleted, or all of its remaining events were.
       if (this.floor > 0 && !this.isFloorRemoved) this.isFloorRemoved = true;
       else this.endReached = true;
@@ -170,24 +170,24 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
     }
     // Another node may have an intact replica or have reached this position, so fail only if the error persists.
     const goesOn = code === 'POSITION_MISMATCH' && this.hasStarted;
-    const mayIdle = this.asked.tail && this.hasStarted;
+    const mayIdle = this.initialRequest.tail && this.hasStarted;
     return { goesOn, mayIdle, isEndless: mayIdle && !goesOn && code !== 'DATA_LOSS' };
   }
 
   /** Called when the node ends the read without an error. */
   ended(): void {
     // The node's end is at or past ours, so a bounded read is complete. A tail has no end, so it reconnects.
-    if (!this.asked.tail && this.hasStarted) this.endReached = true;
+    if (!this.initialRequest.tail && this.hasStarted) this.endReached = true;
     if (this.isBounded) this.lastId ||= this.endId;
   }
 
   /** Returns the events of a response that should be delivered, and advances the position. */
-  private wantedOf(events: Event[]): Event[] | undefined {
+  private selectInRange(events: Event[]): Event[] | undefined {
     const wanted = this.isWholeWanted(events)
       ? events
       : events.filter((event) => this.isWanted(event)).slice(0, this.remaining);
-    if (!this.asked.backwards && (events.at(-1)?.counter ?? 0) >= this.endCounter) this.endReached = true;
-    if (this.asked.backwards && (events.at(-1)?.counter ?? Number.POSITIVE_INFINITY) <= this.floor)
+    if (!this.initialRequest.backwards && (events.at(-1)?.counter ?? 0) >= this.endCounter) this.endReached = true;
+    if (this.initialRequest.backwards && (events.at(-1)?.counter ?? Number.POSITIVE_INFINITY) <= this.floor)
       this.endReached = true;
     const last = wanted.at(-1);
     if (last === undefined) return undefined;
@@ -206,9 +206,9 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
   }
 
   private isWanted({ counter }: Event): boolean {
-    if (counter > this.endCounter || (this.asked.backwards && counter <= this.floor)) return false;
+    if (counter > this.endCounter || (this.initialRequest.backwards && counter <= this.floor)) return false;
     if (this.lastCounter === undefined) return true;
-    return this.asked.backwards ? counter < this.lastCounter : counter > this.lastCounter;
+    return this.initialRequest.backwards ? counter < this.lastCounter : counter > this.lastCounter;
   }
 }
 

@@ -240,7 +240,7 @@ export class EventIterator implements AsyncIterable<Event>, AsyncIterator<Event,
   /** The last `next` call that had to wait for a batch. Later calls queue behind it. */
   private refilling: Promise<IteratorResult<Event, undefined>> | undefined;
   private over = false;
-  private handedOut = 0;
+  private deliveredCount = 0;
   private turnedMs = performance.now();
   private readonly stop: () => void;
 
@@ -257,7 +257,7 @@ export class EventIterator implements AsyncIterable<Event>, AsyncIterator<Event,
   next(): Promise<IteratorResult<Event, undefined>> {
     const value = this.refilling === undefined ? this.batch[this.position] : undefined;
     // Check the clock only every 64 events, because reading it costs as much as delivering an event.
-    if (value !== undefined && (++this.handedOut % 64 !== 0 || !this.isTurnDue)) {
+    if (value !== undefined && (++this.deliveredCount % 64 !== 0 || !this.isTurnDue)) {
       this.position++;
       return Promise.resolve({ done: false, value });
     }

@@ -18,7 +18,7 @@ export async function getEvent(context: ClientContext, id: string, options: Call
   for (;;) {
     try {
       const event = await getFrom(context, attempts, request, signal);
-      attempts.contact();
+      attempts.recordResponse();
       if (event === undefined) break;
       return plainEvent(eventFromProto(event));
     } catch (error) {
@@ -35,7 +35,7 @@ async function getFrom(
   signal: AbortSignal | undefined,
 ): Promise<proto.Event | undefined> {
   const { address } = attempts;
-  const timeoutMs = attempts.overdueMs();
+  const timeoutMs = attempts.attemptTimeoutMs();
   if (context.pool.mayMultiplex(address, 'calls')) {
     const call = context.pool
       .multiplexer(address, 'calls', timeoutMs)

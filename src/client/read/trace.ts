@@ -56,7 +56,7 @@ export async function traceEvent(context: ClientContext, id: string, options: Tr
 class TraceRead implements ResumableRead<proto.TraceResponse, proto.TraceResponse> {
   readonly signal: AbortSignal | undefined;
   complete = false;
-  private readonly asked: proto.TraceRequest;
+  private readonly traceRequest: proto.TraceRequest;
   private events: proto.TracedEvent[] = [];
   private truncated = false;
 
@@ -67,7 +67,7 @@ class TraceRead implements ResumableRead<proto.TraceResponse, proto.TraceRespons
     this.signal = signal;
     checkCount(depth, 'depth');
     checkCount(limit, 'limit');
-    this.asked = { stream, id: formatEventId(parseEventId(id, 'id')), up, depth, limit, incarnation };
+    this.traceRequest = { stream, id: formatEventId(parseEventId(id, 'id')), up, depth, limit, incarnation };
   }
 
   open(attempt: ReadAttempt): Responses<proto.TraceResponse> {
@@ -77,7 +77,7 @@ class TraceRead implements ResumableRead<proto.TraceResponse, proto.TraceRespons
   request(): proto.TraceRequest {
     this.events = [];
     this.truncated = false;
-    return this.asked;
+    return this.traceRequest;
   }
 
   take(response: proto.TraceResponse): proto.TraceResponse {
@@ -94,7 +94,7 @@ class TraceRead implements ResumableRead<proto.TraceResponse, proto.TraceRespons
   }
 
   get trace(): Trace {
-    const events = treeOf(this.asked.up ? this.events.toReversed() : this.events);
+    const events = treeOf(this.traceRequest.up ? this.events.toReversed() : this.events);
     const [root] = events;
     if (root === undefined) throw new FlotillaError('INTERNAL', 'the node responded without an event');
     return { root, events, truncated: this.truncated };

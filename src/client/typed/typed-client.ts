@@ -80,7 +80,7 @@ export class TypedClient<Schemas extends EventSchemas> {
   read<const Glob extends string = string>(
     options: WithGlob<ReadOptions, Glob> = {},
   ): TypedEvents<EventAt<Schemas, Glob>> {
-    return new TypedEvents(this.client.read(this.selecting(options, checkReadOptions)), this.formOf<Glob>());
+    return new TypedEvents(this.client.read(this.withDefaultGlob(options, checkReadOptions)), this.formOf<Glob>());
   }
 
   /** Returns an event by id. See {@link FlotillaClient.get}. */
@@ -97,7 +97,7 @@ export class TypedClient<Schemas extends EventSchemas> {
     name: string,
     options: WithGlob<GroupOptions, Glob> = {},
   ): ConsumerGroup<EventAt<Schemas, Glob>, InputAt<Schemas>> {
-    return new ConsumerGroup(this.context, name, this.selecting(options, checkGroupOptions), this.formOf<Glob>());
+    return new ConsumerGroup(this.context, name, this.withDefaultGlob(options, checkGroupOptions), this.formOf<Glob>());
   }
 
   /**
@@ -108,7 +108,12 @@ export class TypedClient<Schemas extends EventSchemas> {
     name: string,
     options: WithGlob<ProjectionOptions, Glob> = {},
   ): Projection<EventAt<Schemas, Glob>> {
-    return new Projection(this.context, name, this.selecting(options, checkProjectionOptions), this.formOf<Glob>());
+    return new Projection(
+      this.context,
+      name,
+      this.withDefaultGlob(options, checkProjectionOptions),
+      this.formOf<Glob>(),
+    );
   }
 
   /** Returns an aggregate over typed events. See {@link FlotillaClient.aggregate}. */
@@ -126,7 +131,7 @@ export class TypedClient<Schemas extends EventSchemas> {
     return discardSnapshots(this.context, options);
   }
 
-  private selecting<Options extends object>(
+  private withDefaultGlob<Options extends object>(
     options: Options & { readonly glob?: unknown },
     check: OptionsCheck,
   ): Options {

@@ -71,10 +71,10 @@ export class MultiplexProduceSession implements ProduceCarrier {
       if (!inbound.take(byteLength)) throw tooManyBatches();
       request = decode(PRODUCE, bytes);
     } finally {
-      if (!(request instanceof Promise)) inbound.give(byteLength);
+      if (!(request instanceof Promise)) inbound.release(byteLength);
     }
     return request instanceof Promise
-      ? request.finally(() => inbound.give(byteLength))
+      ? request.finally(() => inbound.release(byteLength))
       : (request as proto.ProduceRequest);
   }
 
@@ -92,7 +92,7 @@ export class MultiplexProduceSession implements ProduceCarrier {
 
   release(bytes: number): void {
     this.queuedBytes -= bytes;
-    this.options.nested.inbound.give(bytes);
+    this.options.nested.inbound.release(bytes);
   }
 
   private execute(commands: readonly proto.ProduceCommand[]): Promise<void> | undefined {

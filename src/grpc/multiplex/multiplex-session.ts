@@ -85,15 +85,15 @@ class MultiplexSession {
     checkCommandCount(commands);
     if (this.answers.length > LIMITS.multiplexQueuedAnswers)
       throw new FlotillaError('TOO_MANY_REQUESTS', 'too many unread answers; read them before sending more commands');
-    return this.executeInTurns(commands);
+    return this.executeStaggered(commands);
   }
 
-  private executeInTurns(commands: readonly proto.CallCommand[]): Promise<void> | undefined {
+  private executeStaggered(commands: readonly proto.CallCommand[]): Promise<void> | undefined {
     let reads = 0;
     for (const [at, { callId, action, creditBytes }] of commands.entries()) {
       if (this.isClosed) return undefined;
       if (action?.$case === 'read' && ++reads > READS_PER_TURN)
-        return nextTurn().then(() => this.executeInTurns(commands.slice(at)));
+        return nextTurn().then(() => this.executeStaggered(commands.slice(at)));
       if (action === undefined) this.calls.get(callId)?.addCredit(creditBytes);
       else if (action.$case === 'cancel') this.calls.get(callId)?.cancel();
       else this.start(callId, action, creditBytes);

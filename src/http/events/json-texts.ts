@@ -85,7 +85,7 @@ export class LineSplitter implements JsonSplitter {
 
   *take(piece: Uint8Array): Generator<JsonText, void, void> {
     for (let from = 0; from < piece.byteLength; ) {
-      const begin = this.pending.isEmpty ? this.passBlank(piece, from) : from;
+      const begin = this.pending.isEmpty ? this.skipBlank(piece, from) : from;
       if (begin > from) yield { text: '', number: this.pending.number, bytes: begin - from, isBlank: true };
       const end = piece.indexOf(LINE_FEED, begin);
       this.pending.add(piece.subarray(begin, end === -1 ? undefined : end));
@@ -100,7 +100,7 @@ export class LineSplitter implements JsonSplitter {
   }
 
   /** Returns the position of the next non-whitespace byte, counting the lines that it skips. */
-  private passBlank(piece: Uint8Array, from: number): number {
+  private skipBlank(piece: Uint8Array, from: number): number {
     let at = from;
     for (let byte = piece[at]; byte !== undefined && isSpace(byte); byte = piece[++at])
       if (byte === LINE_FEED) this.pending.number++;
@@ -123,7 +123,7 @@ export class ValueSplitter implements JsonSplitter {
     const { length } = piece;
     let from = 0;
     for (let at = 0; at < length && this.state !== 'value'; at++) {
-      if (this.inString) at = this.passString(piece, at);
+      if (this.inString) at = this.skipString(piece, at);
       const byte = piece[at] ?? SPACE;
       if (!isSpace(byte)) {
         const isEnd = this.onByte(byte);
@@ -144,7 +144,7 @@ export class ValueSplitter implements JsonSplitter {
   }
 
   /** Returns the position after the closing quote, or the end of the chunk. This fast path covers most of a body. */
-  private passString(piece: Uint8Array, from: number): number {
+  private skipString(piece: Uint8Array, from: number): number {
     let { escaped } = this;
     const { length } = piece;
     for (let at = from; at < length; at++) {

@@ -155,19 +155,19 @@ export interface RouteMatch {
 
 /** Finds the routes for a path. The path parameters that it returns are still percent-encoded. */
 export class Router {
-  private readonly places = new Map<string, PathRoutes>();
+  private readonly paths = new Map<string, PathRoutes>();
 
   constructor(routes: readonly Route[]) {
     for (const route of routes) {
-      const place = this.places.get(route.path) ?? { segments: route.path.split('/'), routes: new Map() };
-      this.places.set(route.path, place);
+      const place = this.paths.get(route.path) ?? { segments: route.path.split('/'), routes: new Map() };
+      this.paths.set(route.path, place);
       place.routes.set(route.method, route);
     }
   }
 
   find(path: string): RouteMatch | undefined {
     const written = path.split('/');
-    for (const { segments, routes } of this.places.values()) {
+    for (const { segments, routes } of this.paths.values()) {
       const names = namesIn(segments, written);
       if (names !== undefined) return { names, routes };
     }

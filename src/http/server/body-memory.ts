@@ -77,14 +77,14 @@ export class BodyShare {
   release(bytes: number): void {
     if (this.isClosed) return;
     this.heldBytes -= bytes;
-    for (const budget of this.budgets) budget.bytes.give(bytes);
+    for (const budget of this.budgets) budget.bytes.release(bytes);
   }
 
   /** Releases all remaining memory. Must be called only once. */
   close(): void {
     this.release(this.heldBytes);
     this.isClosed = true;
-    for (const overdraft of this.overdrafts) overdraft.give(1);
+    for (const overdraft of this.overdrafts) overdraft.release(1);
     this.onClosed();
   }
 

@@ -122,7 +122,7 @@ export class HttpServer {
     const cut = setTimeout(() => {
       this.server.closeAllConnections();
       // `closeAllConnections` does not close upgraded WebSocket connections.
-      this.handler.cut();
+      this.handler.abortAll();
     }, CLOSE_GRACE_MS);
     await closed;
     clearTimeout(cut);

@@ -8,16 +8,16 @@ const PREFLIGHT_MAX_AGE_S = 600;
 
 /** Enforces the CORS policy, which allows the node's own origin and those that an operator lists. */
 export class Origins {
-  private readonly named: readonly string[];
+  private readonly allowed: readonly string[];
 
   constructor(named: readonly string[]) {
-    this.named = named;
+    this.allowed = named;
   }
 
   /** Sets the CORS headers for an allowed origin. Returns true if the request was a preflight and has been handled. */
-  greet({ method, headers }: IncomingMessage, response: ServerResponse): boolean {
+  applyCors({ method, headers }: IncomingMessage, response: ServerResponse): boolean {
     const { origin = '' } = headers;
-    if (!this.named.includes(origin)) return false;
+    if (!this.allowed.includes(origin)) return false;
     response.setHeader('Access-Control-Allow-Origin', origin);
     response.setHeader('Access-Control-Expose-Headers', 'Retry-After');
     if (method !== 'OPTIONS' || headers['access-control-request-method'] === undefined) return false;
@@ -37,7 +37,7 @@ export class Origins {
     // Browsers hide the response to a cross-origin read, but any page can open a WebSocket or send an empty POST.
     if (!isWebSocket && (method === 'GET' || method === 'HEAD')) return;
     const { origin } = headers;
-    if (origin === undefined || this.named.includes(origin) || isOwnOrigin(origin, headers)) return;
+    if (origin === undefined || this.allowed.includes(origin) || isOwnOrigin(origin, headers)) return;
     throw new FlotillaError(
       'PERMISSION_DENIED',
       `origin: cross-origin ${isWebSocket ? 'WebSocket connections' : 'requests'} must be allowed with --cors-origin`,
@@ -47,7 +47,7 @@ export class Origins {
   /** A reverse proxy may forward its own name in `Host`. */
   private requireNamedHost(host: string | undefined): void {
     const name = nameOf(host);
-    if (this.named.some((origin) => URL.canParse(origin) && new URL(origin).hostname === name)) return;
+    if (this.allowed.some((origin) => URL.canParse(origin) && new URL(origin).hostname === name)) return;
     throw new FlotillaError(
       'PERMISSION_DENIED',
       `host: ${excerpt(name)} is not a name of this machine; connect to localhost or the node's address, ` +

@@ -43,7 +43,7 @@ export class Reply {
     let output: Writable | undefined;
     // Open-ended responses are not compressed, because each event must be sent immediately.
     const begin = (): Writable => {
-      output ??= this.begin(
+      output ??= this.writeHead(
         status,
         { ...headers, 'Content-Type': contentType, ...(heartbeat !== undefined && UNBUFFERED) },
         this.takesGzip && heartbeat === undefined,
@@ -55,7 +55,7 @@ export class Reply {
       sink: { write: (piece, written) => begin().write(piece, written) },
       unsent: this.unsent,
       signal: () => signal,
-      reset: () => this.cut(),
+      reset: () => this.abort(),
     });
     const leave = (): void => pieces.break(new FlotillaError('CANCELLED', 'the caller disconnected'));
     if (signal.aborted) leave();
@@ -78,7 +78,7 @@ export class Reply {
   }
 
   /** Destroys the connection, which signals that the response is incomplete. */
-  cut(): void {
+  abort(): void {
     this.response.destroy();
   }
 
@@ -105,12 +105,12 @@ export class Reply {
     if (this.response.destroyed) return;
     const isCompressed = this.takesGzip && text.length >= COMPRESSED_LENGTH_MIN;
     const length = isCompressed ? {} : { 'Content-Length': Buffer.byteLength(text) };
-    const output = this.begin(status, { ...headers, ...length, 'Content-Type': contentType }, isCompressed);
+    const output = this.writeHead(status, { ...headers, ...length, 'Content-Type': contentType }, isCompressed);
     output.end(this.request.method === 'HEAD' ? undefined : text);
   }
 
   /** Sends the headers and returns the stream to write the body to. */
-  private begin(status: number, headers: Headers, isCompressed: boolean): Writable {
+  private writeHead(status: number, headers: Headers, isCompressed: boolean): Writable {
     const { request, response } = this;
     const hasBody = 'content-length' in request.headers || 'transfer-encoding' in request.headers;
     // The connection cannot be reused if the request body was not fully read.

@@ -93,13 +93,13 @@ export class RequestBody {
   async eachText(type: string, onText: OnText, bytesMax = Number.POSITIVE_INFINITY): Promise<void> {
     const cutter: JsonSplitter = type === NDJSON_TYPE ? new LineSplitter() : new ValueSplitter();
     for await (const piece of this.pieces(bytesMax, new Utf8Converter(BODY)))
-      await this.inTurns(cutter.take(piece), onText);
-    await this.inTurns(cutter.end(), onText);
+      await this.emitSliced(cutter.take(piece), onText);
+    await this.emitSliced(cutter.end(), onText);
     // Processing the complete batch also takes time, so yield first.
     if (this.options.turns.isDue) await this.options.turns.next();
   }
 
-  private async inTurns(texts: Iterable<JsonText>, onText: OnText): Promise<void> {
+  private async emitSliced(texts: Iterable<JsonText>, onText: OnText): Promise<void> {
     const { turns } = this.options;
     for (const text of texts) {
       if (turns.isDue) await turns.next();

@@ -85,7 +85,7 @@ export class RequestHandler {
   private readonly freeSinceMs = new WeakMap<Socket, number>();
   private readonly calls = new Set<Call>();
   /** The connections for which `onConnected` has been called. */
-  private readonly told = new WeakSet<Socket>();
+  private readonly reportedSockets = new WeakSet<Socket>();
 
   constructor(options: RequestHandlerOptions) {
     this.options = options;
@@ -113,7 +113,7 @@ export class RequestHandler {
     const { socket, method = '', url = '', headers } = request;
     const reply = new Reply(request, response, this.unsent);
     response.once('close', () => this.connected(socket));
-    if (this.origins.greet(request, response)) return;
+    if (this.origins.applyCors(request, response)) return;
     const target = splitTarget(url);
     const found = this.router.find(target[0]);
     if (found === undefined) return reply.sendProblem({ status: 404, code: 'NOT_FOUND', detail: PATH_NOT_FOUND });
@@ -194,7 +194,7 @@ export class RequestHandler {
     call.authorization = authorization;
     call.caller = this.identify(call);
     this.requireCapacity(call);
-    this.tellOf(call);
+    this.reportConnection(call);
     call.cancelExpiry = whenExpired(call.caller, () => this.reauthenticateCall(call));
     return call.caller;
   }
@@ -214,9 +214,9 @@ export class RequestHandler {
     }
   }
 
-  private tellOf({ caller, socket }: Call): void {
-    if (caller === UNAUTHENTICATED_CALLER || this.told.has(socket)) return;
-    this.told.add(socket);
+  private reportConnection({ caller, socket }: Call): void {
+    if (caller === UNAUTHENTICATED_CALLER || this.reportedSockets.has(socket)) return;
+    this.reportedSockets.add(socket);
     const onClosed = this.options.api?.onConnected?.(caller);
     if (onClosed !== undefined) socket.once('close', onClosed);
   }
@@ -249,8 +249,8 @@ export class RequestHandler {
   }
 
   /** Ends all in-flight calls. */
-  cut(): void {
-    for (const { reply } of this.calls) reply.cut();
+  abortAll(): void {
+    for (const { reply } of this.calls) reply.abort();
   }
 
   private reauthenticateCall(call: Call): void {
@@ -258,7 +258,7 @@ export class RequestHandler {
       this.identify(call);
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
-      call.reply.cut();
+      call.reply.abort();
     }
   }
 

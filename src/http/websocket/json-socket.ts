@@ -56,7 +56,7 @@ export class JsonSocket {
   private readonly stream: Duplex;
   private readonly left = new AbortController();
   private readonly messages: ResponseSender<string>;
-  private lastHeardMs = performance.now();
+  private lastReceivedMs = performance.now();
   private silenceMs: number = LIMITS.httpIdleMs;
 
   constructor(socket: WebSocket, unsent: UnsentResponses) {
@@ -73,14 +73,14 @@ export class JsonSocket {
     this.stream.on('error', () => undefined);
     socket.on('error', () => undefined);
     const heard = (): void => {
-      this.lastHeardMs = performance.now();
+      this.lastReceivedMs = performance.now();
     };
     socket.on('pong', heard);
     socket.on('ping', (data) => {
       heard();
       if (socket.bufferedAmount === 0) socket.pong(data);
     });
-    const beating = setInterval(() => this.beat(), LIMITS.httpHeartbeatMs);
+    const beating = setInterval(() => this.heartbeat(), LIMITS.httpHeartbeatMs);
     socket.once('close', () => {
       clearInterval(beating);
       this.left.abort();
@@ -94,8 +94,8 @@ export class JsonSocket {
   }
 
   /** Pings the caller, or terminates the connection if it has been silent for too long. */
-  private beat(): void {
-    if (performance.now() - this.lastHeardMs > this.silenceMs) this.socket.terminate();
+  private heartbeat(): void {
+    if (performance.now() - this.lastReceivedMs > this.silenceMs) this.socket.terminate();
     else if (this.socket.bufferedAmount === 0) this.socket.ping();
   }
 
@@ -103,7 +103,7 @@ export class JsonSocket {
   async *texts(): AsyncGenerator<string | undefined, void, void> {
     try {
       for await (const message of this.stream as AsyncIterable<string | Buffer>) {
-        this.lastHeardMs = performance.now();
+        this.lastReceivedMs = performance.now();
         yield typeof message === 'string' ? message : undefined;
       }
     } catch {
@@ -127,7 +127,7 @@ export class JsonSocket {
   }
 
   /** Closes the connection for a policy violation. */
-  refuse(reason: string): void {
+  closeForViolation(reason: string): void {
     this.socket.close(POLICY_VIOLATION, reason);
   }
 }

@@ -76,7 +76,7 @@ export class SocketSession {
   /** Resolves when the connection has ended. Rejects with CANCELLED if it broke, or with an internal error. */
   async run(): Promise<void> {
     const { socket } = this.options;
-    const late = setTimeout(() => socket.refuse('authentication required'), LIMITS.socketLoginMs);
+    const late = setTimeout(() => socket.closeForViolation('authentication required'), LIMITS.socketLoginMs);
     if (this.caller !== UNAUTHENTICATED_CALLER) clearTimeout(late);
     try {
       await Promise.race([this.receive(late), this.failed]);
@@ -94,7 +94,7 @@ export class SocketSession {
         if (text === undefined) throw invalidArgument('message: send JSON as text, not as bytes');
         const message = Object.fromEntries(parseRecord(text, 'message'));
         about = Object.fromEntries(['id', 'ref'].flatMap((name) => textAt(message, name)));
-        await this.take(message['op'], message, text);
+        await this.handleMessage(message['op'], message, text);
         if (this.caller !== UNAUTHENTICATED_CALLER) clearTimeout(late);
       } catch (error) {
         if (!isReportable(error)) throw error;
@@ -103,12 +103,12 @@ export class SocketSession {
     }
   }
 
-  private async take(op: unknown, message: unknown, text: string): Promise<void> {
+  private async handleMessage(op: unknown, message: unknown, text: string): Promise<void> {
     const check = <Op extends keyof typeof MESSAGES>(name: Op): Message<Op> =>
       checkValue(MESSAGES[name], message, name) as Message<Op>;
     if (op === 'authenticate') {
       const { credential } = check(op);
-      this.caller = await this.answered('EventService/Socket', async () => this.options.authenticate(credential));
+      this.caller = await this.audited('EventService/Socket', async () => this.options.authenticate(credential));
       return await this.options.socket.send({ op: 'authenticated' });
     }
     if (this.caller === UNAUTHENTICATED_CALLER) {
@@ -137,7 +137,7 @@ export class SocketSession {
     // Parsing has rounded the numbers in the events' data.
     const events = elementTexts(valueText(text, 'events') ?? '[]');
     const { content, isDurable } = contentOf(events.map((each, at) => sentEventFromJson(each, `events[${at}]`)));
-    const outcome = await this.answered(isDurable ? 'EventService/Append' : 'EventService/Publish', async () =>
+    const outcome = await this.audited(isDurable ? 'EventService/Append' : 'EventService/Publish', async () =>
       isDurable
         ? receiptToJson(await service.events.append(this.caller, { stream, content }))
         : { nodes: await service.events.publish(this.caller, { stream, content }) },
@@ -166,7 +166,7 @@ export class SocketSession {
     const ending = new AbortController();
     this.subscriptions.set(id, { of: subscription, ending });
     const call = group === undefined ? 'EventService/Read' : 'GroupService/Consume';
-    this.follow(id, ending.signal, () => this.answered(call, () => subscription.run(ending.signal))).catch(
+    this.follow(id, ending.signal, () => this.audited(call, () => subscription.run(ending.signal))).catch(
       this.failWith,
     );
   }
@@ -184,7 +184,7 @@ export class SocketSession {
     await socket.send({ op: 'unsubscribed', id });
   }
 
-  private async answered<Answer>(call: string, run: () => Promise<Answer>): Promise<Answer> {
+  private async audited<Answer>(call: string, run: () => Promise<Answer>): Promise<Answer> {
     try {
       const answer = await run();
       this.options.onAnswered(call, 'OK');

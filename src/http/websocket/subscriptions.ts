@@ -93,12 +93,12 @@ export class TailSubscription implements Subscription {
   }
 
   private send(events: readonly Event[], signal: AbortSignal): Promise<void> | undefined {
-    if (events.length > this.credit) return this.sendAsWelcome(events, signal);
+    if (events.length > this.credit) return this.sendWithCredit(events, signal);
     this.credit -= events.length;
     return this.options.socket.send({ op: 'events', id: this.options.id, events: events.map(eventToJson) });
   }
 
-  private async sendAsWelcome(events: readonly Event[], signal: AbortSignal): Promise<void> {
+  private async sendWithCredit(events: readonly Event[], signal: AbortSignal): Promise<void> {
     for (let from = 0; from < events.length; ) {
       await this.whenRenewed(signal);
       if (signal.aborted) throw new FlotillaError('CANCELLED', 'the caller unsubscribed');
@@ -113,7 +113,7 @@ export class TailSubscription implements Subscription {
 export class GroupSubscription implements Subscription {
   private readonly options: SubscriptionOptions;
   private readonly member: { readonly stream: string; readonly group: string; readonly address: string };
-  private say: (request: MemberRequest) => unknown = () => undefined;
+  private sendRequest: (request: MemberRequest) => unknown = () => undefined;
   private isStopping = false;
 
   constructor(options: SubscriptionOptions, member: GroupSubscription['member']) {
@@ -127,14 +127,14 @@ export class GroupSubscription implements Subscription {
     await service.groups.consume(caller, {
       address,
       receive: async (onRequest) => {
-        this.say = onRequest;
+        this.sendRequest = onRequest;
         await onRequest({ join: { stream, group }, credit });
         await new Promise((resolve) => {
           if (signal.aborted) resolve(undefined);
           else signal.addEventListener('abort', resolve, { once: true });
         });
       },
-      answer: (answer) => this.hear(answer),
+      answer: (answer) => this.onResponse(answer),
     });
   }
 
@@ -151,10 +151,10 @@ export class GroupSubscription implements Subscription {
       batch: undefined,
       ...(cancelsCredit && { cancelsCredit }),
     };
-    return this.say({ settlement, credit: this.isStopping ? 0 : credit });
+    return this.sendRequest({ settlement, credit: this.isStopping ? 0 : credit });
   }
 
-  private hear(answer: MemberAnswer): Promise<void> | undefined {
+  private onResponse(answer: MemberAnswer): Promise<void> | undefined {
     const { id, socket } = this.options;
     switch (answer.kind) {
       case 'expired':

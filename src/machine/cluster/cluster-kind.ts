@@ -11,20 +11,20 @@ const APPEND: Decision = { kind: 'append' };
 /** Admits cluster commands on the leader, one at a time, so each is checked against the effects of all earlier ones. */
 export class ClusterAdmission implements Admission<ClusterCommand, ClusterMachine> {
   /** The last record of this term that is not applied yet. */
-  private open: LogIndex | undefined;
+  private pendingIndex: LogIndex | undefined;
 
   decide(command: ClusterCommand, { state }: ClusterMachine): Decision {
-    if (this.open !== undefined) return { kind: 'wait', index: this.open };
+    if (this.pendingIndex !== undefined) return { kind: 'wait', index: this.pendingIndex };
     const error = rejectionOf(command, state);
     return error === undefined ? APPEND : { kind: 'refuse', error, isCertain: false };
   }
 
   appended(_command: ClusterCommand, { index }: CommandPosition): void {
-    this.open = index;
+    this.pendingIndex = index;
   }
 
   applied(index: LogIndex): void {
-    if (this.open !== undefined && this.open <= index) this.open = undefined;
+    if (this.pendingIndex !== undefined && this.pendingIndex <= index) this.pendingIndex = undefined;
   }
 }
 

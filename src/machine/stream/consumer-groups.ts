@@ -219,7 +219,7 @@ export class ConsumerGroups {
       this.groups.set(key, {
         name,
         settings,
-        ...this.begunAt(position),
+        ...this.newGenerationAt(position),
         ...ZERO_TOTALS,
         unparked,
         ...(webhook && { webhook, attempts: [] }),
@@ -230,7 +230,7 @@ export class ConsumerGroups {
     } else if (change.action === 'set') {
       this.groups.set(key, { ...withPause(withOrigin(group, change), change.isPaused), ...changed(group, change) });
     } else if (change.action === 'reset') {
-      this.groups.set(key, { ...withCursors(group, []), ...this.begunAt(change.position) });
+      this.groups.set(key, { ...withCursors(group, []), ...this.newGenerationAt(change.position) });
     } else {
       this.groups.delete(key);
       this.webhookKeys.delete(key);
@@ -280,7 +280,7 @@ export class ConsumerGroups {
     }
   }
 
-  private begunAt(position: number): NewGeneration {
+  private newGenerationAt(position: number): NewGeneration {
     return { generation: ++this.generation, position, settled: [], failed: [], replays: [], replaying: 0 };
   }
 }

@@ -28,7 +28,7 @@ export class GuardAdmission {
     if (this.begin > appliedIndex && through < this.begin) return { kind: 'wait', index: this.begin };
     if (through < this.begin) return { kind: 'refuse', error: new OutdatedGuard(), isCertain: true };
     if (refusal !== undefined) return { kind: 'refuse', error: refusal, isCertain: true };
-    const looking = this.recent.breaking(conditions, through).next();
+    const looking = this.recent.findViolation(conditions, through).next();
     // Too much was appended since the check to scan it here, where it blocks all other commands. Once those records are
     // applied, the caller checks them in the background.
     if (looking.done !== true)

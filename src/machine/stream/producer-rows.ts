@@ -72,25 +72,25 @@ export class ProducerRows {
 
   /** Returns NO_ROW if the id is unknown. */
   get(id: number): number {
-    return this.rowIn(this.placeOf(id));
+    return this.rowIn(this.slotOf(id));
   }
 
   /** The id must not be in the table yet. */
   add(id: number, row: number): void {
     // Keep the table at most half full, so that probe sequences stay short.
     if (2 * (this.count + 1) > this.rows.length) this.grow();
-    this.put(this.placeOf(id), id, row);
+    this.put(this.slotOf(id), id, row);
     this.count++;
   }
 
   delete(id: number): void {
-    let free = this.placeOf(id);
+    let free = this.slotOf(id);
     if (this.rowIn(free) === NO_ROW) return;
     this.count--;
     // Shift later entries back, unless that would move one before its home slot.
     for (let place = this.after(free); this.rowIn(place) !== NO_ROW; place = this.after(place)) {
       const other = this.idIn(place);
-      if (this.distance(this.firstPlaceOf(other), place) < this.distance(free, place)) continue;
+      if (this.distance(this.homeSlotOf(other), place) < this.distance(free, place)) continue;
       this.put(free, other, this.rowIn(place));
       free = place;
     }
@@ -103,7 +103,7 @@ export class ProducerRows {
     this.rows = new Int32Array(2 * rows.length).fill(NO_ROW);
     for (let place = 0; place < rows.length; place++) {
       const [id = 0, row = NO_ROW] = [ids[place], rows[place]];
-      if (row !== NO_ROW) this.put(this.placeOf(id), id, row);
+      if (row !== NO_ROW) this.put(this.slotOf(id), id, row);
     }
   }
 
@@ -113,14 +113,14 @@ export class ProducerRows {
   }
 
   /** The slot that holds an id, or the free slot in which it would be inserted. */
-  private placeOf(id: number): number {
-    let place = this.firstPlaceOf(id);
+  private slotOf(id: number): number {
+    let place = this.homeSlotOf(id);
     while (this.rowIn(place) !== NO_ROW && this.idIn(place) !== id) place = this.after(place);
     return place;
   }
 
   /** The id's home slot. The hash mixes all bits, because clients choose the ids and some use sequential ones. */
-  private firstPlaceOf(id: number): number {
+  private homeSlotOf(id: number): number {
     const low = id >>> 0;
     let hash = low ^ Math.imul((id - low) / 2 ** 32, 0x9e3779b1);
     hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);

@@ -81,7 +81,7 @@ export class RecentEvents {
    * Finds the newest event in the records after `after` that violates a condition. Patterns are matched against every
    * namespace in those records.
    */
-  *breaking(conditions: readonly AppendCondition[], after = logIndex(0)): Work<NewestEvent | undefined> {
+  *findViolation(conditions: readonly AppendCondition[], after = logIndex(0)): Work<NewestEvent | undefined> {
     // Copy the list, because parts can be added and dropped between steps.
     const parts = this.parts.filter(({ lastIndex }) => lastIndex > after).reverse();
     let newest: NewestEvent | undefined;

@@ -71,7 +71,7 @@ export class GroupHost implements GroupsEvents {
       clock,
       deadlines: this.deadlines,
       checks: options.clockChecks ?? CLOCK_CHECKS,
-      ask: (peer, question) => transport.tellClock(peer, question),
+      ask: (peer, question) => transport.sendClock(peer, question),
     });
     this.clockWatch = new ClockMonitor({
       clocks: this.clocks,
@@ -153,8 +153,8 @@ export class GroupHost implements GroupsEvents {
   onClock(from: ActorId, message: ClockMessage): void {
     const { clock, transport } = this.options;
     const { requestId } = message;
-    if (message.type === 'clock-answer') this.clocks.answered(from, requestId, message.utcMs);
-    else transport.tellClock(from, { type: 'clock-answer', requestId, utcMs: clock.utcMs() });
+    if (message.type === 'clock-answer') this.clocks.onResponse(from, requestId, message.utcMs);
+    else transport.sendClock(from, { type: 'clock-answer', requestId, utcMs: clock.utcMs() });
   }
 
   /** Whether any Raft group relies on node heartbeats with this peer. Usually the first group checked does. */

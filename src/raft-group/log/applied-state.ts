@@ -134,16 +134,16 @@ export class AppliedState<M extends StateMachine> {
       return;
     }
     this.encoding = { index: appliedIndex, steps };
-    this.encodeOn(this.encoding);
+    this.continueEncoding(this.encoding);
   }
 
   /** Encodes one step per turn, so that a large state does not block the Raft group. */
-  private encodeOn(encoding: Encoding): void {
+  private continueEncoding(encoding: Encoding): void {
     // A later checkpoint has finished this one, a snapshot has replaced the log, or the group has stopped.
     if (this.encoding !== encoding) return;
     this.encodeStep(encoding);
     const { clock, inbox } = this.options;
-    if (this.encoding === encoding) clock.soon(() => inbox.post(() => this.encodeOn(encoding)));
+    if (this.encoding === encoding) clock.soon(() => inbox.post(() => this.continueEncoding(encoding)));
   }
 
   private encodeStep({ index, steps }: Encoding): void {

@@ -146,7 +146,7 @@ export class CachedLog {
   /** Returns the index of the first retained record at or after a time, or undefined if there is none. */
   async indexOfTime(isLate: TimeBound): Promise<LogIndex | undefined> {
     const { beginIndex } = this.cache;
-    const hot = this.cache.firstThat(isLate);
+    const hot = this.cache.findFirstIndex(isLate);
     // If the oldest cached record matches, an earlier one on disk may match too.
     const stored = hot === undefined || hot === beginIndex ? await this.stored.indexOfTime(isLate) : undefined;
     const found = stored !== undefined && stored < beginIndex ? stored : hot;

@@ -25,7 +25,7 @@ export class LogCompactor {
     const isNews = expendableIndex !== this.seen.expendableIndex || checkpointIndex !== this.seen.checkpointIndex;
     if (!isNews || this.isCutting) return;
     this.seen = { expendableIndex, checkpointIndex };
-    void this.cutWhatMay();
+    void this.compactSegments();
     this.planReclaim();
   }
 
@@ -43,7 +43,7 @@ export class LogCompactor {
       this.reclaimTimer = undefined;
       if (this.isCutting) this.planReclaim();
       // The turn picks up any expiry that happened meanwhile.
-      else void this.cutWhatMay(state.machine.expendableIndex).then(() => inbox.post());
+      else void this.compactSegments(state.machine.expendableIndex).then(() => inbox.post());
     });
   }
 
@@ -51,7 +51,7 @@ export class LogCompactor {
    * Never rejects. Reads a segment's checkpoint before deleting the earlier segments, because a corrupt checkpoint
    * cannot be rebuilt without them.
    */
-  private async cutWhatMay(wantedCutPoint?: LogIndex): Promise<void> {
+  private async compactSegments(wantedCutPoint?: LogIndex): Promise<void> {
     const { core, log, stored, group, storage, observer, inbox } = this.parts;
     this.isCutting = true;
     try {
@@ -61,7 +61,7 @@ export class LogCompactor {
         if (!inbox.isOpen) break;
         // A snapshot may have replaced the log meanwhile.
         if (through <= core.beginIndex) continue;
-        core.cutThrough(through);
+        core.compactThrough(through);
         log.beginAfter(before);
         storage.persist([{ group, records: [], cutThrough: through }]).catch((error: unknown) => inbox.fail(error));
       }

@@ -30,13 +30,13 @@ export class CacheBudget {
   }
 
   /** Excludes a cache from eviction until it is used again or more of its records become durable. */
-  left(cache: RecordCache): void {
+  markExhausted(cache: RecordCache): void {
     if (this.latest === cache) this.latest = undefined;
     this.caches.delete(cache);
   }
 
   /** Makes a cache evictable again after more of its records became durable. */
-  mayGive(cache: RecordCache): void {
+  markEvictable(cache: RecordCache): void {
     if (!this.caches.has(cache)) this.used(cache);
   }
 
@@ -56,7 +56,7 @@ export class CacheBudget {
       }
       const isKept = this.size <= this.capacityBytes;
       // Drop exhausted caches, or every turn would scan hundreds that are waiting for their writes.
-      if (!isKept || cache.bytes === 0) this.left(cache);
+      if (!isKept || cache.bytes === 0) this.markExhausted(cache);
       if (isKept) return;
     }
   }
@@ -117,13 +117,13 @@ export class RecordCache {
 
   /** Returns the index of the record that contains this event counter, if it is cached. */
   indexOfCounter(sought: Counter): LogIndex | undefined {
-    const index = this.firstThat(({ firstCounter, eventCount }) => sought < firstCounter + eventCount);
+    const index = this.findFirstIndex(({ firstCounter, eventCount }) => sought < firstCounter + eventCount);
     const record = index === undefined ? undefined : this.get(index);
     return record !== undefined && record.firstCounter <= sought ? index : undefined;
   }
 
   /** Returns the index of the first cached record that satisfies `holds`, which all later ones must satisfy too. */
-  firstThat(holds: (record: LogRecord) => boolean): LogIndex | undefined {
+  findFirstIndex(holds: (record: LogRecord) => boolean): LogIndex | undefined {
     let low: number = this.firstIndex;
     let high: number = this.lastIndex;
     while (low <= high) {
@@ -151,7 +151,7 @@ export class RecordCache {
   /** Permanently returns this cache's memory to the budget. */
   close(): void {
     this.clear(this.firstIndex);
-    this.budget.left(this);
+    this.budget.markExhausted(this);
   }
 
   truncateAfter(index: LogIndex): void {
@@ -190,7 +190,7 @@ export class RecordCache {
 
   /** Marks records up to `durableIndex` as evictable, then enforces the budget across all caches. */
   evict(durableIndex: LogIndex): void {
-    if (durableIndex > this.durableIndex) this.budget.mayGive(this);
+    if (durableIndex > this.durableIndex) this.budget.markEvictable(this);
     this.durableIndex = durableIndex;
     this.budget.enforce();
   }

@@ -61,7 +61,7 @@ export class Replicator {
     const { core, clock, deadlines } = this.parts;
     if (this.areNoticesPlanned || !core.owesCommitNotices) return;
     this.areNoticesPlanned = true;
-    this.notices.set(deadlines.gathered(clock.nowMs() + LIMITS.commitNoticeMs, LIMITS.commitNoticePeriodMs));
+    this.notices.set(deadlines.coalesced(clock.nowMs() + LIMITS.commitNoticeMs, LIMITS.commitNoticePeriodMs));
   }
 
   stop(): void {

@@ -32,9 +32,9 @@ export class Snapshots {
     }
   }
 
-  carryOut({ snapshotChunk, snapshotResults }: Output): void {
+  processOutput({ snapshotChunk, snapshotResults }: Output): void {
     if (snapshotChunk !== undefined) this.take(snapshotChunk.from, snapshotChunk.message);
-    for (const result of snapshotResults) this.sender.answered(result);
+    for (const result of snapshotResults) this.sender.acknowledged(result);
   }
 
   private take(from: ActorId, chunk: SnapshotChunk): void {
@@ -96,7 +96,7 @@ export class SnapshotSender {
   }
 
   /** Sends the next chunk, if any. After the last one, the follower reports when the snapshot is durable. */
-  answered({ from, index, receivedBytes }: Output['snapshotResults'][number]): void {
+  acknowledged({ from, index, receivedBytes }: Output['snapshotResults'][number]): void {
     const transfer = this.transfers.get(from);
     if (transfer?.plan.index !== index || transfer.plan.term !== this.options.core.term) return;
     if (receivedBytes < transfer.whole.byteLength) this.sendFrom(from, receivedBytes);

@@ -41,7 +41,7 @@ export class AdmissionQueue<C extends Command, M extends StateMachine> {
       if (decision.kind === 'append') return next;
       this.waiting.shift();
       if (decision.kind === 'wait') this.deferred.push({ proposal: next, index: decision.index });
-      else if (decision.kind === 'known') this.answerAgain(next, decision.place);
+      else if (decision.kind === 'known') this.resolveDuplicate(next, decision.place);
       else if (decision.isCertain || next.isConfirmed) next.reject(decision.error);
       else void this.confirm(next);
     }
@@ -55,7 +55,7 @@ export class AdmissionQueue<C extends Command, M extends StateMachine> {
   }
 
   /** Dequeues and rejects the command that {@link next} returned. */
-  refuse(proposal: Proposal<C>, error: FlotillaError): void {
+  reject(proposal: Proposal<C>, error: FlotillaError): void {
     this.waiting.shift();
     proposal.reject(error);
   }
@@ -106,7 +106,7 @@ export class AdmissionQueue<C extends Command, M extends StateMachine> {
     }
   }
 
-  private answerAgain({ resolve }: Proposal<C>, { firstCounter, actor, index, term }: Proposed): void {
+  private resolveDuplicate({ resolve }: Proposal<C>, { firstCounter, actor, index, term }: Proposed): void {
     this.parts.observer.knownAgain?.();
     resolve({ firstCounter, actor, index, term });
   }

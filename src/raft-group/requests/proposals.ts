@@ -89,7 +89,7 @@ export class PendingProposals<C extends Command> {
   }
 
   /** Fails the entries proposed before `term` with OUTCOME_UNKNOWN. Returns the number of their commands. */
-  giveUpBefore(term: number): number {
+  abandonBefore(term: number): number {
     const old = this.entries.filter((entry) => entry.term < term);
     this.entries = this.entries.filter((entry) => entry.term >= term);
     for (const entry of old) reject(entry, ...UNKNOWN);

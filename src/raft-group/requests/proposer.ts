@@ -22,7 +22,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
   private openCommands = 0;
   private openBytes = 0;
   private flushPlanned = false;
-  private isHandingOver = false;
+  private isTransferringLeadership = false;
   /** Set while local commands wait for the next leader, after a leadership transfer or while the leader is overdue. */
   private awaitsSuccessor = false;
   /** Rejects those commands if no leader appears in time. */
@@ -36,7 +36,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
   }
 
   /** Whether local commands should go to {@link propose} instead of being forwarded. */
-  get takesOwn(): boolean {
+  get acceptsLocalCommands(): boolean {
     return this.parts.core.role === 'leader' || this.awaitsSuccessor;
   }
 
@@ -46,7 +46,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
    * machine's error.
    */
   async propose(command: C): Promise<Proposed> {
-    const refusal = this.refusalOf(command);
+    const refusal = this.rejectionOf(command);
     if (refusal !== undefined) throw refusal;
     const { payloadBytes } = command;
     this.openCommands++;
@@ -62,11 +62,11 @@ export class Proposer<C extends Command, M extends StateMachine> {
     }
   }
 
-  private refusalOf(command: C): FlotillaError | undefined {
+  private rejectionOf(command: C): FlotillaError | undefined {
     const { core, self, activeVersion } = this.parts;
     if (this.stopped) return nothingProposed();
     if (core.role !== 'leader' && !(this.awaitsSuccessor && command.actor === self)) return notLeader();
-    const refusal = this.pressureRefusal(command) ?? rejectionOfKind(command.kind, activeVersion.current);
+    const refusal = this.diskPressureError(command) ?? rejectionOfKind(command.kind, activeVersion.current);
     if (refusal !== undefined) return refusal;
     if (
       this.openCommands < LIMITS.pendingProposals &&
@@ -80,9 +80,9 @@ export class Proposer<C extends Command, M extends StateMachine> {
   }
 
   /** Returns the error for a command that must be rejected because of disk pressure, if any. */
-  private pressureRefusal({ kind }: C): FlotillaError | undefined {
+  private diskPressureError({ kind }: C): FlotillaError | undefined {
     if (traitsOf(kind).isTakenUnderPressure === true) return undefined;
-    const refusal = this.parts.core.refusalOfEvents();
+    const refusal = this.parts.core.eventRejection();
     if (refusal === undefined) return undefined;
     // Run a turn, because the check may have started a leadership transfer or woken the leader to poll the disks.
     this.planFlush();
@@ -114,18 +114,18 @@ export class Proposer<C extends Command, M extends StateMachine> {
     const { queue } = this;
     const { core, log, clock } = this.parts;
     if (core.role !== 'leader') return;
-    const wasHandingOver = this.isHandingOver;
-    this.isHandingOver = core.isHandingOver;
-    if (this.isHandingOver) return;
-    if (wasHandingOver && this.isLeaving) this.refuseWaiting(nothingProposed());
+    const wasHandingOver = this.isTransferringLeadership;
+    this.isTransferringLeadership = core.isTransferringLeadership;
+    if (this.isTransferringLeadership) return;
+    if (wasHandingOver && this.isLeaving) this.rejectQueued(nothingProposed());
     if (this.flushPlanned) return;
     // Records stay in memory until they are durable, so limit their total size.
     while (!queue.isEmpty && log.bytesAfter(core.durableIndex) < LIMITS.unpersistedBytes) {
       const first = queue.next();
       if (first === undefined) return;
-      const refusal = this.pressureRefusal(first.command);
+      const refusal = this.diskPressureError(first.command);
       if (refusal !== undefined) {
-        queue.refuse(first, refusal);
+        queue.reject(first, refusal);
         continue;
       }
       const { time } = traitsOf(first.command.kind);
@@ -133,7 +133,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
       // A new leader cannot assign timestamps until it has measured a majority's clocks, which takes a round trip.
       if (stamp === undefined && time === 'needed') return;
       const index = core.propose(clock.nowMs());
-      if (index === undefined) this.refuseWaiting(notLeader());
+      if (index === undefined) this.rejectQueued(notLeader());
       else this.append(index, this.takeEntry(first, index), stamp);
     }
   }
@@ -194,7 +194,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
         if (command.eventCount > 0) observer.committed((nowMs - arrivedMs) / 1000);
       },
     );
-    if (!areAllCommitted) this.refuseWaiting(notLeader());
+    if (!areAllCommitted) this.rejectQueued(notLeader());
   }
 
   /** `lost` is set to this node's former term if it has just lost leadership. */
@@ -214,7 +214,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
       this.awaitsSuccessor = true;
       this.waitTimer = clock.after(2 * settings.electionTimeoutMs, () => {
         this.awaitsSuccessor = false;
-        this.refuseWaiting(noLeader());
+        this.rejectQueued(noLeader());
       });
     }
     return this.propose(command);
@@ -242,16 +242,16 @@ export class Proposer<C extends Command, M extends StateMachine> {
     const { core, self, clock } = this.parts;
     // A command must not overtake an unsettled earlier one, and a removed voter never hears from a successor.
     const isAllSettled = this.pending.isEmpty && !this.queue.hasDeferred;
-    this.awaitsSuccessor = this.isHandingOver && isAllSettled && isVoter(core.configuration, self);
-    this.isHandingOver = false;
-    this.refuseWaiting(notLeader(), ({ command }) => !this.awaitsSuccessor || command.actor !== self);
+    this.awaitsSuccessor = this.isTransferringLeadership && isAllSettled && isVoter(core.configuration, self);
+    this.isTransferringLeadership = false;
+    this.rejectQueued(notLeader(), ({ command }) => !this.awaitsSuccessor || command.actor !== self);
     // If the term is unchanged, this node stepped down on its own and may not hear from another leader.
     const isHeard = core.term !== lost || this.awaitsSuccessor;
     clock.after(isHeard ? LIMITS.outcomeWaitMs : LIMITS.outcomeWaitUnheardMs, () => {
       if (this.stopped) return;
       this.awaitsSuccessor = false;
-      if (core.role !== 'leader') this.refuseWaiting(notLeader());
-      this.giveUpBefore(core.role === 'leader' ? core.term : Number.POSITIVE_INFINITY);
+      if (core.role !== 'leader') this.rejectQueued(notLeader());
+      this.abandonBefore(core.role === 'leader' ? core.term : Number.POSITIVE_INFINITY);
     });
   }
 
@@ -263,17 +263,17 @@ export class Proposer<C extends Command, M extends StateMachine> {
   stop(): void {
     this.stopped = true;
     this.waitTimer?.cancel();
-    this.refuseWaiting(nothingProposed());
-    this.giveUpBefore(Number.POSITIVE_INFINITY);
+    this.rejectQueued(nothingProposed());
+    this.abandonBefore(Number.POSITIVE_INFINITY);
   }
 
-  private giveUpBefore(term: number): void {
-    const unknown = this.pending.giveUpBefore(term);
+  private abandonBefore(term: number): void {
+    const unknown = this.pending.abandonBefore(term);
     if (unknown > 0) this.parts.observer.outcomeUnknown(unknown);
   }
 
   /** Rejects queued commands, none of which has been proposed. */
-  private refuseWaiting(why: FlotillaError, isRefused: (proposal: Proposal<C>) => boolean = () => true): void {
+  private rejectQueued(why: FlotillaError, isRefused: (proposal: Proposal<C>) => boolean = () => true): void {
     for (const proposal of this.queue.drain()) {
       if (isRefused(proposal)) {
         proposal.reject(why);

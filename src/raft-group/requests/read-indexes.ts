@@ -29,7 +29,7 @@ export class ReadIndexes {
   private requestId: number;
   /** The id of the first attempt of the request in flight. */
   private firstRequestId: number;
-  private asked: Waiter[] = [];
+  private inFlight: Waiter[] = [];
   private next: Waiter[] = [];
   private timer: Timer | undefined;
   private stopped = false;
@@ -52,56 +52,56 @@ export class ReadIndexes {
         return reject(new FlotillaError('TOO_MANY_REQUESTS', 'too many reads are waiting for confirmation; try again'));
       }
       this.next.push({ resolve, reject, untilMs: this.parts.clock.nowMs() + LIMITS.readIndexTimeoutMs });
-      if (this.asked.length === 0) this.askNext();
+      if (this.inFlight.length === 0) this.startNextRequest();
     });
   }
 
   /** Handles a response, where index 0 means unconfirmed. A response to any attempt of the current request is valid. */
   settled(requestId: number, index: LogIndex): void {
     const isOpen = requestId >= this.firstRequestId && requestId <= this.requestId;
-    if (!isOpen || this.asked.length === 0 || index === 0) return;
-    const answered = this.asked;
-    this.asked = [];
+    if (!isOpen || this.inFlight.length === 0 || index === 0) return;
+    const answered = this.inFlight;
+    this.inFlight = [];
     this.timer?.cancel();
     for (const { resolve } of answered) resolve(index);
-    this.askNext();
+    this.startNextRequest();
   }
 
   /** Resends the request in flight to the new leader immediately. */
   leaderChanged(): void {
-    if (this.asked.length === 0) return;
+    if (this.inFlight.length === 0) return;
     this.timer?.cancel();
-    this.askAgain();
+    this.retry();
   }
 
   stop(): void {
     this.stopped = true;
     this.timer?.cancel();
-    for (const { reject } of [...this.asked, ...this.next]) reject(stopping());
-    this.asked = [];
+    for (const { reject } of [...this.inFlight, ...this.next]) reject(stopping());
+    this.inFlight = [];
     this.next = [];
   }
 
-  private askNext(): void {
+  private startNextRequest(): void {
     if (this.next.length === 0) return;
-    this.asked = this.next;
+    this.inFlight = this.next;
     this.next = [];
     this.firstRequestId = this.requestId + 1;
-    this.askOnce();
+    this.sendRequest();
   }
 
-  private askOnce(): void {
+  private sendRequest(): void {
     const { clock, core, inbox } = this.parts;
     const requestId = ++this.requestId;
-    this.timer = clock.after(RETRY_MS, () => this.askAgain());
+    this.timer = clock.after(RETRY_MS, () => this.retry());
     // If no leader is known, the timer retries.
     inbox.post(() => core.readIndex(requestId, clock.nowMs()));
   }
 
-  private askAgain(): void {
+  private retry(): void {
     const nowMs = this.parts.clock.nowMs();
-    const late = this.asked.filter(({ untilMs }) => untilMs <= nowMs);
-    this.asked = this.asked.filter(({ untilMs }) => untilMs > nowMs);
+    const late = this.inFlight.filter(({ untilMs }) => untilMs <= nowMs);
+    this.inFlight = this.inFlight.filter(({ untilMs }) => untilMs > nowMs);
     for (const { reject } of late) {
       reject(
         new FlotillaError(
@@ -110,7 +110,7 @@ export class ReadIndexes {
         ),
       );
     }
-    if (this.asked.length > 0) this.askOnce();
-    else this.askNext();
+    if (this.inFlight.length > 0) this.sendRequest();
+    else this.startNextRequest();
   }
 }

@@ -22,7 +22,7 @@ export class ClockMonitor {
     readonly groups: () => Iterable<Timed>;
     readonly logger: Logger | undefined;
   };
-  private told: ReadonlySet<string> = new Set();
+  private reported: ReadonlySet<string> = new Set();
 
   constructor(options: ClockMonitor['options']) {
     this.options = options;
@@ -37,10 +37,10 @@ export class ClockMonitor {
   check(): boolean {
     const { logger } = this.options;
     const findings = this.findings();
-    for (const { subject, text } of findings) if (!this.told.has(subject)) logger?.warn({}, text);
-    if (this.told.size > 0 && findings.length === 0) logger?.info({}, "the members' clocks agree again");
-    const isOrWasWrong = findings.length + this.told.size > 0;
-    this.told = new Set(findings.map(({ subject }) => subject));
+    for (const { subject, text } of findings) if (!this.reported.has(subject)) logger?.warn({}, text);
+    if (this.reported.size > 0 && findings.length === 0) logger?.info({}, "the members' clocks agree again");
+    const isOrWasWrong = findings.length + this.reported.size > 0;
+    this.reported = new Set(findings.map(({ subject }) => subject));
     return isOrWasWrong;
   }
 

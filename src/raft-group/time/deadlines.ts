@@ -54,7 +54,7 @@ export class Deadlines {
   /**
    * Rounds `dueMs` up to a multiple of `periodMs` if many Raft groups are awake, so that their messages share frames.
    */
-  gathered(dueMs: number, periodMs: number): number {
+  coalesced(dueMs: number, periodMs: number): number {
     return this.groupsDue > LIMITS.awakeGroups ? Math.ceil(dueMs / periodMs) * periodMs : dueMs;
   }
 

@@ -45,9 +45,9 @@ export class PeerClocks {
   };
   private readonly deadline: Deadline;
   private listener: (isNewPeer: boolean) => void = () => undefined;
-  private toldMs = Number.NEGATIVE_INFINITY;
+  private notifiedMs = Number.NEGATIVE_INFINITY;
   private readonly peers = new Map<ActorId, Peer>();
-  private lastQuestion: number;
+  private lastRequestId: number;
   /** The last observed offset of the local wall clock from the monotonic clock, and since when it has been stable. */
   private own: { readonly offsetMs: number; readonly sinceMs: number };
   private step: { readonly byMs: number; readonly atMs: number } | undefined;
@@ -56,7 +56,7 @@ export class PeerClocks {
     this.options = options;
     const nowMs = options.clock.nowMs();
     // Seed the ids with the time, so that responses meant for a previous process do not match.
-    this.lastQuestion = options.clock.utcMs();
+    this.lastRequestId = options.clock.utcMs();
     this.own = { offsetMs: options.clock.utcMs() - nowMs, sinceMs: nowMs };
     this.deadline = options.deadlines.add(() => this.onDue());
   }
@@ -93,7 +93,7 @@ export class PeerClocks {
     this.plan();
   }
 
-  answered(from: ActorId, requestId: number, utcMs: number): void {
+  onResponse(from: ActorId, requestId: number, utcMs: number): void {
     const peer = this.peers.get(from);
     const sentMs = peer?.asked.get(requestId);
     if (peer === undefined || sentMs === undefined) return;
@@ -105,7 +105,7 @@ export class PeerClocks {
     const wasUnknown = this.readingOf(from) === undefined;
     // Add 1 ms for the resolution of the clock.
     peer.measured = { utcMs: utcMs + halfMs, atMs, errorMs: halfMs * (1 + 2 * this.options.checks.driftRate) + 1 };
-    if (wasUnknown) this.tell(true);
+    if (wasUnknown) this.notify(true);
   }
 
   /** Estimates a peer's current time. Returns undefined if it was not measured recently. */
@@ -154,16 +154,16 @@ export class PeerClocks {
     this.steadyMs();
     for (const [actor, peer] of this.peers) this.ask(actor, peer);
     this.plan();
-    if (this.options.clock.nowMs() - this.toldMs >= this.options.checks.readingMs) this.tell(false);
+    if (this.options.clock.nowMs() - this.notifiedMs >= this.options.checks.readingMs) this.notify(false);
   }
 
-  private tell(isNewPeer: boolean): void {
-    this.toldMs = this.options.clock.nowMs();
+  private notify(isNewPeer: boolean): void {
+    this.notifiedMs = this.options.clock.nowMs();
     this.listener(isNewPeer);
   }
 
   private ask(actor: ActorId, { asked }: Peer): void {
-    const requestId = ++this.lastQuestion;
+    const requestId = ++this.lastRequestId;
     asked.set(requestId, this.options.clock.nowMs());
     const [oldest] = asked.keys();
     if (asked.size > LIMITS.clockQuestions && oldest !== undefined) asked.delete(oldest);

@@ -100,7 +100,7 @@ class AddressResolver implements experimental.Resolver {
     const { round } = this;
     if (isIP(this.host) !== 0) {
       // An IP address never changes, so `busy` stays set and it is reported only once.
-      setImmediate(() => this.tell(round, this.resolvedTo([this.host])));
+      setImmediate(() => this.report(round, this.resolvedTo([this.host])));
       return;
     }
     const waitMs = this.lookedUpMs + LIMITS.reconnectBackoffMsMax - performance.now();
@@ -121,14 +121,14 @@ class AddressResolver implements experimental.Resolver {
       (error: unknown) => unresolved(this.host, error),
     );
     if (round === this.round) this.busy = false;
-    this.tell(round, found);
+    this.report(round, found);
   }
 
   private resolvedTo(hosts: readonly string[]): Resolution {
     return { ok: true, value: hosts.map((host) => ({ addresses: [this.dialling.addressOf(host, this.port)] })) };
   }
 
-  private tell(round: number, found: Resolution): void {
+  private report(round: number, found: Resolution): void {
     if (round === this.round && !this.dialling.stopped) this.listener(found, {}, null, '');
   }
 }

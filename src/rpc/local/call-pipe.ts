@@ -172,13 +172,13 @@ export class CallPipe implements GrpcCall {
         if (this.isHalfClosed) this.receiver.resolve();
         return;
       }
-      this.hand(this.receiver, message.bytes);
+      this.deliverRequest(this.receiver, message.bytes);
       message.taken?.();
     }
   }
 
   /** A receiver that fails stays busy, so it gets no further messages. */
-  private hand(receiver: Receiver, bytes: Buffer): void {
+  private deliverRequest(receiver: Receiver, bytes: Buffer): void {
     receiver.isBusy = true;
     try {
       const pending = receiver.onMessage(bytes);

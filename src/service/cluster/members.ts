@@ -64,7 +64,7 @@ export async function addMember(view: MembersView, joiner: Member, predecessor?:
     );
   const index = Math.max(group.tail.index, state.vouchers.at(-1)?.index ?? 0) + 1;
   const unreachable = cluster.unreachableBy(view.isLinked).filter((actor) => actor !== joiner.actor);
-  return await cluster.takeIn(joiner, view.vouch({ ...joiner, index }), { predecessor, unreachable });
+  return await cluster.addMember(joiner, view.vouch({ ...joiner, index }), { predecessor, unreachable });
 }
 
 /**

@@ -16,7 +16,7 @@ export interface Allowance {
   take(amount: number, signal?: AbortSignal): Promise<void> | undefined;
   /** Acquires an additional amount without waiting, to correct an underestimate. */
   takeMore(amount: number): void;
-  give(amount: number): void;
+  release(amount: number): void;
 }
 
 /** `refusal` is the error message for callers whose wait fails. */
@@ -142,14 +142,14 @@ export class Reader implements TimeSlices {
     try {
       await list();
     } finally {
-      this.reading.lists.give(1);
+      this.reading.lists.release(1);
     }
   }
 
   /** Adjusts the reservation to the actual size of the records. */
   hold(bytes: number): void {
     if (bytes > this.heldBytes) this.reading.records.takeMore(bytes - this.heldBytes);
-    else if (bytes < this.heldBytes) this.reading.records.give(this.heldBytes - bytes);
+    else if (bytes < this.heldBytes) this.reading.records.release(this.heldBytes - bytes);
     this.heldBytes = bytes;
   }
 }

@@ -81,7 +81,7 @@ async function* asOneList(
   try {
     yield* parts;
   } finally {
-    lists.give(1);
+    lists.release(1);
   }
 }
 

@@ -156,7 +156,7 @@ export class StreamUseCases {
       try {
         yield* pagesOf(stream.namespaces({ namespaces, after }, new Reader(reading, signal)), limit);
       } finally {
-        reading.lists.give(1);
+        reading.lists.release(1);
       }
     } finally {
       reading.leave();

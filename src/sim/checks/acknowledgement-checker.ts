@@ -140,7 +140,7 @@ export class AcknowledgementChecker {
   /** Checks the response to opening a named producer. `before` is its number of committed batches at the request. */
   opened(producer: OpenedProducer, before: number): void {
     this.figures.producersOpened++;
-    this.producers.told(producer, before);
+    this.producers.checkOpenResponse(producer, before);
   }
 
   /** The number of a producer's committed batches. */

@@ -88,7 +88,7 @@ export class GroupHistory {
     this.groups.progress(progress);
     if (progress.unparking !== undefined) this.groups.beginAt(counter(this.firstCounter));
     if (progress.generation !== this.state?.generation) return;
-    this.requireAnswers(progress);
+    this.requireAcknowledgements(progress);
     if (progress.unparking !== undefined) this.unpark(progress.unparking);
     for (const copy of this.replayed.keys())
       if (isIn(mergeRanges(progress.replayed ?? []), copy)) this.replayed.delete(copy);
@@ -107,7 +107,7 @@ export class GroupHistory {
   }
 
   /** Checks that each matching event is settled by exactly one acknowledgement, unless retention removed it. */
-  private requireAnswers({ acknowledged, parked, replayed = [] }: GroupProgress): void {
+  private requireAcknowledgements({ acknowledged, parked, replayed = [] }: GroupProgress): void {
     const settled = [...this.open].filter((each) => this.isSettled(each));
     for (const each of settled) this.open.delete(each);
     const answers = acknowledged + parked - replayed.length;

@@ -56,7 +56,7 @@ export class ObservedGroup {
 
   /** The leader, if it has committed a record of its own term. */
   get leader(): ObservedReplica | undefined {
-    return [...this.replicas.values()].find((replica) => replica.leadsWithCertainty);
+    return [...this.replicas.values()].find((replica) => replica.isEstablishedLeader);
   }
 
   /**

@@ -56,7 +56,7 @@ export class ObservedReplica {
   }
 
   /** Whether it is the leader and has committed a record of its own term. */
-  get leadsWithCertainty(): boolean {
+  get isEstablishedLeader(): boolean {
     const { group } = this;
     return group?.role === 'leader' && this.records[group.commitIndex - 1]?.term === group.term;
   }
@@ -113,7 +113,7 @@ export class ObservedReplica {
     this.snapshots++;
   }
 
-  asked(requests: readonly PersistRequest[]): void {
+  requested(requests: readonly PersistRequest[]): void {
     this.writing.push(...requests.filter(({ group }) => group === this.id));
   }
 
@@ -218,7 +218,7 @@ export function observedStorage(
 ): ReplicationOptions['storage'] {
   return {
     persist: (requests) => {
-      for (const replica of replicas) replica.asked(requests);
+      for (const replica of replicas) replica.requested(requests);
       return storage.persist(storing(requests)).then(() => {
         if (process.isAlive) for (const replica of replicas) replica.persisted(requests);
       });

@@ -63,7 +63,7 @@ export class ProducerHistory {
   }
 
   /** Checks the response to opening a producer. `before` is its number of committed batches at the request. */
-  told({ id, epoch, sequence }: OpenedProducer, before: number): void {
+  checkOpenResponse({ id, epoch, sequence }: OpenedProducer, before: number): void {
     const producer = this.of(id);
     if (producer.held.has(epoch))
       throw new Violation('an epoch has one holder', `two producers were granted epoch ${epoch} of ${id}`);

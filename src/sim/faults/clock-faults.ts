@@ -22,7 +22,7 @@ export class ClockFaults implements TrueTime {
   readonly births = new AppendTimes();
   readonly errorMs = SIMULATED_CLOCK_CHECKS.toleranceMs + 4 * JITTER_MS;
   private readonly random: Random;
-  private readonly wrong = new Map<ActorId, number>();
+  private readonly faultyOffsetsMs = new Map<ActorId, number>();
   private readonly queue: EventQueue;
   private readonly figures: Figures;
   private calm = false;
@@ -42,17 +42,17 @@ export class ClockFaults implements TrueTime {
     const count = kind < 0.3 ? 0 : 1 + Math.floor(this.random() * most);
     const first = Math.floor(this.random() * options.founders);
     for (let chosen = 0; chosen < count; chosen++)
-      this.wrong.set(actorId(1 + ((first + chosen) % options.founders)), 0);
+      this.faultyOffsetsMs.set(actorId(1 + ((first + chosen) % options.founders)), 0);
   }
 
   begin(): void {
-    if (this.wrong.size > 0) this.act();
+    if (this.faultyOffsetsMs.size > 0) this.act();
   }
 
   /** Corrects all clocks for the rest of the run. */
   end(): void {
     this.calm = true;
-    for (const actor of this.wrong.keys()) this.wrong.set(actor, 0);
+    for (const actor of this.faultyOffsetsMs.keys()) this.faultyOffsetsMs.set(actor, 0);
   }
 
   nowMs(): number {
@@ -66,12 +66,12 @@ export class ClockFaults implements TrueTime {
   /** The offset of a host's wall clock from true time. Positive means ahead. */
   offsetMs(actor: ActorId): number {
     const jitterMs = ((actor * 7919) % (2 * JITTER_MS)) - JITTER_MS;
-    return jitterMs + (this.wrong.get(actor) ?? 0);
+    return jitterMs + (this.faultyOffsetsMs.get(actor) ?? 0);
   }
 
-  areJudges({ voters, outgoing }: Configuration): boolean {
+  hasTrustedClocks({ voters, outgoing }: Configuration): boolean {
     const judge = (half: readonly ActorId[]): boolean =>
-      half.filter((actor) => this.wrong.has(actor)).length < majorityOf(half.length);
+      half.filter((actor) => this.faultyOffsetsMs.has(actor)).length < majorityOf(half.length);
     return judge(voters) && (outgoing.length === 0 || judge(outgoing));
   }
 
@@ -85,7 +85,7 @@ export class ClockFaults implements TrueTime {
   private act(): void {
     if (this.calm) return;
     this.queue.after(200 + this.random() * 3000, () => this.act());
-    this.wrong.set(pick(this.random, this.wrong.keys()), this.nextOffsetMs());
+    this.faultyOffsetsMs.set(pick(this.random, this.faultyOffsetsMs.keys()), this.nextOffsetMs());
     this.figures.clocksSet++;
   }
 

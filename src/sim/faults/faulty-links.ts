@@ -51,10 +51,10 @@ export class FaultyLinks extends Links {
   private readonly random: Random;
   private readonly network: FaultyNetwork;
 
-  constructor(options: Omit<LinksOptions, 'network' | 'answerMs' | 'newsMs'> & { readonly random: Random }) {
+  constructor(options: Omit<LinksOptions, 'network' | 'answerMs' | 'notifyDelayMs'> & { readonly random: Random }) {
     const { random } = options;
     const network = new FaultyNetwork(random);
-    super({ ...options, network, answerMs: 800, newsMs: () => between(random, 1, 20) });
+    super({ ...options, network, answerMs: 800, notifyDelayMs: () => between(random, 1, 20) });
     this.random = random;
     this.network = network;
   }
@@ -70,14 +70,14 @@ export class FaultyLinks extends Links {
       for (const peer of this.hosts.values()) {
         if (host === peer || !cut(host.actor, peer.actor)) continue;
         this.cut(host.actor, peer.actor);
-        if (this.random() < 0.5) this.tell(host, peer, 'closed');
+        if (this.random() < 0.5) this.notify(host, peer, 'closed');
       }
     }
   }
 
   /** Notifies most peers that a host's process has ended. */
-  tellOfEnd(host: Host): void {
+  notifyExit(host: Host): void {
     for (const peer of this.hosts.values())
-      if (peer !== host && this.random() < 0.7) this.tell(peer, host, this.random() < 0.6 ? 'refused' : 'closed');
+      if (peer !== host && this.random() < 0.7) this.notify(peer, host, this.random() < 0.6 ? 'refused' : 'closed');
   }
 }

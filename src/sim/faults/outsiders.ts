@@ -42,7 +42,7 @@ export class Outsiders {
     ];
     const message = this.forged(target);
     if (target === victim || message === undefined) return;
-    const isLetIn = this.bug?.letsOutsidersIn === true || (await this.isLetIn(target, victim));
+    const isLetIn = this.bug?.letsOutsidersIn === true || (await this.isAuthenticated(target, victim));
     if (!isLetIn) cluster.figures.outsidersRefused++;
     else
       cluster.turns.inputAfter(1, target, (process: Process) =>
@@ -59,7 +59,7 @@ export class Outsiders {
   }
 
   /** Runs the server's handshake with the outsider as the caller, and returns whether it is accepted. */
-  private async isLetIn(target: SimulatedHost, victim: SimulatedHost): Promise<boolean> {
+  private async isAuthenticated(target: SimulatedHost, victim: SimulatedHost): Promise<boolean> {
     const key = NodeKey.generate();
     const self = { ...memberOf(target.actor), instance: key.instance };
     const door = new InboundStreams({
@@ -68,7 +68,7 @@ export class Outsiders {
       key,
       membership: { versions: () => SUPPORTED_VERSIONS, vouchers: () => [], confirmed: async () => undefined },
       former: [],
-      memory: { lastBoot: () => undefined, saw: async () => undefined },
+      memory: { lastBoot: () => undefined, recordBoot: async () => undefined },
     });
     door.setMembers([...this.cluster.hosts.keys()].map(memberOf));
     const hello = {
@@ -83,8 +83,8 @@ export class Outsiders {
     const handshake = new CallerHandshake(hello, this.own, 'Deliver');
     const headers = new Map<string, string>();
     const inbound = door.greet(callOf(handshake.metadata, headers), 'Deliver');
-    handshake.takeHeaders((name) => headers.get(name));
-    return await door.recognise(inbound, { signature: handshake.signature(), vouchers: [] }).then(
+    handshake.verifyHeaders((name) => headers.get(name));
+    return await door.authenticate(inbound, { signature: handshake.signature(), vouchers: [] }).then(
       () => true,
       () => false,
     );

@@ -64,7 +64,7 @@ export class RandomFaults {
       { weight: 4, strike: () => this.failSync(cluster.any()) },
       { weight: 3, strike: () => this.fillDisk(cluster.any()) },
       { weight: 5, strike: () => this.slowDisk(cluster.any()) },
-      { weight: options.damages ? 6 : 0, strike: () => this.damageDisk(cluster.any()) },
+      { weight: options.damages ? 6 : 0, strike: () => this.corruptDisk(cluster.any()) },
     ];
     this.weights = this.table.reduce((sum, { weight }) => sum + weight, 0);
   }
@@ -72,8 +72,8 @@ export class RandomFaults {
   begin(): void {
     this.cluster.after(this.cluster.between(50, 200), () => this.act());
     this.cluster.onElected = (host) => {
-      this.limitReign(host);
-      this.hunt(host);
+      this.limitLeadership(host);
+      this.deposeEarly(host);
     };
   }
 
@@ -166,13 +166,13 @@ export class RandomFaults {
    * Corrupts one disk at a time, and only if the other nodes are a quorum in every configuration that may be in effect.
    * Every committed record then survives on an intact host.
    */
-  private damageDisk(drawn: SimulatedHost, tries = DAMAGE_TRIES): void {
+  private corruptDisk(drawn: SimulatedHost, tries = DAMAGE_TRIES): void {
     const { cluster } = this;
     if (cluster.calm || this.options.operators.broken !== undefined) return;
     const spareable = spareableHosts(cluster, this.options.operators.staying);
     const host = spareable.includes(drawn) ? drawn : spareable[0];
     if (host === undefined) {
-      if (tries > 1) cluster.after(DAMAGE_RETRY_MS, () => this.damageDisk(drawn, tries - 1));
+      if (tries > 1) cluster.after(DAMAGE_RETRY_MS, () => this.corruptDisk(drawn, tries - 1));
       return;
     }
     cluster.crash(host, false);
@@ -187,27 +187,27 @@ export class RandomFaults {
   }
 
   /** Deposes a long-lived leader. Otherwise one might survive a whole run, which would not test elections. */
-  private limitReign(host: SimulatedHost): void {
+  private limitLeadership(host: SimulatedHost): void {
     const { cluster } = this;
     const { stream } = host;
     const term = stream?.group.term;
     cluster.after(LEADERSHIP_MS_MAX, () => {
       if (cluster.calm || stream === undefined || host.stream !== stream) return;
       if (stream.group.role !== 'leader' || stream.group.term !== term) return;
-      this.topple(host);
-      this.limitReign(host);
+      this.depose(host);
+      this.limitLeadership(host);
     });
   }
 
-  private hunt(host: SimulatedHost): void {
+  private deposeEarly(host: SimulatedHost): void {
     const { cluster } = this;
     if (cluster.calm || cluster.random() > this.options.huntRate) return;
     cluster.after(cluster.between(1, this.options.huntMsMax), () => {
-      if (!cluster.calm && cluster.hosts.has(host.actor)) this.topple(host);
+      if (!cluster.calm && cluster.hosts.has(host.actor)) this.depose(host);
     });
   }
 
-  private topple(host: SimulatedHost): void {
+  private depose(host: SimulatedHost): void {
     if (this.cluster.random() < 0.5) this.crash(host, this.cluster.random() < 0.5);
     else this.cut(isolationOf(new Set([host.actor])));
   }

@@ -83,7 +83,7 @@ export class ReplicaLosses {
 
   private checkHealed(group: GroupId, { actor, stream, storage }: SimulatedHost): void {
     if (this.cluster.hosts.has(actor)) {
-      if (stream === undefined || storage?.quarantine.notes.has(group) || storage?.quarantine.isCondemned(group))
+      if (stream === undefined || storage?.quarantine.notes.has(group) || storage?.quarantine.isMarkedCorrupt(group))
         return;
       this.cluster.figures.rejoins++;
     }

@@ -44,7 +44,7 @@ export interface TrueTime {
   readonly errorMs: number;
   nowMs(): number;
   /** Whether every majority of a configuration includes a correct clock. */
-  areJudges(configuration: Configuration): boolean;
+  hasTrustedClocks(configuration: Configuration): boolean;
   /** Called when events are deleted solely because of their age. */
   agedOut(): void;
 }
@@ -96,7 +96,7 @@ export function noEarlyExpiry(time: TrueTime): Invariant {
       const { stream } = node;
       if (stream === undefined || stream.group.role !== 'leader') return;
       follow(stream.state);
-      const isTrusted = time.areJudges(stream.group.membership);
+      const isTrusted = time.hasTrustedClocks(stream.group.membership);
       for (let index = node.changedFrom; index <= node.records.length; index++) {
         const record = node.records[index - 1];
         if (record === undefined || record.term !== stream.group.term) continue;

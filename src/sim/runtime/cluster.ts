@@ -200,7 +200,7 @@ export class Cluster {
     this.figures.crashes++;
     this.end(host);
     if (host.disk.crash(power)) this.figures.lostWrites++;
-    this.links.tellOfEnd(host);
+    this.links.notifyExit(host);
   }
 
   restartAfter(delayMs: number, host: SimulatedHost): void {
@@ -257,7 +257,7 @@ export class Cluster {
       const replicas = this.replicasOf(host.actor);
       const lost = replicas.map((replica) => replica.recovered(storage.group(replica.id).recovered));
       if (lost.includes(true)) this.figures.lostWrites++;
-      const { cluster, streams } = process.takePart(observedStorage(storage, process, replicas, bug?.storing));
+      const { cluster, streams } = process.loadGroups(observedStorage(storage, process, replicas, bug?.storing));
       this.streamStarted(host.actor, present(streams.get(DEFAULT_GROUP), 'default stream not found'));
       this.clusterGroup.started(host.actor, cluster.group);
       if (host.condition === 'damaged') for (const { id, stored } of replicas) host.requireOpenSegmentWhole(id, stored);
@@ -296,7 +296,7 @@ export class Cluster {
   private failed(host: SimulatedHost, error: unknown): void {
     this.end(host);
     host.disk.crash(false);
-    this.links.tellOfEnd(host);
+    this.links.notifyExit(host);
     const code = error instanceof FlotillaError ? error.code : undefined;
     if (error instanceof ClusterReplicaLost) {
       this.restartAfter(1, host);

@@ -44,7 +44,7 @@ export class SimulatedDisk implements Disk {
   private readonly random: Random;
   private readonly queue: EventQueue;
   private schedule: Schedule = () => assert(false, 'no process uses the disk');
-  private readonly underway = new Set<PendingOperation>();
+  private readonly pending = new Set<PendingOperation>();
 
   constructor(queue: EventQueue, random: Random) {
     this.queue = queue;
@@ -61,11 +61,11 @@ export class SimulatedDisk implements Disk {
    */
   crash(power: boolean): boolean {
     let lost = false;
-    for (const { carryOut: reachesDisk } of this.underway) {
+    for (const { carryOut: reachesDisk } of this.pending) {
       if (this.random() < 0.5) lost = true;
       else this.attempt(reachesDisk);
     }
-    this.underway.clear();
+    this.pending.clear();
     this.schedule = () => undefined;
     if (power && this.root.loseUnsynced(this.random)) lost = true;
     return lost;
@@ -200,10 +200,10 @@ export class SimulatedDisk implements Disk {
   }
 
   private operate<Result>(action: () => Result, underway: PendingOperation | undefined, delayMs = 0): Promise<Result> {
-    if (underway !== undefined) this.underway.add(underway);
+    if (underway !== undefined) this.pending.add(underway);
     return new Promise((resolve, reject) => {
       this.schedule(this.latencyMs(underway !== undefined, delayMs), () => {
-        if (underway !== undefined) this.underway.delete(underway);
+        if (underway !== undefined) this.pending.delete(underway);
         try {
           resolve(action());
         } catch (error) {

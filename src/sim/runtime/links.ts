@@ -22,7 +22,7 @@ export interface LinksOptions {
   /** The time after which a forwarded batch without a response has an unknown outcome. */
   readonly answerMs: number;
   /** The delay until a process is notified of a link's state. */
-  readonly newsMs: () => number;
+  readonly notifyDelayMs: () => number;
   /** Called just before a process handles a message. */
   readonly onReceived?: (letter: NodeMessage, process: Process) => void;
 }
@@ -60,14 +60,14 @@ export class Links {
     for (const peer of this.hosts.values()) {
       if (peer === host || this.isCut(host.actor, peer.actor) || this.isCut(peer.actor, host.actor)) continue;
       if (host.stream === undefined || peer.stream === undefined) continue;
-      this.tell(host, peer, 'open');
-      this.tell(peer, host, 'open');
+      this.notify(host, peer, 'open');
+      this.notify(peer, host, 'open');
     }
   }
 
   /** Notifies a host's process of a link's state after a delay, unless the state has changed by then. */
-  tell(host: Host, peer: Host, state: LinkState): void {
-    this.options.turns.inputAfter(this.options.newsMs(), host, (process) => {
+  notify(host: Host, peer: Host, state: LinkState): void {
+    this.options.turns.inputAfter(this.options.notifyDelayMs(), host, (process) => {
       const isThere = peer.stream !== undefined && !this.isCut(host.actor, peer.actor);
       if (isThere === (state === 'open')) process.linkChanged(peer.speaker, state);
     });

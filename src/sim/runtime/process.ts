@@ -165,7 +165,7 @@ export class Process {
     return this.options.host;
   }
 
-  /** The process's Raft groups. Undefined before {@link takePart}. */
+  /** The process's Raft groups. Undefined before {@link loadGroups}. */
   get part(): Replication | undefined {
     return this.replication;
   }
@@ -188,7 +188,7 @@ export class Process {
   }
 
   /** Loads all stored Raft groups. They stay idle until {@link start}. */
-  takePart(storage: ReplicationOptions['storage']): Replication {
+  loadGroups(storage: ReplicationOptions['storage']): Replication {
     const replication = new Replication({
       ...this.options,
       self: this.host.speaker,
@@ -281,7 +281,7 @@ export class Process {
         const peer = openTo(to);
         if (peer !== undefined) links.send({ ...envelope(peer), message: undefined });
       },
-      tellClock: (to, message) => {
+      sendClock: (to, message) => {
         if (openTo(to) !== undefined) links.tellClock(to, message);
       },
     };

@@ -30,7 +30,7 @@ export class EventQueue {
 
   /** The time of the next event, or Infinity if there is none. */
   get nextMs(): number {
-    return this.events.least?.atMs ?? Number.POSITIVE_INFINITY;
+    return this.events.min?.atMs ?? Number.POSITIVE_INFINITY;
   }
 
   runNext(): void {

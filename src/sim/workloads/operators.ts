@@ -97,7 +97,7 @@ export class Operators {
     const spare = [...cluster.hosts.values()].find((host) => !this.isMember(host));
     const { members } = cluster.state;
     const isDeserted = members.every(({ actor, isLeaving }) => isLeaving === true || !cluster.hosts.has(actor));
-    if (spare !== undefined && (isDeserted || members.length < this.options.membersLeast)) this.takeIn(spare);
+    if (spare !== undefined && (isDeserted || members.length < this.options.membersLeast)) this.addMember(spare);
   }
 
   private isMember({ speaker }: SimulatedHost): boolean {
@@ -108,15 +108,15 @@ export class Operators {
     const { cluster } = this;
     const host = cluster.any();
     if (cluster.left.has(host.actor)) return;
-    if (!this.isMember(host)) this.takeIn(host);
+    if (!this.isMember(host)) this.addMember(host);
     // Never remove a second node while one is broken. With three members, the remaining one is not a majority.
     else if (cluster.random() < 0.5 && this.broken === undefined) this.remove(host.actor);
   }
 
-  private takeIn({ actor }: SimulatedHost): void {
+  private addMember({ actor }: SimulatedHost): void {
     const member = memberOf(actor);
     const voucher = { actor, instance: member.instance, index: ++this.signed, by: 'an operator', signature: '' };
-    this.change((changes) => changes.takeIn(member, voucher));
+    this.change((changes) => changes.addMember(member, voucher));
   }
 
   private remove(actor: ActorId): void {

@@ -74,7 +74,7 @@ export class KnownMembers {
   }
 
   /** Durably records the current membership. Keeps the observed boots of the remaining members. */
-  async follow(
+  async updateMembers(
     clusterId: string,
     self: KnownCluster['self'],
     { members, vouchers }: { readonly members: readonly Member[]; readonly vouchers: readonly Voucher[] },
@@ -101,7 +101,7 @@ export class KnownMembers {
   }
 
   /** Durably records a member's boot. A non-member's boot is kept in memory until it becomes a member. */
-  async saw(instance: string, boot: Boot): Promise<void> {
+  async recordBoot(instance: string, boot: Boot): Promise<void> {
     const { content } = this;
     if (content === undefined || !content.others.some((known) => known.instance === instance)) {
       if (this.unknownPeers.size < LIMITS.peerAddresses) this.unknownPeers.set(instance, boot);

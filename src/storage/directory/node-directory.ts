@@ -174,7 +174,7 @@ export class NodeDirectory {
   }
 
   /** Durably records that this boot has stamped every file (see boot-stamps.ts). */
-  async noteStamped(): Promise<void> {
+  async recordStamped(): Promise<void> {
     if (this.current.clusterId === undefined) return;
     await this.change(withStamps);
   }
@@ -185,17 +185,17 @@ export class NodeDirectory {
   }
 
   /** Durably locks out the releases that do not support a cluster version. */
-  async noteVersion(version: number): Promise<void> {
+  async recordVersion(version: number): Promise<void> {
     if (version > this.requiredVersion) await this.change((identity) => guardedFor(identity, version));
   }
 
   /** Durably records the current membership in `known-members`. */
-  async follow(
+  async updateMembers(
     clusterId: string,
     self: Member,
     known: { readonly members: readonly Member[]; readonly vouchers: readonly Voucher[] },
   ): Promise<void> {
-    await this.known.follow(clusterId, { ...self, secret: this.current.secret }, known);
+    await this.known.updateMembers(clusterId, { ...self, secret: this.current.secret }, known);
   }
 
   /**

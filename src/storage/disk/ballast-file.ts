@@ -124,7 +124,7 @@ export class BallastFile {
   /** Frees space to replay a journal of this size at startup. The space stays free until the journal is closed. */
   async freeForReplay(bytes: number): Promise<void> {
     this.freedForReplay = bytesToOpen(bytes);
-    await this.leave(LIMITS.runningSpareBytes + this.freedForReplay);
+    await this.ensureFree(LIMITS.runningSpareBytes + this.freedForReplay);
   }
 
   journalClosed(): void {
@@ -137,11 +137,11 @@ export class BallastFile {
    * added. Keeps the previous size if another program takes the space first.
    */
   refill(): Promise<number> {
-    return this.exclusively(() => this.takeBack(this.wanted));
+    return this.exclusively(() => this.reclaim(this.wanted));
   }
 
   /** Shrinks the ballast until `bytes` are free on the disk, or until it is used up. */
-  async leave(bytes: number): Promise<void> {
+  async ensureFree(bytes: number): Promise<void> {
     if (this.size === 0 || (await this.freeBytes()) >= bytes) return;
     await this.exclusively(() => this.shrinkFor(bytes));
   }
@@ -162,7 +162,7 @@ export class BallastFile {
       try {
         return await this.tryTwice(bytes, action);
       } finally {
-        await this.takeBack(before);
+        await this.reclaim(before);
       }
     });
   }
@@ -178,17 +178,17 @@ export class BallastFile {
       return await action();
     } catch (error) {
       if (!isDiskFull(error)) throw error;
-      if (this.size === 0) throw this.noRoom(bytes, error);
+      if (this.size === 0) throw this.diskFullError(bytes, error);
     }
     await this.shrinkTo(this.size - 2 * bytes);
     try {
       return await action();
     } catch (error) {
-      throw isDiskFull(error) ? this.noRoom(bytes, error) : error;
+      throw isDiskFull(error) ? this.diskFullError(bytes, error) : error;
     }
   }
 
-  private noRoom(bytes: number, cause: unknown): FlotillaError {
+  private diskFullError(bytes: number, cause: unknown): FlotillaError {
     const needed = `${(bytes / 2 ** 20).toFixed(1)} MiB`;
     return new FlotillaError(
       'DISK_NEARLY_FULL',
@@ -214,7 +214,7 @@ export class BallastFile {
     this.used = true;
   }
 
-  private async takeBack(upTo: number): Promise<number> {
+  private async reclaim(upTo: number): Promise<number> {
     if (upTo <= this.size) return 0;
     const spare = (await this.freeBytes()) - LIMITS.runningSpareBytes - this.freedForReplay;
     const taken = BLOCK_BYTES * Math.floor(Math.min(upTo - this.size, spare) / BLOCK_BYTES);
@@ -288,7 +288,7 @@ export function ballastedDisk(disk: Disk, ballast: BallastFile): Disk {
       return ballastedJournal(file, ballast);
     },
     async createDatabase(path, options) {
-      await ballast.leave(bytesToOpen(0));
+      await ballast.ensureFree(bytesToOpen(0));
       return new BallastedDatabase(await disk.createDatabase(path, options), ballast);
     },
     async openDatabase(path, options) {
@@ -333,7 +333,7 @@ class BallastedDatabase implements DiskDatabase {
     this.logBytes += bytes;
     await this.ballast.cover(this.logBytes);
     // Events are already being rejected at this point, but votes and a new leader's records must still be written.
-    if (this.ballast.isTight) await this.ballast.leave(bytes + SMALL_FILE_BYTES);
+    if (this.ballast.isTight) await this.ballast.ensureFree(bytes + SMALL_FILE_BYTES);
     await this.database.write(entries, deleteFrom, deleteTo);
   }
 

@@ -14,7 +14,7 @@ export interface StorageActivity {
 /** Measures a disk and reserves space on it. */
 export type Ballast = Pick<
   BallastFile,
-  'bytes' | 'freeBytes' | 'journaledBytes' | 'largestLogBytes' | 'leave' | 'missingBytes' | 'refill'
+  'bytes' | 'freeBytes' | 'journaledBytes' | 'largestLogBytes' | 'ensureFree' | 'missingBytes' | 'refill'
 >;
 
 export interface SpaceGuardOptions {
@@ -47,8 +47,8 @@ export class SpaceGuard {
   private readonly options: SpaceGuardOptions;
   private measuredFree = Number.POSITIVE_INFINITY;
   /** The total bytes of accepted records. `seen` is the part that the last measurement already reflects. */
-  private taken = 0;
-  private seen = 0;
+  private acceptedBytes = 0;
+  private measuredBytes = 0;
   private threshold = 0;
   private state: DiskPressure = 'ok';
   private onChange: (level: DiskPressure) => void = () => undefined;
@@ -69,7 +69,7 @@ export class SpaceGuard {
 
   /** The current estimate of the disk pressure. */
   get pressure(): DiskPressure {
-    this.compare();
+    this.updatePressure();
     return this.state;
   }
 
@@ -84,7 +84,7 @@ export class SpaceGuard {
    */
   get freeBytes(): number {
     const { journaledBytes, missingBytes } = this.options.ballast;
-    return this.measuredFree - (this.taken - this.seen) - journaledBytes - missingBytes;
+    return this.measuredFree - (this.acceptedBytes - this.measuredBytes) - journaledBytes - missingBytes;
   }
 
   /** The free space below which the pressure is `low`. */
@@ -108,9 +108,10 @@ export class SpaceGuard {
 
   /** Accounts for a record of this size that was appended to one of the node's logs. */
   take(bytes: number): void {
-    this.taken += bytes;
-    this.compare();
-    if (this.taken - this.seen > Math.min(LIMITS.spaceCheckBytes, this.threshold / 8)) void this.check();
+    this.acceptedBytes += bytes;
+    this.updatePressure();
+    if (this.acceptedBytes - this.measuredBytes > Math.min(LIMITS.spaceCheckBytes, this.threshold / 8))
+      void this.check();
   }
 
   async stop(): Promise<void> {
@@ -122,7 +123,7 @@ export class SpaceGuard {
   /** Never rejects. A failed measurement is logged, and the previous value is kept. */
   private check(): Promise<void> {
     if (this.stopped) return Promise.resolve();
-    this.checking ??= this.look().finally(() => {
+    this.checking ??= this.measure().finally(() => {
       this.checking = undefined;
       this.timer?.cancel();
       if (!this.stopped) this.timer = this.options.clock.after(this.pauseMs, () => void this.check());
@@ -136,15 +137,15 @@ export class SpaceGuard {
     return Math.min(Math.max(LIMITS.spaceCheckMs, fillingMs), LONGEST_PAUSE_MS);
   }
 
-  private async look(): Promise<void> {
+  private async measure(): Promise<void> {
     const { storage, ballast, segmentBytes, minFreeBytes, logger } = this.options;
     // Records that were truncated before being written never will be. If the storage is idle, none are pending.
-    const written = storage.isIdle ? this.taken : Math.min(this.taken, storage.bytesWritten);
+    const written = storage.isIdle ? this.acceptedBytes : Math.min(this.acceptedBytes, storage.bytesWritten);
     try {
       this.measuredFree = await ballast.freeBytes();
-      this.seen = written;
+      this.measuredBytes = written;
       this.threshold = minFreeBytes ?? 2 * bytesToOpen(Math.max(segmentBytes, ballast.largestLogBytes));
-      this.compare();
+      this.updatePressure();
       // The ballast's deficit already counts as used, so refilling it does not reduce the space for events.
       if (ballast.missingBytes > 0) this.measuredFree -= await ballast.refill();
     } catch (error) {
@@ -153,7 +154,7 @@ export class SpaceGuard {
   }
 
   /** Recomputes the pressure and reports any change. */
-  private compare(): void {
+  private updatePressure(): void {
     const next = pressureOf(this.freeBytes, this.threshold, this.state);
     if (next !== this.state) this.changed(next);
   }

@@ -88,7 +88,7 @@ export class TwoSlotFile<Content> {
    * write, so use this only if that is harmless. Calls must not overlap.
    */
   async writeOlder(content: Content): Promise<void> {
-    this.note(content);
+    this.writeUnsynced(content);
     await this.sync();
   }
 
@@ -103,7 +103,7 @@ export class TwoSlotFile<Content> {
    * Writes the content without fsync. It survives a process crash, and after the next {@link sync} also a power
    * failure. Until then, further calls overwrite the same slot.
    */
-  note(content: Content): void {
+  writeUnsynced(content: Content): void {
     this.content = content;
     this.sequence++;
     this.unsyncedWrites++;

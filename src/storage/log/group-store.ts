@@ -36,12 +36,12 @@ export class GroupStore implements StreamLog {
   /** The index of the record just before the start of the log. */
   private begin: LogIndex;
   /** Whether the log ends with records that are durable only in the journal and not covered by the marker. */
-  private isHolding = false;
+  private hasUnflushedRecords = false;
   /**
    * Set once the replica is marked corrupt. Its writes then do nothing, and the writer rejects them with this error.
    */
   damage: FlotillaError | undefined;
-  private moveAway: ((journaled: readonly LogRecord[]) => Promise<void>) | undefined;
+  private quarantine: ((journaled: readonly LogRecord[]) => Promise<void>) | undefined;
   private readonly contain: DatabaseSettings['contain'];
 
   constructor(
@@ -89,7 +89,7 @@ export class GroupStore implements StreamLog {
 
   private async closeFiles(): Promise<void> {
     try {
-      if (this.isMarkerBehind) this.marker.note(this.markerAt(this.log.tail));
+      if (this.isMarkerBehind) this.marker.update(this.markerAt(this.log.tail));
       await this.marker.close(this.isIntact);
     } finally {
       await Promise.all([this.marker.close(), this.hardState.close()]);
@@ -97,7 +97,7 @@ export class GroupStore implements StreamLog {
   }
 
   private get isMarkerBehind(): boolean {
-    if (!this.isIntact || this.isHolding) return false;
+    if (!this.isIntact || this.hasUnflushedRecords) return false;
     const { commitIndex, lastSequence } = this.markerAt(this.log.tail);
     return commitIndex !== this.marker.current.commitIndex || lastSequence !== this.marker.current.lastSequence;
   }
@@ -137,9 +137,9 @@ export class GroupStore implements StreamLog {
   /**
    * Marks the replica corrupt. The next write runs `moveAway` instead, with the records that are only in the journal.
    */
-  markCorrupt(damage: FlotillaError, moveAway: NonNullable<GroupStore['moveAway']>): void {
+  markCorrupt(damage: FlotillaError, moveAway: NonNullable<GroupStore['quarantine']>): void {
     this.damage = damage;
-    this.moveAway = moveAway;
+    this.quarantine = moveAway;
   }
 
   private async unlessCorrupt(write: () => Promise<void>): Promise<void> {
@@ -148,8 +148,8 @@ export class GroupStore implements StreamLog {
     } catch (error) {
       if (this.contain?.(error) !== true) throw error;
     }
-    const { moveAway } = this;
-    this.moveAway = undefined;
+    const { quarantine: moveAway } = this;
+    this.quarantine = undefined;
     await moveAway?.(this.log.heldRecords());
   }
 
@@ -198,7 +198,8 @@ export class GroupStore implements StreamLog {
     if (hardState !== undefined) await this.hardState.write(hardState);
     for (const checkpoint of checkpoints) await this.log.checkpoints.add(checkpoint);
     if (snapshot !== undefined) await this.replaceLog(snapshot);
-    if (truncated !== undefined || records.length > 0 || this.isHolding) await this.writeLog(truncated, records);
+    if (truncated !== undefined || records.length > 0 || this.hasUnflushedRecords)
+      await this.writeLog(truncated, records);
     if (cutThrough !== undefined && cutThrough > this.begin) await this.cut(cutThrough);
   }
 
@@ -218,19 +219,19 @@ export class GroupStore implements StreamLog {
   /** Appends records that are durable in the journal. They reach the segment with the next write, or {@link flush}. */
   hold(records: readonly LogRecord[]): void {
     this.log.hold(records);
-    this.isHolding = true;
+    this.hasUnflushedRecords = true;
   }
 
   /** Writes the journaled records to the segment, so that the log no longer depends on the journal. */
   async flush(): Promise<void> {
-    if (this.isHolding) await this.unlessCorrupt(() => this.withFiles(() => this.writeLog(undefined, [])));
+    if (this.hasUnflushedRecords) await this.unlessCorrupt(() => this.withFiles(() => this.writeLog(undefined, [])));
   }
 
   private async writeLog(truncated: LogTail | undefined, records: readonly LogRecord[]): Promise<void> {
     this.requireTermKnown(records);
     await (truncated === undefined ? this.log.append(records) : this.log.truncate(truncated, records));
-    this.isHolding = false;
-    this.marker.note(this.markerAt(this.log.tail));
+    this.hasUnflushedRecords = false;
+    this.marker.update(this.markerAt(this.log.tail));
   }
 
   private requireTermKnown(records: readonly LogRecord[]): void {
@@ -338,7 +339,7 @@ export class GroupStore implements StreamLog {
   }
 
   private markerAt(place: LogPosition): Marker {
-    assert(!this.isHolding, 'cannot write the marker while records are only in the journal');
+    assert(!this.hasUnflushedRecords, 'cannot write the marker while records are only in the journal');
     const commitIndex = logIndex(Math.min(this.committed, place.index));
     const { boot, incarnation } = this.marker.current;
     return {

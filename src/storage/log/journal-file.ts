@@ -121,7 +121,7 @@ export class JournalFile {
     this.records.write(frame, this.bytes);
     await this.records.sync();
     this.bytes += frame.byteLength;
-    this.marker.note({ bytes: this.bytes, salt: this.salt, boot: this.options.boot });
+    this.marker.update({ bytes: this.bytes, salt: this.salt, boot: this.options.boot });
   }
 
   /**

@@ -65,7 +65,7 @@ export class Journal {
   /** Undefined while the journal is not in use. */
   private file: JournalFile | undefined;
   /** The Raft groups that have records in the journal. */
-  private readonly mentioned = new Map<GroupId, GroupStore>();
+  private readonly journaledGroups = new Map<GroupId, GroupStore>();
   /** An upper bound for the memory that the journaled records use. */
   private heldBytes = 0;
   /** Set during a drain, when the journal accepts no new records. */
@@ -100,14 +100,15 @@ export class Journal {
 
   /** Whether enough Raft groups are writing that all of them should use the journal. */
   get areManyBusy(): boolean {
-    return this.mentioned.size >= MANY_GROUPS;
+    return this.journaledGroups.size >= MANY_GROUPS;
   }
 
   /** Starts a drain. The next writes flush all journaled records to their segments, and the journal is then emptied. */
   drain({ keepsFile = false } = {}): void {
     this.timer?.cancel();
     this.timer = undefined;
-    if (this.isInUse) this.draining = { unflushed: this.draining?.unflushed ?? [...this.mentioned.keys()], keepsFile };
+    if (this.isInUse)
+      this.draining = { unflushed: this.draining?.unflushed ?? [...this.journaledGroups.keys()], keepsFile };
   }
 
   /** Resolves when all writes are durable. Calls must not overlap. */
@@ -117,7 +118,7 @@ export class Journal {
       else if (!this.isDraining && this.isFull) this.drain({ keepsFile: this.file?.isOld === false });
       await this.forget(writes.filter(({ write }) => removesRecords(write)).map(({ group }) => group));
     }
-    const shared = this.sharing(writes);
+    const shared = this.selectJournaled(writes);
     const own = writes.filter((each) => !shared.has(each)).map(({ store, write }) => store.write(write));
     if (shared.size > 0) own.push(this.append([...shared]));
     if (this.draining !== undefined) own.push(...this.flushSome(this.draining, writes));
@@ -128,10 +129,10 @@ export class Journal {
   async emptyIfDrained(): Promise<void> {
     if (this.draining?.unflushed.length !== 0) return;
     await (this.draining.keepsFile ? this.file?.rewind() : this.removeFile());
-    this.mentioned.clear();
+    this.journaledGroups.clear();
     this.heldBytes = 0;
     this.draining = undefined;
-    if (this.isInUse) this.planDrain();
+    if (this.isInUse) this.scheduleDrain();
   }
 
   async close(): Promise<void> {
@@ -146,12 +147,12 @@ export class Journal {
   /** A drain costs each Raft group two fsyncs, so each should have accumulated several batches by then. */
   private get isFull(): boolean {
     const { journalBytes, journalBytesPerGroup, journalBytesMax } = LIMITS;
-    const wantedBytes = Math.max(journalBytes, this.mentioned.size * journalBytesPerGroup);
+    const wantedBytes = Math.max(journalBytes, this.journaledGroups.size * journalBytesPerGroup);
     return this.heldBytes >= Math.min(wantedBytes, journalBytesMax);
   }
 
   /** Selects the writes to journal. A large write justifies its own fsync, and journaling would write it twice. */
-  private sharing(writes: readonly StoreWrite[]): ReadonlySet<StoreWrite> {
+  private selectJournaled(writes: readonly StoreWrite[]): ReadonlySet<StoreWrite> {
     const { areManyBusy } = this;
     const { sharingGroups = SHARING_GROUPS } = this.options;
     const areEnough = areManyBusy || writes.length >= sharingGroups;
@@ -168,14 +169,14 @@ export class Journal {
     // Check before writing, because the journal must never contain a record that does not continue its log.
     for (const { store, write } of writes) store.requireNext(write.records);
     const entries = writes.flatMap(({ group, write }) => write.records.map(({ bytes }) => ({ group, bytes })));
-    for (const { group, store } of writes) this.mentioned.set(group, store);
+    for (const { group, store } of writes) this.journaledGroups.set(group, store);
     for (const { bytes } of entries) this.heldBytes += bytes.byteLength + HELD_RECORD_BYTES;
-    this.planDrain();
+    this.scheduleDrain();
     await this.appendEntries(entries);
     for (const { store, write } of writes) store.hold(write.records);
   }
 
-  private planDrain(): void {
+  private scheduleDrain(): void {
     this.timer ??= this.options.clock.after(LIMITS.journalAgeMs, () => {
       this.drain();
       this.options.onDraining();
@@ -191,16 +192,16 @@ export class Journal {
     const others = draining.unflushed.filter((group) => !written.has(group));
     const flushed = others.splice(0, LIMITS.groupsFlushedAtOnce);
     draining.unflushed = others;
-    return flushed.flatMap((group) => this.mentioned.get(group)?.flush() ?? []);
+    return flushed.flatMap((group) => this.journaledGroups.get(group)?.flush() ?? []);
   }
 
   /** Flushes these Raft groups and invalidates their journal entries. Must not run concurrently with a write. */
   async forget(groups: readonly GroupId[]): Promise<void> {
-    const mentioned = groups.filter((group) => this.mentioned.has(group));
+    const mentioned = groups.filter((group) => this.journaledGroups.has(group));
     if (mentioned.length === 0) return;
-    await Promise.all(mentioned.map((group) => this.mentioned.get(group)?.flush()));
+    await Promise.all(mentioned.map((group) => this.journaledGroups.get(group)?.flush()));
     await this.appendEntries(mentioned.map((group) => ({ group, bytes: NO_RECORD })));
-    for (const group of mentioned) this.mentioned.delete(group);
+    for (const group of mentioned) this.journaledGroups.delete(group);
   }
 
   private async appendEntries(entries: readonly JournalEntry[]): Promise<void> {

@@ -51,7 +51,7 @@ export class LogCheckpoints {
   async addInner(origin: Omit<Checkpoint, 'state'>): Promise<void> {
     const { segments, removals } = this.parts;
     const { index } = origin.before;
-    await removals.beside(async () => {
+    await removals.runRead(async () => {
       if (index <= segments.oldest.before.index) return;
       const state = (await this.stateAt(index)).encode();
       if (index > segments.oldest.before.index) this.inner = { state, ...origin };
@@ -91,7 +91,7 @@ export class LogCheckpoints {
     const path = checkpointPath(segment.directory);
     observer.fileDamaged?.(path, 'it is corrupt, missing or outdated');
     try {
-      const state = await removals.beside(() => this.rebuilt(index));
+      const state = await removals.runRead(() => this.rebuilt(index));
       if (segment.isRetired) return;
       await this.write(segment, state);
       observer.fileRepaired?.(path);
@@ -113,7 +113,7 @@ export class LogCheckpoints {
   /** See `GroupLog.checkpointAt`. */
   async at(index: LogIndex): Promise<Checkpoint> {
     const { segments, removals, settings } = this.parts;
-    return await removals.beside(async () => {
+    return await removals.runRead(async () => {
       const inner = this.innerAt(index);
       if (inner !== undefined) return inner;
       const segment = segments.lastWhere(({ before }) => before.index <= index);
@@ -146,7 +146,7 @@ export class LogCheckpoints {
   due(from: LogIndex): LogIndex | undefined {
     const { segments } = this.parts;
     const done = Math.max(this.through, from - 1);
-    if (segments.youngest.before.index <= done) return undefined;
+    if (segments.newest.before.index <= done) return undefined;
     const last = segments.lastWhere(({ before }) => before.index <= done);
     return (last === undefined ? segments.oldest : segments.following(last))?.before.index;
   }
@@ -161,7 +161,7 @@ export class LogCheckpoints {
   }
 
   /** Resets the state after the log was replaced by one that starts with a checkpoint at `index`. */
-  beginsAnew(index: LogIndex): void {
+  resetTo(index: LogIndex): void {
     this.cut(index);
     this.through = index;
   }
@@ -209,7 +209,7 @@ export class LogCheckpoints {
   /** Writes are serialized, because two writes of the same checkpoint would share a temporary file. */
   private async write(place: CheckpointPlace, state: Uint8Array): Promise<void> {
     const { removals, settings } = this.parts;
-    const write = this.lastWrite.then(() => removals.undisturbed(() => writeCheckpoint(settings.disk, place, state)));
+    const write = this.lastWrite.then(() => removals.runWrite(() => writeCheckpoint(settings.disk, place, state)));
     // The next write only waits for this one, and ignores its failure.
     this.lastWrite = write.catch(() => undefined);
     await write;

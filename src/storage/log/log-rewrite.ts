@@ -30,9 +30,9 @@ export async function recordsToKeep(parts: LogParts, index: LogIndex): Promise<L
   const { segments } = parts;
   if ((await unlessDataLoss(isWorthRewriting(parts, index))) !== true) return undefined;
   const records: LogRecord[] = [];
-  while (index + records.length < segments.youngest.tail.index) {
+  while (index + records.length < segments.newest.tail.index) {
     const next = logIndex(index + records.length + 1);
-    const segment = segments.holding(next);
+    const segment = segments.containing(next);
     const part = await unlessDataLoss(segment.read(next, segment.tail.index, LIMITS.readChunkBytes));
     if (part === undefined) return undefined;
     for (const record of part) records.push(record);

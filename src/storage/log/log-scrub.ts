@@ -19,7 +19,7 @@ export interface ScrubbedLog extends LogParts {
   readonly repairs: SegmentRepairs;
   readonly checkpoints: LogCheckpoints;
   /** Runs an action, and retries it after a concurrent removal or after repairing the corruption that it reports. */
-  readonly mending: <Result>(action: () => Promise<Result>) => Promise<Result>;
+  readonly withRepair: <Result>(action: () => Promise<Result>) => Promise<Result>;
 }
 
 /** A header or footer is charged to the rate limit as one page. */
@@ -40,7 +40,7 @@ export class LogScrub {
       yield this.step(segment, () => this.checkHeader(segment));
       yield this.step(segment, (pace) => this.checkFooter(segment).then(() => pace(2 * PAGE_BYTES)));
     }
-    yield this.step(segments.youngest, (pace) => this.checkOpen(segments.youngest, pace));
+    yield this.step(segments.newest, (pace) => this.checkOpen(segments.newest, pace));
     // Oldest first, because a checkpoint is rebuilt from the one before it.
     for (const segment of [...segments.all]) yield this.step(segment, (pace) => checkpoints.scrub(segment, pace));
   }
@@ -64,7 +64,7 @@ export class LogScrub {
     const { disk, healing } = this.log.settings;
     const { directory, group, header } = segment;
     if (isStoredAs(await unlessCorrupt(readHeader(disk, directory, group, header.sequence)), header)) return;
-    await this.log.removals.undisturbed(async () => {
+    await this.log.removals.runWrite(async () => {
       if (segment.isRetired) return;
       healing.observer.fileDamaged?.(headerPath(directory), 'it is corrupt, missing or outdated');
       await writeHeader(disk, directory, header);
@@ -74,7 +74,7 @@ export class LogScrub {
 
   /** Footers are not kept in memory, so a corrupt one is repaired by rebuilding the segment from its records. */
   private checkFooter(segment: Segment): Promise<void> {
-    return this.log.mending(async () => {
+    return this.log.withRepair(async () => {
       if (!segment.isSealed || !this.isCurrent(segment)) return;
       const footer = await unlessCorrupt(readFooter(this.log.settings.disk, segment.directory));
       if (!this.isCurrent(segment) || isSamePosition(segment.tail, footer?.tail)) return;
@@ -96,7 +96,7 @@ export class LogScrub {
     if (!this.isCurrent(segment)) return;
     await segment.database.dropCaches();
     for (let next = logIndex(segment.before.index + 1); ; ) {
-      const records = await this.log.mending(async () => {
+      const records = await this.log.withRepair(async () => {
         const isDone = !segment.isSealed || !this.isCurrent(segment) || next > segment.tail.index;
         return isDone ? [] : await segment.read(next, segment.tail.index, LIMITS.scrubReadBytes);
       });

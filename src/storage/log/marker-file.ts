@@ -21,9 +21,9 @@ export class MarkerFile<Content> {
   }
 
   /** Records that the log has grown, and schedules an fsync. */
-  note(content: Content): void {
-    this.slots.note(content);
-    this.planSync();
+  update(content: Content): void {
+    this.slots.writeUnsynced(content);
+    this.scheduleSync();
   }
 
   /**
@@ -58,7 +58,7 @@ export class MarkerFile<Content> {
     this.isClosing = false;
   }
 
-  private planSync(): void {
+  private scheduleSync(): void {
     if (this.isClosing) return;
     this.timer ??= this.settings.clock.after(LIMITS.markerSyncMs, () => {
       this.timer = undefined;
@@ -74,6 +74,6 @@ export class MarkerFile<Content> {
       this.settings.onFailure(error);
       return;
     }
-    if (!this.slots.isSynced) this.planSync();
+    if (!this.slots.isSynced) this.scheduleSync();
   }
 }

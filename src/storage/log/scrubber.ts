@@ -29,7 +29,7 @@ export class Scrubber {
   }
 
   start(): void {
-    this.planRound(LIMITS.scrubDelayMs);
+    this.scheduleRound(LIMITS.scrubDelayMs);
   }
 
   /** Resolves when the read in flight has finished. */
@@ -40,7 +40,7 @@ export class Scrubber {
     return this.running;
   }
 
-  private planRound(delayMs: number): void {
+  private scheduleRound(delayMs: number): void {
     this.timer = this.options.clock.after(delayMs, () => {
       this.running = this.round();
     });
@@ -56,7 +56,7 @@ export class Scrubber {
         if (!(error instanceof FlotillaError) && systemCodeOf(error) === undefined) throw error;
       }
     }
-    if (!this.stopped) this.planRound(LIMITS.scrubPauseMs);
+    if (!this.stopped) this.scheduleRound(LIMITS.scrubPauseMs);
   }
 
   private async pace(bytes: number): Promise<void> {

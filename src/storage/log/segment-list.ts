@@ -19,12 +19,12 @@ export class SegmentList {
     return present(this.segments[0], 'a log must have at least one segment');
   }
 
-  get youngest(): Segment {
+  get newest(): Segment {
     return present(this.segments.at(-1), 'a log must have at least one segment');
   }
 
   /** Returns the segment that contains, or will contain, a record. */
-  holding(index: LogIndex): Segment {
+  containing(index: LogIndex): Segment {
     return present(
       this.lastWhere(({ before }) => before.index < index),
       `record ${index} is before the start of the log`,
@@ -104,7 +104,7 @@ export class RemovalBarrier {
   }
 
   /** Runs a read, concurrently with other reads. Retries it if it fails during a removal. */
-  async beside<Result>(read: () => Promise<Result>): Promise<Result> {
+  async runRead<Result>(read: () => Promise<Result>): Promise<Result> {
     for (;;) {
       await this.last;
       const { count } = this;
@@ -120,9 +120,9 @@ export class RemovalBarrier {
    * Runs a write into a segment's directory. Repeats it if a removal overlapped it, because the directory may have been
    * replaced.
    */
-  async undisturbed(write: () => Promise<void>): Promise<void> {
+  async runWrite(write: () => Promise<void>): Promise<void> {
     for (let written = -1; written !== this.count; ) {
-      await this.beside(async () => {
+      await this.runRead(async () => {
         written = this.count;
         await write();
       });

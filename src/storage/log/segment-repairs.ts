@@ -41,9 +41,9 @@ const rebuiltPath = (segmentsPath: string): string => join(dirname(segmentsPath)
  */
 export class SegmentRepairs {
   private readonly parts: LogParts;
-  private readonly underWay = new Map<string, Promise<boolean>>();
+  private readonly inFlight = new Map<string, Promise<boolean>>();
   /** Segments whose last repair failed. They are not retried if there is no other member. */
-  private readonly hopeless = new Set<string>();
+  private readonly failedRepairs = new Set<string>();
   private last: Promise<unknown> = Promise.resolve();
   private closed = false;
 
@@ -68,7 +68,7 @@ export class SegmentRepairs {
     while (healing.source !== undefined) {
       // The segment may have been removed or replaced in the meantime.
       if (this.closed || !segments.includes(damage.segment) || !damage.segment.isSealed) return;
-      if (this.hopeless.has(damage.segment.directory) && healing.source.isAlone) break;
+      if (this.failedRepairs.has(damage.segment.directory) && healing.source.isAlone) break;
       if (await this.attempt(damage)) return;
       if (healing.source.isAlone || clock.nowMs() + LIMITS.repairRetryMs > deadlineMs) break;
       await new Promise<void>((resolve) => clock.after(LIMITS.repairRetryMs, resolve));
@@ -101,15 +101,15 @@ export class SegmentRepairs {
   /** Waits for running repairs and prevents new ones. */
   async close(): Promise<void> {
     this.closed = true;
-    await Promise.all(this.underWay.values());
+    await Promise.all(this.inFlight.values());
   }
 
   private attempt(damage: CorruptSegmentError): Promise<boolean> {
     const { directory } = damage.segment;
-    let attempt = this.underWay.get(directory);
+    let attempt = this.inFlight.get(directory);
     if (attempt === undefined) {
-      attempt = this.last.then(() => this.repair(damage)).finally(() => this.underWay.delete(directory));
-      this.underWay.set(directory, attempt);
+      attempt = this.last.then(() => this.repair(damage)).finally(() => this.inFlight.delete(directory));
+      this.inFlight.set(directory, attempt);
       this.last = attempt;
     }
     return attempt;
@@ -121,16 +121,16 @@ export class SegmentRepairs {
     const { observer } = settings.healing;
     const { segment } = damage;
     const { group, directory, before, tail } = segment;
-    if (!this.hopeless.has(directory)) observer.damaged(group, directory, damage);
+    if (!this.failedRepairs.has(directory)) observer.damaged(group, directory, damage);
     try {
       const fetched = await this.rebuild(segment);
-      this.hopeless.delete(directory);
+      this.failedRepairs.delete(directory);
       observer.repaired(group, directory, { from: before.index + 1, to: tail.index, fetched });
       return true;
     } catch (error) {
       if (!(error instanceof FlotillaError) || error.code === 'INTERNAL') settings.onFailure(error);
       else if (error.code !== 'CANCELLED') {
-        this.hopeless.add(directory);
+        this.failedRepairs.add(directory);
         observer.notRepaired(group, directory, error.message);
       }
       return false;

@@ -59,7 +59,7 @@ export class SegmentedLog {
    * The background flush of the most recently sealed segment. Only one runs at a time, because each segment keeps its
    * records in memory until it is flushed.
    */
-  private settling: Promise<void> = Promise.resolve();
+  private flushing: Promise<void> = Promise.resolve();
   private readonly removals = new RemovalBarrier();
   /** The background deletion of segments before the start of the log. */
   private dropping: Promise<void> = Promise.resolve();
@@ -82,12 +82,12 @@ export class SegmentedLog {
     this.repairs = new SegmentRepairs(parts);
     this.checkpoints = new LogCheckpoints(parts, machineOf(settings.machines, this.identity), this.read.bind(this));
     const { repairs, checkpoints } = this;
-    this.scrub = new LogScrub({ repairs, checkpoints, mending: this.mending.bind(this), ...parts });
+    this.scrub = new LogScrub({ repairs, checkpoints, withRepair: this.withRepair.bind(this), ...parts });
   }
 
   /** The end of the durable log. */
   get tail(): LogTail {
-    return this.segments.youngest.tail;
+    return this.segments.newest.tail;
   }
 
   /** The highest segment sequence ever used. */
@@ -100,7 +100,7 @@ export class SegmentedLog {
     if (index === this.tail.index) return this.tail;
     const next = this.segments.all.find((segment) => segment.before.index === index);
     if (next !== undefined) return next.before;
-    const { youngest } = this.segments;
+    const { newest: youngest } = this.segments;
     // Repairing the open segment needs the writer, so a write must not wait for a repair.
     const [record] = await (isInWrite && index > youngest.before.index ? youngest : this).read(index, index, 1);
     return tailAfter(present(record, 'a log read returned no records'));
@@ -108,17 +108,17 @@ export class SegmentedLog {
 
   /** Resolves when the records are durable. */
   async append(records: readonly LogRecord[]): Promise<void> {
-    await this.writeTo(this.segments.youngest, this.tail, records);
+    await this.writeTo(this.segments.newest, this.tail, records);
   }
 
   /** See `Segment.hold`. */
   hold(records: readonly LogRecord[]): void {
-    this.segments.youngest.hold(records);
-    this.noteMemberships(records);
+    this.segments.newest.hold(records);
+    this.recordMemberships(records);
   }
 
   heldRecords(): LogRecord[] {
-    return this.segments.youngest.held.map(({ bytes }) => openRecord(bytes));
+    return this.segments.newest.held.map(({ bytes }) => openRecord(bytes));
   }
 
   requireFollowing(after: LogTail, records: readonly LogRecord[]): void {
@@ -139,9 +139,9 @@ export class SegmentedLog {
    */
   async truncate(after: LogTail, records: readonly LogRecord[]): Promise<void> {
     await this.removals.run(async () => {
-      while (this.segments.youngest.before.index > after.index) await this.segments.pop().remove();
+      while (this.segments.newest.before.index > after.index) await this.segments.pop().remove();
       this.memberships.truncateAfter(after.index);
-      const { youngest } = this.segments;
+      const { newest: youngest } = this.segments;
       await youngest.unseal();
       await this.writeTo(youngest, after, records);
     });
@@ -155,7 +155,7 @@ export class SegmentedLog {
     const { disk, onFailure } = this.settings;
     await this.removals.run(async () => {
       const doomed = this.segments.cut(through);
-      this.memberships.cutThrough(through);
+      this.memberships.compactThrough(through);
       this.checkpoints.cut(through);
       // Retire the segments immediately, so that no repair starts in them. The deletion waits for current readers.
       const retired = doomed.map((segment) => segment.retire());
@@ -168,7 +168,7 @@ export class SegmentedLog {
 
   /** See `GroupLog.addCutPoint`. */
   async addCutPoint(index: LogIndex): Promise<void> {
-    if (!(await this.mending(() => isWorthRewriting(this.parts, index)))) return;
+    if (!(await this.withRepair(() => isWorthRewriting(this.parts, index)))) return;
     const { membership, index: membershipIndex } = this.memberships.asOf(index);
     const { incarnation } = this.identity;
     await this.checkpoints.addInner({ incarnation, before: await this.tailAt(index), membership, membershipIndex });
@@ -200,8 +200,8 @@ export class SegmentedLog {
       const segment = Segment.existing(directory, staged, this.settings);
       if (isRewrite) await segment.scan(this.tail.index, () => undefined);
       this.segments.replaceAll(segment);
-      this.checkpoints.beginsAnew(staged.before.index);
-      if (isRewrite) this.memberships.cutThrough(staged.before.index);
+      this.checkpoints.resetTo(staged.before.index);
+      if (isRewrite) this.memberships.compactThrough(staged.before.index);
       else this.memberships.replaceWith({ index: staged.membershipIndex, membership: staged.membership });
     });
     await this.checkpoints.keepFirst();
@@ -211,14 +211,14 @@ export class SegmentedLog {
    * Seals a full segment and starts the next one. Runs after a write has been acknowledged, so its callers do not wait.
    */
   async rollIfFull(): Promise<void> {
-    const { bytes, awaitsSeal, before, tail } = this.segments.youngest;
+    const { bytes, awaitsSeal, before, tail } = this.segments.newest;
     const isEarly = awaitsSeal && tail.index > before.index;
     const segmentBytes = staggeredSegmentBytes(this.settings.segmentBytes, this.identity.group);
     if ((isEarly || bytes >= segmentBytes / 2) && this.prepared === undefined) this.prepare();
     if (bytes < segmentBytes && !isEarly) return;
     const prepared = await present(this.prepared, 'the next segment was not prepared');
-    await this.settling;
-    const full = this.segments.youngest;
+    await this.flushing;
+    const full = this.segments.newest;
     await full.seal();
     const inForce = this.memberships.latest;
     const next = await Segment.begin(prepared, {
@@ -232,7 +232,7 @@ export class SegmentedLog {
     full.awaitsSeal = false;
     // A flush could make LevelDB read corrupt blocks, or drop the only intact copy from its memory.
     if (isEarly) return;
-    this.settling = full.settle().catch((error: unknown) => {
+    this.flushing = full.settle().catch((error: unknown) => {
       // Ignore the failure if the segment was removed or replaced in the meantime.
       if (!full.isRetired) this.settings.onFailure(error);
     });
@@ -240,12 +240,12 @@ export class SegmentedLog {
 
   /** See `GroupLog.read`. Returns an empty array if `from` was truncated while the call waited. */
   async read(from: LogIndex, to: LogIndex, maxBytes: number): Promise<LogRecord[]> {
-    return this.mending(async () => {
+    return this.withRepair(async () => {
       this.requireHeld(from);
       const last = Math.min(to, this.tail.index);
       const records: LogRecord[] = [];
       for (let bytes = 0, next = from; next <= last && bytes < maxBytes; ) {
-        const segment = this.segments.holding(next);
+        const segment = this.segments.containing(next);
         const part = await segment
           .read(next, logIndex(Math.min(last, segment.tail.index)), maxBytes - bytes)
           .catch((error: unknown) => stopAtCorruption(records, error));
@@ -268,7 +268,7 @@ export class SegmentedLog {
 
   /** See `GroupLog.indexOfCounter`. */
   async indexOfCounter(counter: Counter): Promise<LogIndex | undefined> {
-    return this.mending(async () => {
+    return this.withRepair(async () => {
       if (counter >= this.tail.nextCounter) return undefined;
       return this.segments.lastWhere(({ before }) => before.nextCounter <= counter)?.indexOfCounter(counter);
     });
@@ -276,7 +276,7 @@ export class SegmentedLog {
 
   /** See `GroupLog.indexOfTime`. */
   async indexOfTime(isLate: TimeBound): Promise<LogIndex | undefined> {
-    return this.mending(async () => {
+    return this.withRepair(async () => {
       const { tail } = this;
       const first = this.segments.oldest.before;
       if (!isLate(tail) || tail.index === first.index) return undefined;
@@ -287,7 +287,7 @@ export class SegmentedLog {
 
   /** See `GroupLog.indexOfBytes`. */
   async indexOfBytes(maxBytes: number): Promise<LogIndex | undefined> {
-    return this.mending(async () => {
+    return this.withRepair(async () => {
       let fit = maxBytes;
       for (const segment of this.segments.all.toReversed()) {
         if (segment.eventBytes > fit) return await segment.indexAfterBytes(segment.eventBytes - fit);
@@ -306,7 +306,7 @@ export class SegmentedLog {
     await this.repairs.close();
     // A failure to prepare the segment has already been reported.
     const prepared = await this.prepared?.catch(() => undefined);
-    await this.settling;
+    await this.flushing;
     await this.dropping;
     await Promise.all([prepared?.database.close(), ...this.segments.all.map((segment) => segment.retire())]);
   }
@@ -314,10 +314,10 @@ export class SegmentedLog {
   private async writeTo(segment: Segment, after: LogTail, records: readonly LogRecord[]): Promise<void> {
     this.requireFollowing(after, records);
     await segment.write(after, records);
-    this.noteMemberships(records);
+    this.recordMemberships(records);
   }
 
-  private noteMemberships(records: readonly LogRecord[]): void {
+  private recordMemberships(records: readonly LogRecord[]): void {
     for (const { kind, index, payload } of records) {
       if (kind === 'configuration') this.memberships.append({ index, membership: decodeMembership(payload) });
     }
@@ -343,11 +343,11 @@ export class SegmentedLog {
   }
 
   /** Runs a read. If it finds corruption, repairs the segment and retries. */
-  private async mending<Result>(action: () => Promise<Result>): Promise<Result> {
+  private async withRepair<Result>(action: () => Promise<Result>): Promise<Result> {
     for (;;) {
       if (this.repairs.isClosed) throw new FlotillaError('SHUTTING_DOWN', 'the storage is closed');
       try {
-        return await this.removals.beside(action);
+        return await this.removals.runRead(action);
       } catch (error) {
         if (!(error instanceof CorruptSegmentError)) throw error;
         // Removing or replacing the segment has failed. The node is stopping, and the data is not corrupt.

@@ -120,7 +120,7 @@ export class Writer {
     if (this.journal.isDraining) await this.journal.emptyIfDrained();
     const { writeBuffers, isDiskOk } = this.options;
     // A flush that fails for lack of space would make all later writes to that database fail.
-    if (writeBuffers.isFull && isDiskOk()) await writeBuffers.relieve();
+    if (writeBuffers.isFull && isDiskOk()) await writeBuffers.flushIfFull();
   }
 }
 

@@ -263,7 +263,7 @@ export class Segment {
         database.scan((entries) => {
           for (const { index, bytes } of entries) {
             const expected = logIndex(contents.tail.index + 1);
-            if (index !== expected) throw this.damage(expected, `it is missing; the next record is ${index}`);
+            if (index !== expected) throw this.corruptionError(expected, `it is missing; the next record is ${index}`);
             const record = this.verify(expected, bytes, contents.tail);
             contents.add(record);
             visit(record);
@@ -348,7 +348,7 @@ export class Segment {
       if (from === to || !(error instanceof CorruptSegmentError)) throw error;
       return readTo(from);
     });
-    if (values.length === 0) throw this.damage(from, 'it is missing');
+    if (values.length === 0) throw this.corruptionError(from, 'it is missing');
     return values;
   }
 
@@ -359,15 +359,18 @@ export class Segment {
       record = openRecord(bytes);
     } catch (error) {
       if (error instanceof FlotillaError && error.code !== 'DATA_LOSS') throw error;
-      throw this.damage(index, messageOf(error), error);
+      throw this.corruptionError(index, messageOf(error), error);
     }
-    if (record.index !== index) throw this.damage(index, `found record ${record.index} instead`);
+    if (record.index !== index) throw this.corruptionError(index, `found record ${record.index} instead`);
     if (before !== undefined && !follows(before, record))
-      throw this.damage(index, 'it does not continue the record before it');
+      throw this.corruptionError(index, 'it does not continue the record before it');
     // A copy of the database from before a truncation holds a valid chain of other records, which only their terms
     // reveal.
     if (this.isSealed && record.term !== termAt(index, this.before, this.termStarts))
-      throw this.damage(index, `its term ${record.term} does not match the footer: the database is an outdated copy`);
+      throw this.corruptionError(
+        index,
+        `its term ${record.term} does not match the footer: the database is an outdated copy`,
+      );
     return record;
   }
 
@@ -387,7 +390,7 @@ export class Segment {
     }
   }
 
-  private damage(index: LogIndex, what: string, cause?: unknown): CorruptSegmentError {
+  private corruptionError(index: LogIndex, what: string, cause?: unknown): CorruptSegmentError {
     return new CorruptSegmentError(this, `group ${this.group}: record ${index} in ${this.directory}: ${what}`, cause);
   }
 }

@@ -44,7 +44,7 @@ export class WriteBuffers {
   }
 
   /** Starts flushes, and waits for them only while the limit is exceeded. Must be called between writes. */
-  async relieve(): Promise<void> {
+  async flushIfFull(): Promise<void> {
     this.beginFlushes();
     while (this.bytes > this.limitBytes) {
       await Promise.race(this.flushing);

@@ -89,7 +89,7 @@ export class Consumers {
     const mayWrite = group.isEstablishedLeader && group.state.machine.settings?.maxBytes === undefined;
     for (const state of lagging().filter(({ name }) => !this.running.has(name))) {
       this.countsOf(state).skips.whileIdle();
-      if (mayWrite && !this.writing.has(state.name)) this.begin(state);
+      if (mayWrite && !this.writing.has(state.name)) this.startRunner(state);
     }
   }
 
@@ -172,21 +172,21 @@ export class Consumers {
       throw new FlotillaError('NOT_LEADER', "consumer groups run on the stream's leader; connect to the leader");
     const state = group.state.machine.groups.get(name);
     if (state === undefined) throw unknownGroup(name);
-    const { runner } = this.running.get(state.name) ?? this.begin(state);
+    const { runner } = this.running.get(state.name) ?? this.startRunner(state);
     return runner.join(port);
   }
 
   /** Leases events to a caller, which must then {@link settle} them. Rejects like {@link join}. */
   pull(name: string, terms: PullLimits, signal?: AbortSignal): Promise<readonly Delivery[]> {
-    return this.pullingMember(name).pull(terms, signal);
+    return this.pullConsumer(name).pull(terms, signal);
   }
 
   /** Resolves when the settlement is committed. Rejects like the `settle` method of a consumer's handle. */
   settle(name: string, settlement: Settlement): Promise<void> {
-    return this.pullingMember(name).settle(settlement);
+    return this.pullConsumer(name).settle(settlement);
   }
 
-  private pullingMember(name: string): PullConsumer {
+  private pullConsumer(name: string): PullConsumer {
     const { clock, group } = this.options;
     const state = group.state.machine.groups.get(name);
     if (state === undefined) throw unknownGroup(name);
@@ -245,7 +245,7 @@ export class Consumers {
     return new FlotillaError('NOT_READY', `consumer group "${name}" was reset or changed; join it again`);
   }
 
-  private begin(state: ConsumerGroup): Running {
+  private startRunner(state: ConsumerGroup): Running {
     const { group, clock, budget, activeVersion } = this.options;
     const { name, settings, webhook } = state;
     // Otherwise, an event whose acknowledgement is in flight would be redelivered and acknowledged twice.

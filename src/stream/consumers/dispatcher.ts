@@ -40,7 +40,9 @@ export class Dispatcher {
 
   /** Whether a consumer could take an event, but none is ready. */
   get isStarved(): boolean {
-    return this.readyCount === 0 && this.options.leases.size < this.settings.maxInFlight && this.idlest() !== undefined;
+    return (
+      this.readyCount === 0 && this.options.leases.size < this.settings.maxInFlight && this.leastLoaded() !== undefined
+    );
   }
 
   /** Queues an event for redelivery. */
@@ -76,7 +78,7 @@ export class Dispatcher {
   private assignIsolated(): void {
     this.draining = undefined;
     for (let open = this.isolated.peek(); open !== undefined && this.left > 0; open = this.isolated.peek()) {
-      const member = this.memberFor(open);
+      const member = this.consumerFor(open);
       if (member === undefined) return;
       const batch = this.batchOf(member);
       const unrelated = member.port.kind === 'pool' ? member.inFlight - batch.length : 0;
@@ -102,7 +104,7 @@ export class Dispatcher {
 
   private assignReturned(): void {
     for (let open = this.returned.peek(); open !== undefined && this.left > 0; open = this.returned.peek()) {
-      const member = this.memberFor(open);
+      const member = this.consumerFor(open);
       if (member === undefined) return;
       this.returned.shift();
       this.assign(open, member, this.batchOf(member));
@@ -115,7 +117,7 @@ export class Dispatcher {
     // Adjacent events go to the same consumer, so that their acknowledgements form one range.
     const share = Math.ceil(this.left / this.members.size);
     while (this.left > 0) {
-      const member = this.idlest();
+      const member = this.leastLoaded();
       if (member === undefined) return;
       const batch = this.batchOf(member);
       for (let taken = 0; taken < share && this.left > 0 && this.hasRoom(member); taken++)
@@ -138,12 +140,12 @@ export class Dispatcher {
     batch.push(open);
   }
 
-  private memberFor({ history }: OpenEvent): ConsumerState | undefined {
-    return this.idlest(history?.lastMember) ?? this.idlest();
+  private consumerFor({ history }: OpenEvent): ConsumerState | undefined {
+    return this.leastLoaded(history?.lastMember) ?? this.leastLoaded();
   }
 
   /** Returns the least loaded consumer that can accept another event. */
-  private idlest(except?: ConsumerState): ConsumerState | undefined {
+  private leastLoaded(except?: ConsumerState): ConsumerState | undefined {
     let idlest: ConsumerState | undefined;
     for (const member of this.members)
       if (member !== except && this.hasRoom(member) && (idlest === undefined || member.inFlight < idlest.inFlight))
@@ -165,7 +167,7 @@ export class Dispatcher {
     const lease = this.newLease(member, false);
     const deliveries = events
       .sort((left, right) => left.counter - right.counter)
-      .map((open): Delivery => ({ id: leases.give(open, lease), attempt: open.attempt, event: open.event }));
+      .map((open): Delivery => ({ id: leases.grant(open, lease), attempt: open.attempt, event: open.event }));
     const resume = (): void => {
       member.isWaiting = false;
       member.unsentBytes = 0;

@@ -33,7 +33,7 @@ export class Leases {
   }
 
   /** Returns the events whose leases expire by `timeMs`. The caller must end or extend each of these leases. */
-  endingBy(timeMs: number): OpenEvent[] {
+  expiringBy(timeMs: number): OpenEvent[] {
     this.firstEndMs = Number.POSITIVE_INFINITY;
     return this.all().filter((open) => {
       const { untilMs } = leaseOf(open);
@@ -43,7 +43,7 @@ export class Leases {
   }
 
   /** Leases an event and returns the delivery id. */
-  give(open: OpenEvent, lease: Lease): number {
+  grant(open: OpenEvent, lease: Lease): number {
     const number = ++this.given;
     let page = this.pages.get(pageOf(number));
     if (page === undefined) {

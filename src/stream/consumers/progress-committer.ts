@@ -120,19 +120,19 @@ export class ProgressCommitter {
 
   /** Commits the position and all passes. */
   flush(): Promise<void> {
-    return this.note(NO_CHANGES);
+    return this.commit(NO_CHANGES);
   }
 
   /** Resolves when the changes are committed. Rejects if leadership was lost or the consumer group was reset. */
-  note(changes: Changes): Promise<void> {
+  commit(changes: Changes): Promise<void> {
     return new Promise((resolve, reject) => {
       this.waiting.push({ resolve, reject, ...changes });
       void this.write();
     });
   }
 
-  /** Like {@link note}, but commits the changes atomically with a batch. */
-  async noteWith(changes: Changes, batch: SubmittedBatch): Promise<Proposed> {
+  /** Like {@link commit}, but commits the changes atomically with a batch. */
+  async commitWithBatch(changes: Changes, batch: SubmittedBatch): Promise<Proposed> {
     // The events stay open until the commit, so that concurrent entries cannot advance the position past them.
     this.batches++;
     try {

@@ -30,7 +30,7 @@ export interface PullConsumerOptions {
  */
 export class PullConsumer {
   private readonly options: PullConsumerOptions;
-  private readonly seat: Promise<ConsumerHandle>;
+  private readonly handle: Promise<ConsumerHandle>;
   /** Pending pulls in arrival order. */
   private readonly pulls = new Set<Pull>();
   /** The number of events requested from the consumer group. */
@@ -38,22 +38,22 @@ export class PullConsumer {
   private waitMsMin: number;
   /** The longest acknowledgement timeout that the consumer group has had. */
   private leaseMs: number;
-  private leaving: Timer | undefined;
+  private idleTimer: Timer | undefined;
 
   constructor(options: PullConsumerOptions) {
     this.options = options;
     this.waitMsMin = options.firstWaitMs;
     this.leaseMs = options.leaseMs;
-    this.seat = options.join({
+    this.handle = options.join({
       address: 'HTTP',
       kind: 'pool',
       changed: (ackTimeoutMs) => {
         this.leaseMs = Math.max(this.leaseMs, ackTimeoutMs);
       },
-      deliver: (deliveries) => this.share(deliveries),
+      deliver: (deliveries) => this.distribute(deliveries),
       ended: (reason) => this.end(reason),
     });
-    this.seat.catch(() => options.onLeft());
+    this.handle.catch(() => options.onLeft());
   }
 
   /**
@@ -61,8 +61,8 @@ export class PullConsumer {
    * Rejects if the consumer group stops.
    */
   async pull({ limit, waitMs }: PullLimits, signal?: AbortSignal): Promise<readonly Delivery[]> {
-    const seat = await this.seat;
-    this.stay(seat);
+    const seat = await this.handle;
+    this.resetIdleTimer(seat);
     if (signal?.aborted === true) return [];
     return await new Promise((resolve, reject) => {
       const pull: Pull = {
@@ -72,31 +72,31 @@ export class PullConsumer {
           timer.cancel();
           signal?.removeEventListener('abort', giveUp);
           // The leases start now.
-          if (deliveries.length > 0) this.stay(seat);
+          if (deliveries.length > 0) this.resetIdleTimer(seat);
           if (error === undefined) resolve(deliveries);
           else reject(error);
         },
       };
       const giveUp = (): void => {
         pull.end([]);
-        this.ask(seat);
+        this.updateCredit(seat);
       };
       const timer = this.options.clock.after(Math.max(waitMs, this.waitMsMin), giveUp);
       this.waitMsMin = 0;
       signal?.addEventListener('abort', giveUp);
       this.pulls.add(pull);
-      this.ask(seat);
+      this.updateCredit(seat);
     });
   }
 
   async settle(settlement: Settlement): Promise<void> {
-    const seat = await this.seat;
-    this.stay(seat);
+    const seat = await this.handle;
+    this.resetIdleTimer(seat);
     await seat.settle(settlement);
   }
 
   /** Distributes deliveries among the pending pulls. There are never more deliveries than the pulls requested. */
-  private share(deliveries: readonly Delivery[]): undefined {
+  private distribute(deliveries: readonly Delivery[]): undefined {
     this.credit -= deliveries.length;
     let given = 0;
     for (const pull of this.pulls) {
@@ -105,10 +105,10 @@ export class PullConsumer {
       given += part.length;
       pull.end(part);
     }
-    void this.seat.then((seat) => this.ask(seat));
+    void this.handle.then((seat) => this.updateCredit(seat));
   }
 
-  private ask(seat: ConsumerHandle): void {
+  private updateCredit(seat: ConsumerHandle): void {
     let wanted = 0;
     for (const { limit } of this.pulls) wanted += limit;
     wanted = Math.min(wanted, LIMITS.groupMemberEvents);
@@ -117,17 +117,17 @@ export class PullConsumer {
   }
 
   /** Restarts the idle timer. By the time this consumer leaves, all of its leases have expired. */
-  private stay(seat: ConsumerHandle): void {
-    this.leaving?.cancel();
-    this.leaving = this.options.clock.after(this.leaseMs, () => {
-      if (this.pulls.size > 0) return this.stay(seat);
+  private resetIdleTimer(seat: ConsumerHandle): void {
+    this.idleTimer?.cancel();
+    this.idleTimer = this.options.clock.after(this.leaseMs, () => {
+      if (this.pulls.size > 0) return this.resetIdleTimer(seat);
       seat.leave();
       this.options.onLeft();
     });
   }
 
   private end(reason: FlotillaError): void {
-    this.leaving?.cancel();
+    this.idleTimer?.cancel();
     for (const pull of this.pulls) pull.end([], reason);
     this.options.onLeft();
   }

@@ -68,7 +68,7 @@ export class Runner {
     this.progress = new ProgressCommitter(group, options.term, options.append);
     this.leases = new Leases(options.firstDelivery);
     const { lanes, leases, progress } = this;
-    this.dispatcher = new Dispatcher({ clock, lanes, leases, plan: () => this.plan() }, group.settings);
+    this.dispatcher = new Dispatcher({ clock, lanes, leases, plan: () => this.scheduleDispatch() }, group.settings);
     this.failed = new Map(group.failed.map((event) => [event[0], event]));
     this.isPaused = group.isPaused === true;
     this.readAhead = new ReadAhead({
@@ -81,7 +81,7 @@ export class Runner {
 
   start(): void {
     this.readAhead.run().catch((error: unknown) => this.stop(toFlotillaError(error)));
-    this.endWithoutMembers();
+    this.scheduleIdleStop();
   }
 
   get figures(): RunnerStats {
@@ -97,7 +97,7 @@ export class Runner {
     return {
       grant: (credit) => {
         member.credit = Math.min(member.credit + credit, LIMITS.groupMemberEvents);
-        this.plan();
+        this.scheduleDispatch();
       },
       settle: (settlement) => this.settle(member, settlement),
       leave: (isDismissed = false) => this.leave(member, isDismissed),
@@ -112,7 +112,7 @@ export class Runner {
     dispatcher.settings = settings;
     this.isPaused = isPaused;
     for (const { port } of dispatcher.members) port.changed?.(settings.ackTimeoutMs);
-    this.plan();
+    this.scheduleDispatch();
   }
 
   /** Disconnects all consumers. The next runner redelivers the unsettled events. */
@@ -136,14 +136,14 @@ export class Runner {
       if (!this.lanes.add(open) || failure === undefined) continue;
       // The clock of the leader that set the retry time may have been ahead.
       const [, , retryMs, pauseMs] = failure;
-      this.againAfter(Math.min(retryMs - this.options.clock.utcMs(), pauseMs), open);
+      this.redeliverAfter(Math.min(retryMs - this.options.clock.utcMs(), pauseMs), open);
     }
-    this.plan();
-    this.planPosition();
+    this.scheduleDispatch();
+    this.schedulePositionCommit();
   }
 
   /** Schedules a dispatch, so that all events that become ready in one event loop iteration are sent together. */
-  private plan(): void {
+  private scheduleDispatch(): void {
     if (this.isPlanned) return;
     this.isPlanned = true;
     this.options.clock.soon(() => {
@@ -151,7 +151,7 @@ export class Runner {
       if (this.ending.signal.aborted || this.isPaused) return;
       this.dispatcher.dispatch();
       this.readAhead.wake();
-      this.watch();
+      this.scheduleExpiry();
     });
   }
 
@@ -161,7 +161,7 @@ export class Runner {
     if (hasDuplicates(ids))
       throw invalidArgument('settlement.answers: duplicate answers for one delivery; none were applied');
     if (settlement.cancelsCredit === true) member.credit = 0;
-    if (member.lostInSilence > 0) this.plan();
+    if (member.lostInSilence > 0) this.scheduleDispatch();
     member.lostInSilence = 0;
     const expired: number[] = [];
     const find = (id: number): OpenEvent | undefined => {
@@ -181,9 +181,9 @@ export class Runner {
     const [started, waiting] = [this.dispatcher.newLease(member, true), this.dispatcher.newLease(member, false)];
     for (const open of extended.map(find))
       if (open !== undefined) this.leases.extend(open, held.has(this.leases.idOf(open)) ? waiting : started);
-    this.watch();
+    this.scheduleExpiry();
     member.lastAnswered = Math.max(member.lastAnswered, settled.at(-1)?.delivery ?? 0);
-    const refusing = Promise.all(failures.map(({ open, refusal }) => open && this.refuse(open, refusal, report)));
+    const refusing = Promise.all(failures.map(({ open, refusal }) => open && this.nack(open, refusal, report)));
     const [place] = await Promise.all([this.acknowledge(settled, settlement, refusing), refusing]);
     if (expired.length > 0) throw new ExpiredDeliveries(expired);
     return place;
@@ -201,8 +201,8 @@ export class Runner {
     try {
       // Once a batch is committed, no other part of its settlement may fail.
       if (batch !== undefined && refused.length > 0) await refusing;
-      if (batch === undefined) await this.progress.note(changes);
-      else place = await this.progress.noteWith(changes, batch);
+      if (batch === undefined) await this.progress.commit(changes);
+      else place = await this.progress.commitWithBatch(changes, batch);
     } catch (error) {
       // The consumer keeps the events and may settle them again.
       for (const open of settled) open.isSettling = false;
@@ -216,22 +216,22 @@ export class Runner {
 
   private renew(events: readonly OpenEvent[]): void {
     for (const open of events) this.leases.extend(open, this.dispatcher.newLease(leaseOf(open).member, true));
-    this.watch();
+    this.scheduleExpiry();
   }
 
   private closed(settled: readonly OpenEvent[]): void {
     for (const open of settled) this.lanes.settled(open);
     this.readAhead.closed(settled);
-    this.plan();
-    this.planPosition();
+    this.scheduleDispatch();
+    this.schedulePositionCommit();
   }
 
   /** Schedules a commit of the position. Otherwise, the lag would include non-matching events until the next match. */
-  private planPosition(): void {
+  private schedulePositionCommit(): void {
     if (this.positionTimer !== undefined || !this.progress.isAheadOfLog || this.ending.signal.aborted) return;
     const again = (): void => {
       this.positionTimer = undefined;
-      this.planPosition();
+      this.schedulePositionCommit();
     };
     this.positionTimer = this.options.clock.after(LIMITS.groupPositionMs, () => {
       if (!this.progress.isAheadOfLog) again();
@@ -240,16 +240,16 @@ export class Runner {
   }
 
   /** Handles a negative acknowledgement. Resolves when the outcome is committed. */
-  private async refuse(open: OpenEvent, refusal: Nack, report?: AttemptReport): Promise<void> {
+  private async nack(open: OpenEvent, refusal: Nack, report?: AttemptReport): Promise<void> {
     const { backoffMs, backoffMaxMs, maxDeliveries, ackTimeoutMs } = this.dispatcher.settings;
     const { member } = leaseOf(open);
     this.leases.end(open);
-    this.plan();
+    this.scheduleDispatch();
     const history = open.requireHistory();
     history.lastMember = member;
     // A consumer that cannot start an isolated event must get time for other work before it is drained again.
     if (refusal.isReleased === true)
-      return this.againAfter(history.isIsolated && member.credit > 0 ? ackTimeoutMs : 0, open);
+      return this.redeliverAfter(history.isIsolated && member.credit > 0 ? ackTimeoutMs : 0, open);
     history.failures++;
     history.batchLimit = undefined;
     if (refusal.error !== undefined) history.lastError = shortReason(refusal.error);
@@ -272,22 +272,22 @@ export class Runner {
       // If the write fails, the event is still redelivered, and the next leader counts one attempt less.
       (isLast ? this.park(open, parkingReason) : this.retry(open, 0)).catch(() => undefined);
     }
-    this.plan();
+    this.scheduleDispatch();
   }
 
   private retry(open: OpenEvent, pauseMs: number, report?: AttemptReport): Promise<void> {
     const failed = [open.requireHistory().toFailedEvent(open.key, this.options.clock.utcMs(), pauseMs)];
-    const noted = this.progress.note({ ...NO_CHANGES, failed, retried: open, report });
-    this.againAfter(pauseMs, open);
+    const noted = this.progress.commit({ ...NO_CHANGES, failed, retried: open, report });
+    this.redeliverAfter(pauseMs, open);
     return noted;
   }
 
-  private againAfter(pauseMs: number, open: OpenEvent): void {
+  private redeliverAfter(pauseMs: number, open: OpenEvent): void {
     if (this.ending.signal.aborted) return;
     const again = (): void => {
       this.pauses.delete(open);
       this.dispatcher.again(open);
-      this.plan();
+      this.scheduleDispatch();
     };
     if (open.key < firstOf(this.options.log.group).firstCounter) this.skip([open], []);
     else if (pauseMs <= 0) again();
@@ -298,11 +298,11 @@ export class Runner {
   private async park(open: OpenEvent, reason: string, report?: AttemptReport): Promise<void> {
     const body = parkedCopy(this.options.group.name, open, reason);
     try {
-      await this.progress.noteWith({ ...NO_CHANGES, settled: [open], parked: 1, report }, { body, isOwn: true });
+      await this.progress.commitWithBatch({ ...NO_CHANGES, settled: [open], parked: 1, report }, { body, isOwn: true });
       this.closed([open]);
     } catch (error) {
       // The log is overloaded or the disk is full.
-      this.againAfter(this.dispatcher.settings.backoffMaxMs, open);
+      this.redeliverAfter(this.dispatcher.settings.backoffMaxMs, open);
       throw error;
     }
   }
@@ -333,36 +333,36 @@ export class Runner {
     if (!this.dispatcher.members.delete(member)) return;
     const held = this.leases.all().filter((open) => open.lease?.member === member && !open.isSettling);
     member.credit = 0;
-    if (isDismissed) for (const open of held) void this.refuse(open, { id: this.leases.idOf(open), isReleased: true });
+    if (isDismissed) for (const open of held) void this.nack(open, { id: this.leases.idOf(open), isReleased: true });
     else this.lose(held, 'disconnect');
-    this.plan();
-    this.endWithoutMembers();
+    this.scheduleDispatch();
+    this.scheduleIdleStop();
   }
 
   /** Stops the runner of an abandoned consumer group to free its memory. The delay lets consumers reconnect. */
-  private endWithoutMembers(): void {
+  private scheduleIdleStop(): void {
     if (this.dispatcher.members.size > 0) return;
     this.idleTimer = this.options.clock.after(LIMITS.abandonedGroupMs, () => {
-      if (this.leases.size + this.pauses.size > 0 || this.progress.isBusy) this.endWithoutMembers();
+      if (this.leases.size + this.pauses.size > 0 || this.progress.isBusy) this.scheduleIdleStop();
       else this.stop(new FlotillaError('NOT_READY', 'the consumer group has no consumers; join it again'));
     });
   }
 
   /** Sets the timer for the first lease that can expire. */
-  private watch(): void {
+  private scheduleExpiry(): void {
     const { clock } = this.options;
     const { firstEndMs: endMs, size } = this.leases;
     if (size === 0 || this.ending.signal.aborted || (this.expiry !== undefined && this.expiry.endMs <= endMs)) return;
     this.expiry?.timer.cancel();
     const timer = clock.after(Math.max(Math.floor(size * EXPIRY_PAUSE_MS_PER_LEASE), endMs - clock.nowMs()), () => {
       this.expiry = undefined;
-      this.takeBack(clock.nowMs());
+      this.expireLeases(clock.nowMs());
     });
     this.expiry = { timer, endMs };
   }
 
-  private takeBack(nowMs: number): void {
-    const ending = this.leases.endingBy(nowMs);
+  private expireLeases(nowMs: number): void {
+    const ending = this.leases.expiringBy(nowMs);
     const lost = ending.filter(({ isSettling }) => !isSettling);
     for (const member of new Set(lost.map((open) => leaseOf(open).member)))
       member.port.expired?.(lost.filter(({ lease }) => lease?.member === member).map((open) => this.leases.idOf(open)));

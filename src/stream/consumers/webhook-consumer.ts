@@ -33,7 +33,7 @@ const LOST: ReadonlySet<ErrorCode> = new Set(['NOT_LEADER', 'SHUTTING_DOWN']);
 export class WebhookConsumer {
   private readonly options: WebhookConsumerOptions;
   private readonly lost = new AbortController();
-  private readonly underWay = new Set<Promise<void>>();
+  private readonly inFlight = new Set<Promise<void>>();
   /**
    * Set when a pause is requested. Resolves to whether it was committed. Deliveries wait for it, and stop if it was.
    */
@@ -75,18 +75,18 @@ export class WebhookConsumer {
     }
     seat.grant(LIMITS.webhookEvents);
     await ended;
-    await Promise.all(this.underWay);
+    await Promise.all(this.inFlight);
   }
 
   private begin(seat: ConsumerHandle, delivery: Delivery): void {
     const delivering = this.deliver(seat, delivery);
-    this.underWay.add(delivering);
-    void delivering.then(() => this.underWay.delete(delivering));
+    this.inFlight.add(delivering);
+    void delivering.then(() => this.inFlight.delete(delivering));
   }
 
   /** Never rejects. */
   private async deliver(seat: ConsumerHandle, { id, attempt: number, event }: Delivery): Promise<void> {
-    if (!(await this.isAllowed()) || (await this.pausing) === true) return;
+    if (!(await this.waitForRateLimit()) || (await this.pausing) === true) return;
     const { webhook } = this.options.group;
     const request = { webhook, event: eventToJson(event), source: this.options.source };
     const { attempt, retryAfterMs = 0 } = await attemptDelivery(this.options, request, number, this.lost.signal);
@@ -94,7 +94,7 @@ export class WebhookConsumer {
     const report: AttemptReport = { attempt, pausedFor: isTaken ? undefined : this.pauseReason(attempt) };
     const settled = this.settle(seat, {
       acknowledged: isTaken ? [id] : [],
-      refused: isTaken ? [] : [{ id, ...this.refusalOf(attempt, retryAfterMs, report) }],
+      refused: isTaken ? [] : [{ id, ...this.nackFor(attempt, retryAfterMs, report) }],
       extended: [],
       report,
     });
@@ -104,7 +104,7 @@ export class WebhookConsumer {
   }
 
   /** Resolves to true when the rate limit allows another request, or to false if the consumer group stops first. */
-  private async isAllowed(): Promise<boolean> {
+  private async waitForRateLimit(): Promise<boolean> {
     const { group, clock } = this.options;
     const { maxPerMinute } = group.webhook;
     if (maxPerMinute === 0) return true;
@@ -148,7 +148,7 @@ export class WebhookConsumer {
     return `event ${attempt.id} was ${reasonFor(attempt)}`;
   }
 
-  private refusalOf(attempt: WebhookAttempt, retryAfterMs: number, { pausedFor }: AttemptReport): Omit<Nack, 'id'> {
+  private nackFor(attempt: WebhookAttempt, retryAfterMs: number, { pausedFor }: AttemptReport): Omit<Nack, 'id'> {
     const { group, random } = this.options;
     const { settings } = group;
     if (pausedFor === undefined && attempt.attempt >= settings.maxDeliveries) return { parkedFor: reasonFor(attempt) };

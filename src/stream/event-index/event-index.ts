@@ -115,7 +115,7 @@ export class EventIndex implements BudgetUser {
     // Wait a moment, so that the acknowledgements of these records are sent first.
     this.timer ??= this.options.clock.after(1, () => {
       this.timer = undefined;
-      this.proceed();
+      this.startDueTasks();
     });
   }
 
@@ -149,12 +149,12 @@ export class EventIndex implements BudgetUser {
 
   shrink(): void {
     this.due.flush = true;
-    this.proceed();
+    this.startDueTasks();
   }
 
   tick(): void {
     if (!this.options.stored.indexFolder.hasSpaceFor(0)) this.merging?.abort();
-    this.proceed();
+    this.startDueTasks();
     this.reportProgress();
     const { tree } = this;
     if (tree === undefined || this.tasks.size > 0 || this.isPaused || this.isBehind) return;
@@ -224,7 +224,7 @@ export class EventIndex implements BudgetUser {
   }
 
   /** Starts the tasks that are due. */
-  private proceed(): void {
+  private startDueTasks(): void {
     const { tree, tasks, due, log } = this;
     const { budget } = this.options;
     if (this.isPaused || tasks.has('discard')) return;
@@ -250,7 +250,7 @@ export class EventIndex implements BudgetUser {
       if (task === 'flush') this.due.compact = true;
       this.options.budget.use(this, this.tree?.tableBytes ?? 0);
       this.options.budget.relieve();
-      this.proceed();
+      this.startDueTasks();
     };
     const running =
       this.tasks.get(task) ??

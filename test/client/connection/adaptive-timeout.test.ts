@@ -11,15 +11,15 @@ test('triples the timeout temporarily after as many consecutive timeouts as ther
   context.after(() => mock.restoreAll());
   const timeout = new AdaptiveTimeout({ all: ['a:1', 'b:1'] });
   for (let outage = 0; outage < 10; outage++) {
-    timeout.gaveUpAfter(USUAL_MS);
+    timeout.recordTimeout(USUAL_MS);
     assert.equal(timeout.ms, USUAL_MS, 'the other node responds in time');
-    timeout.answered();
+    timeout.recordResponse();
   }
-  timeout.gaveUpAfter(USUAL_MS);
-  timeout.gaveUpAfter(USUAL_MS);
+  timeout.recordTimeout(USUAL_MS);
+  timeout.recordTimeout(USUAL_MS);
   assert.equal(timeout.ms, 3 * USUAL_MS);
   // A response within the longer timeout does not prove that the default is sufficient.
-  timeout.answered();
+  timeout.recordResponse();
   assert.equal(timeout.ms, 3 * USUAL_MS);
   nowMs += LIMITS.clientOverdueMsMax;
   assert.equal(timeout.ms, USUAL_MS);

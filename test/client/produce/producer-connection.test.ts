@@ -46,7 +46,7 @@ class Harness {
       followLeader: true,
       connectTimeoutMs: 1000,
       onConnected: nothing,
-      onReady: () => this.keeper.want(),
+      onReady: () => this.keeper.ensureConnected(),
       onFailedAttempt: nothing,
       onUnreachable: nothing,
     });
@@ -57,7 +57,7 @@ class Harness {
   }
 
   /** Completes a connection attempt, by default the latest. */
-  async stands(attempt = -1): Promise<FakeLink> {
+  async completeDial(attempt = -1): Promise<FakeLink> {
     const { address, stand } = present(this.dialled.at(attempt), 'something was dialled');
     const link = new FakeLink(address);
     stand(link);
@@ -66,14 +66,14 @@ class Harness {
   }
 
   /** Fails the latest connection attempt. */
-  async fails(): Promise<void> {
+  async failDial(): Promise<void> {
     present(this.dialled.at(-1), 'something was dialled').fail(REFUSED);
     for (let turn = 0; turn < 5; turn++) await Promise.resolve();
   }
 
   async opened(): Promise<FakeLink> {
-    this.keeper.want();
-    const link = await this.stands();
+    this.keeper.ensureConnected();
+    const link = await this.completeDial();
     assert.equal(this.keeper.open, link);
     this.keeper.succeeded();
     return link;
@@ -84,12 +84,12 @@ test('fails over immediately after the first rejection, and backs off after the 
   const scene = new Harness(context, 'a:1', 'b:1', 'c:1');
   const first = await scene.opened();
   scene.keeper.leave(first, REFUSED);
-  scene.keeper.changeOver();
+  scene.keeper.finishDraining();
   scene.tick(0);
   assert.deepEqual(scene.addresses, ['a:1', 'b:1']);
-  const second = await scene.stands();
+  const second = await scene.completeDial();
   scene.keeper.leave(second, REFUSED);
-  scene.keeper.changeOver();
+  scene.keeper.finishDraining();
   scene.tick(0);
   assert.deepEqual(scene.addresses, ['a:1', 'b:1']);
   scene.tick(LIMITS.clientBackoffMaxMs);
@@ -112,16 +112,16 @@ for (const state of ['drains', 'pauses', 'connects elsewhere'] as const) {
     const link = await scene.opened();
     scene.keeper.leaderKnown(link, 'b:1');
     scene.keeper.leave(link, REFUSED);
-    if (state !== 'drains') scene.keeper.changeOver();
+    if (state !== 'drains') scene.keeper.finishDraining();
     if (state === 'connects elsewhere') scene.tick(0);
-    const leader = await scene.stands(1);
-    if (state === 'drains') scene.keeper.changeOver();
+    const leader = await scene.completeDial(1);
+    if (state === 'drains') scene.keeper.finishDraining();
     assert.equal(scene.keeper.open, leader);
     assert.equal(link.closed, true);
     scene.tick(LIMITS.clientListenMs);
     assert.deepEqual(scene.addresses, state === 'connects elsewhere' ? ['a:1', 'b:1', 'c:1'] : ['a:1', 'b:1']);
     if (state === 'connects elsewhere')
-      assert.equal((await scene.stands(2)).closed, true, 'the redundant link is closed');
+      assert.equal((await scene.completeDial(2)).closed, true, 'the redundant link is closed');
     assert.equal(scene.keeper.open, leader);
     assert.equal(leader.closed, false);
   });
@@ -131,7 +131,7 @@ test('uses the open link to the leader if its node is lost during the switch', a
   const scene = new Harness(context, 'a:1', 'b:1');
   const link = await scene.opened();
   scene.keeper.leaderKnown(link, 'b:1');
-  const leader = await scene.stands();
+  const leader = await scene.completeDial();
   assert.equal(scene.keeper.draining, true);
   scene.keeper.lost(link, REFUSED);
   assert.equal(scene.keeper.open, leader);
@@ -141,7 +141,7 @@ test('connects to the new leader if the leader changes during the switch', async
   const scene = new Harness(context, 'a:1', 'b:1', 'c:1');
   const link = await scene.opened();
   scene.keeper.leaderKnown(link, 'b:1');
-  const former = await scene.stands();
+  const former = await scene.completeDial();
   scene.keeper.lost(link, new FlotillaError('OUTCOME_UNKNOWN', 'c:1 leads now', { leader: 'c:1' }), true);
   scene.tick(0);
   assert.equal(former.closed, true);
@@ -152,7 +152,7 @@ test('tries a third node if its node is unresponsive and the leader is unreachab
   const scene = new Harness(context, 'a:1', 'b:1', 'c:1');
   const link = await scene.opened();
   scene.keeper.leaderKnown(link, 'b:1');
-  await scene.fails();
+  await scene.failDial();
   scene.keeper.lost(link, new FlotillaError('OUTCOME_UNKNOWN', 'a:1 has not answered'));
   scene.tick(0);
   assert.deepEqual(scene.addresses, ['a:1', 'b:1', 'c:1']);
@@ -171,7 +171,7 @@ test('does not redial an unreachable leader until it is elected again', async (c
   const scene = new Harness(context, 'a:1');
   const link = await scene.opened();
   scene.keeper.leaderKnown(link, 'b:1');
-  await scene.fails();
+  await scene.failDial();
   scene.keeper.leaderKnown(link, 'b:1');
   assert.deepEqual(scene.addresses, ['a:1', 'b:1']);
   scene.keeper.leaderKnown(link, 'a:1');
@@ -183,7 +183,7 @@ test('stays on a follower that becomes the leader instead of switching to the pr
   const scene = new Harness(context, 'a:1', 'b:1', 'c:1');
   const link = await scene.opened();
   scene.keeper.leaderKnown(link, 'b:1');
-  const former = await scene.stands();
+  const former = await scene.completeDial();
   scene.keeper.leaderKnown(link, 'a:1');
   assert.equal(former.closed, true);
   scene.keeper.lost(link, new FlotillaError('OUTCOME_UNKNOWN', 'a:1 leads now', { leader: 'a:1' }), true);
@@ -196,7 +196,7 @@ test('dials the new leader if the leader changes during a dial', async (context)
   const link = await scene.opened();
   scene.keeper.leaderKnown(link, 'b:1');
   scene.keeper.leaderKnown(link, 'c:1');
-  assert.equal((await scene.stands()).closed, true);
+  assert.equal((await scene.completeDial()).closed, true);
   assert.deepEqual(scene.addresses, ['a:1', 'b:1', 'c:1']);
 });
 
@@ -206,17 +206,17 @@ test('eventually returns to a leader that was unresponsive, even without a new l
   const scene = new Harness(context, 'a:1', 'b:1');
   const first = await scene.opened();
   scene.keeper.leaderKnown(first, 'a:1');
-  scene.keeper.silent(first);
+  scene.keeper.onTimeout(first);
   scene.keeper.lost(first, new FlotillaError('OUTCOME_UNKNOWN', 'no answer'));
   scene.tick(LIMITS.clientBackoffMaxMs);
-  scene.keeper.leaderKnown(await scene.stands(), 'a:1');
+  scene.keeper.leaderKnown(await scene.completeDial(), 'a:1');
   scene.keeper.succeeded();
   assert.deepEqual(scene.addresses, ['a:1', 'b:1']);
   nowMs += 10_000;
   scene.keeper.succeeded();
-  const back = await scene.stands();
+  const back = await scene.completeDial();
   scene.keeper.succeeded();
-  scene.keeper.changeOver();
+  scene.keeper.finishDraining();
   assert.deepEqual(scene.addresses, ['a:1', 'b:1', 'a:1']);
   assert.equal(scene.keeper.open, back);
 });
@@ -225,7 +225,7 @@ test('extends the response timeout if only retried batches are acknowledged in t
   const timeAfter = (wasSentBefore: boolean): number => {
     const { keeper } = new Harness(context, 'a:1', 'b:1');
     for (const address of ['a:1', 'b:1']) {
-      keeper.silent(new FakeLink(address));
+      keeper.onTimeout(new FakeLink(address));
       keeper.succeeded({ wasSentBefore });
     }
     context.mock.timers.reset();

@@ -53,7 +53,7 @@ test(
       });
     }
     session.destroy();
-    cluster.requireMovingLoops();
+    cluster.assertNoEventLoopStalls();
     const peak = node.residentBytes('peak');
     assert.ok(peak < RESIDENT_BYTES_MAX, `the node used ${Math.round(peak / MIB)} MiB`);
     assert.equal((await cluster.equalDumps()).length, 2 * LIMITS.eventsPerBatch);

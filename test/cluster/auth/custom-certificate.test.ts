@@ -17,7 +17,7 @@ test("clients get the operator's certificate, and peers get the cluster's", asyn
   const [certificateFile, keyFile] = [join(folder, 'own.pem'), join(folder, 'own.key')];
   const authority = new CertificateAuthority(ClusterKey.generate().authorityKey);
   const issue = (name: string): void => {
-    const { certificate, key } = authority.identify(name, ['localhost']);
+    const { certificate, key } = authority.issueIdentity(name, ['localhost']);
     writeFileSync(certificateFile, certificate);
     writeFileSync(keyFile, key);
   };

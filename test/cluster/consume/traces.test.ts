@@ -73,7 +73,7 @@ test(
     const { root } = await client.trace(last.id, { up: true });
     assert.deepEqual([root.namespace, root.children[0]?.id], ['/steps/2', last.id]);
     assert.notEqual(root.parentId, undefined, 'the id of the deleted parent is kept');
-    cluster.requireMovingLoops();
+    cluster.assertNoEventLoopStalls();
   }),
 );
 

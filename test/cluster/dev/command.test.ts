@@ -15,7 +15,7 @@ test('npm start keeps its flags, variables, ports and directories, and survives 
   const env = { FLOTILLA_SERVER_MAX_EVENT_BYTES: '1KiB', FLOTILLA_CLIENT_NODES: '1' };
   const first = new CommandProcess(process.execPath, start, { env });
   first.endInput('q');
-  await first.says(READY);
+  await first.waitForOutput(READY);
   for (const offset of [1000, 1001, 1002])
     assert.equal((await fetch(`http://127.0.0.1:${port + offset}/livez`)).status, 200);
   assert.deepEqual(readdirSync(dataDir).sort(), ['logs', 'node-1', 'node-2', 'node-3']);
@@ -24,14 +24,14 @@ test('npm start keeps its flags, variables, ports and directories, and survives 
   await assert.rejects(client.produce({ namespace: '/a', data: 'x'.repeat(2000) }), { code: 'MESSAGE_TOO_LARGE' });
 
   process.kill(Number(/Node 2 is ready \(process (\d+)/.exec(first.stdout)?.[1]), 'SIGKILL');
-  await first.says(/Node 2 ended, by SIGKILL.*npx flotilla serve .* --actor-id 2 /s);
+  await first.waitForOutput(/Node 2 ended, by SIGKILL.*npx flotilla serve .* --actor-id 2 /s);
   const { id } = await client.produce({ namespace: '/hello', data: 'ahoy' });
   first.kill('SIGINT');
   assert.equal((await first.result()).code, 0);
   assert.deepEqual(nodePids(), []);
   assert.ok(!first.stdout.includes('\x1b'));
 
-  await startFlotilla(args).says(READY);
+  await startFlotilla(args).waitForOutput(READY);
   assert.equal((await client.get(id)).text(), 'ahoy');
 });
 
@@ -40,7 +40,7 @@ test('SIGTERM also stops a paused node, on a secured cluster with the demo', asy
   const key = join(folder, 'cluster.key');
   writeFileSync(key, (await flotilla(['keygen'])).stdout, { mode: 0o600 });
   const dev = startFlotilla([...args, '--demo'], { env: { FLOTILLA_SERVER_CLUSTER_KEY: key } });
-  await dev.says(/Demo: .*Web console: https:/s);
+  await dev.waitForOutput(/Demo: .*Web console: https:/s);
   assert.equal(nodePids().length, 1);
   for (const pid of nodePids()) process.kill(pid, 'SIGSTOP');
   dev.kill('SIGTERM');
@@ -61,7 +61,7 @@ for (const signal of ['SIGKILL', 'SIGHUP'] as const)
 test('the command fails when its last node exits', async (context) => {
   const { args, nodePids } = await devFixture(context, 1);
   const dev = startFlotilla(args);
-  await dev.says(READY);
+  await dev.waitForOutput(READY);
   for (const pid of nodePids()) process.kill(pid, 'SIGKILL');
   const { code, stderr } = await dev.result();
   assert.deepEqual({ code, stderr }, { code: 1, stderr: 'error: no node is running\n' });

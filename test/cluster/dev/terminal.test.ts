@@ -96,7 +96,7 @@ for (const [name, line, key] of [
   test(`${name} runs without the view`, async (context) => {
     const { args, nodePids } = await devFixture(context, 1);
     const terminal = inTerminal(args, line);
-    await terminal.says(READY);
+    await terminal.waitForOutput(READY);
     terminal.write(key);
     const { code, stdout } = await terminal.result();
     assert.deepEqual([code, nodePids()], [0, []]);

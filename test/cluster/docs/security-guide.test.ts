@@ -24,7 +24,7 @@ test('the security guide starts three nodes, uses restricted keys and revokes on
 
   assert.equal((await enter(keygen).result()).code, 0);
   const lines = servers.trim().split('\n');
-  await Promise.all(lines.map((line) => enter(`exec ${line}`).says(/"msg":"ready"/)));
+  await Promise.all(lines.map((line) => enter(`exec ${line}`).waitForOutput(/"msg":"ready"/)));
   const { code, stdout, stderr } = await enter(rest.join('')).result(180_000);
   assert.match(stdout, /produced 1 events to \/orders\/1\n.*^a teapot$.*^Revoked API key shop\n$/ms, stderr);
   assert.match(stderr, /UNAUTHENTICATED/);

@@ -29,7 +29,7 @@ async function walkThrough(cluster: Cluster): Promise<void> {
     '0000000000000000000100001\nSuccessfully produced 1 events to /food/breakfast/eggs\n',
   );
   const tail = startFlotilla(['consume', '-t'], { env });
-  await tail.says(EGGS);
+  await tail.waitForOutput(EGGS);
 
   prints(
     await run('produce', '-n', '/food/breakfast/bacon', '-d', 'data about bacon'),
@@ -43,7 +43,7 @@ async function walkThrough(cluster: Cluster): Promise<void> {
     await run('produce', '-n', '/drinks/beer', '-d', "wow, I'm such a great dancer"),
     '0000000000000000000400001\nSuccessfully produced 1 events to /drinks/beer\n',
   );
-  await tail.says(EGGS + BACON + SALAD + BEER);
+  await tail.waitForOutput(EGGS + BACON + SALAD + BEER);
 
   await consumesByGlob(cluster);
 
@@ -58,7 +58,7 @@ async function walkThrough(cluster: Cluster): Promise<void> {
   );
   const two = '\nEventId: 0000000000000000000500002\nNamespace: /via\ntwo\n';
   const three = '\nEventId: 0000000000000000000600003\nNamespace: /via\nthree\n';
-  await tail.says(EGGS + BACON + SALAD + BEER + two + three);
+  await tail.waitForOutput(EGGS + BACON + SALAD + BEER + two + three);
   tail.kill('SIGINT');
   assert.deepEqual(await tail.result(), { code: 0, signal: null, stdout: tail.stdout, stderr: '' });
 

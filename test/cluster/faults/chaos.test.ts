@@ -27,14 +27,14 @@ test(
     ];
     for (const writing of producers) await writing.progress(20);
     const readers = cluster.nodes.map((node) => new ConsistentReader(node, newest));
-    await Promise.all(readers.map((reader) => reader.answers(2)));
+    await Promise.all(readers.map((reader) => reader.waitForReads(2)));
 
     const faults = new Faults(cluster, seededRandom(SEED));
-    for (const startedMs = performance.now(); performance.now() - startedMs < CHAOS_MS; ) await faults.another();
+    for (const startedMs = performance.now(); performance.now() - startedMs < CHAOS_MS; ) await faults.injectNext();
     await faults.end();
     await cluster.ready();
     for (const writing of producers) await writing.progress(20);
-    await Promise.all(readers.map((reader) => reader.answers(2)));
+    await Promise.all(readers.map((reader) => reader.waitForReads(2)));
 
     for (const writing of producers) await writing.stop();
     const refusedReads = await Promise.all(readers.map((reader) => reader.stop()));
@@ -71,7 +71,7 @@ class Faults {
     this.random = random;
   }
 
-  async another(): Promise<void> {
+  async injectNext(): Promise<void> {
     const name = this.oneOf(FAULT_NAMES);
     this.counts.set(name, (this.counts.get(name) ?? 0) + 1);
     await FAULTS[name](this);
@@ -101,7 +101,7 @@ class Faults {
   }
 
   /** Pauses or kills a random node for up to `awayMs`. */
-  takeAway(
+  takeDownNode(
     leave: (node: ClusterNode) => Promise<unknown>,
     comeBack: (node: ClusterNode) => void,
     awayMs: number,
@@ -124,26 +124,26 @@ const FAULTS = {
   deafen: async (faults: Faults) => faults.network.deafen(faults.actor),
   isolate: async (faults: Faults) => faults.network.isolate(faults.actor),
   delay: async (faults: Faults) => faults.link.delay(faults.oneOf([5, 50, 300])),
-  drip: async (faults: Faults) => faults.link.drip(faults.oneOf([500, 5_000, 50_000])),
+  drip: async (faults: Faults) => faults.link.throttle(faults.oneOf([500, 5_000, 50_000])),
   reset: async (faults: Faults) => faults.link.reset(),
   heal: async (faults: Faults) => faults.network.heal(),
   healAgain: async (faults: Faults) => faults.network.heal(),
   pause: async (faults: Faults) => {
-    faults.takeAway(
+    faults.takeDownNode(
       async (node) => node.pause(),
       (node) => node.resume(),
       4000,
     );
   },
   kill: async (faults: Faults) => {
-    faults.takeAway(
+    faults.takeDownNode(
       (node) => node.kill('SIGKILL'),
       (node) => node.start(),
       1500,
     );
   },
   stop: async (faults: Faults) => {
-    faults.takeAway(
+    faults.takeDownNode(
       (node) => node.kill('SIGTERM'),
       (node) => node.start(),
       1500,

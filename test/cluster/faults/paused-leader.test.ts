@@ -32,7 +32,7 @@ test(
     });
     await Promise.all(producers.map((writing) => writing.progress(10)));
     const readers = cluster.nodes.map((node) => new ConsistentReader(node, newest));
-    await Promise.all(readers.map((reader) => reader.answers(5)));
+    await Promise.all(readers.map((reader) => reader.waitForReads(5)));
 
     paused.pause();
     const pausedMs = performance.now();
@@ -45,7 +45,7 @@ test(
     });
     const answeredBefore = hammering.answered;
     paused.resume();
-    await hammering.answers(READS_AFTERWARDS);
+    await hammering.waitForReads(READS_AFTERWARDS);
 
     for (const reader of readers) {
       const refused = await reader.stop();

@@ -206,7 +206,11 @@ test(
     const path = join(cluster.dataDir, '../own.pem');
     const authority = new CertificateAuthority(ClusterKey.generate().authorityKey);
     const issue = (daysAgo) => {
-      const { certificate, key } = authority.identify('own', ['localhost'], new Date(Date.now() - daysAgo * DAY_MS));
+      const { certificate, key } = authority.issueIdentity(
+        'own',
+        ['localhost'],
+        new Date(Date.now() - daysAgo * DAY_MS),
+      );
       writeFileSync(path, `${certificate}\n${key}`);
     };
     issue(815);

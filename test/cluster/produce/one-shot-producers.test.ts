@@ -145,7 +145,7 @@ test(
         events += count;
         return false;
       });
-    cluster.requireMovingLoops();
+    cluster.assertNoEventLoopStalls();
 
     await Promise.all(cluster.running.map((node) => node.kill('SIGKILL')));
     const startMs = performance.now();

@@ -95,7 +95,7 @@ test('appends only if no event violates a condition, and never rejects because o
         const seen = new RecentEvents({ partNames: 16 * 1024, keptNames: 1 });
         for (const { events, index, first } of log.slice(0, lookedAt))
           seen.add(lastOf(events), { index, baseCounter: counter(first), actor: ACTOR });
-        const guard = { conditions, through: logIndex(lookedAt), brokenBy: finish(seen.breaking(conditions)) };
+        const guard = { conditions, through: logIndex(lookedAt), brokenBy: finish(seen.findViolation(conditions)) };
         const command = appendCommand(ACTOR, {
           body: { ...BODY, count: step.events.length },
           lastEvents: step.isLarge ? unplaced(lastOf(step.events)) : lastOf(step.events),

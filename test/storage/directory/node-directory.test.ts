@@ -57,7 +57,7 @@ test('writes known-members through the ballasted disk', async (t) => {
   const dataDir = await scratchDirectory(t);
   const directory = await openNodeDirectory({ dataDir, actor: actorId(1), hasPeers: true, ballasted });
   const self = { actor: actorId(1), instance: directory.identity.instance, address: '127.0.0.1:3001' };
-  await directory.follow('c'.repeat(32), self, { members: [self], vouchers: [] });
+  await directory.updateMembers('c'.repeat(32), self, { members: [self], vouchers: [] });
   await directory.close();
   assert.deepEqual(written, [join(directory.path, 'known-members.tmp')]);
 });
@@ -179,9 +179,13 @@ test('rejects a corrupt identity file', async (t) => {
 test('the identity format follows the cluster version, and concurrent changes do not lower it', async (t) => {
   const dir = await formed(t);
   const directory = await open(dir);
-  await directory.noteVersion(VERSION_4);
+  await directory.recordVersion(VERSION_4);
   assert.deepEqual([directory.identity.format, directory.requiredVersion], [2, VERSION_4]);
-  await Promise.all([directory.noteVersion(VERSION_5), directory.noteStamped(), directory.noteVersion(VERSION_4)]);
+  await Promise.all([
+    directory.recordVersion(VERSION_5),
+    directory.recordStamped(),
+    directory.recordVersion(VERSION_4),
+  ]);
   await directory.close();
   const reopened = await open(dir);
   await reopened.close();

@@ -23,8 +23,8 @@ async function memberOfThree(t: TestContext): Promise<{ dir: string; path: strin
   await node.storage.persist(append(new RecordChain().addMany(3)));
   const { identity } = node.directory;
   const self: Member = { actor: actorId(1), instance: identity.instance, address: '127.0.0.1:3001' };
-  await node.directory.follow(CLUSTER, self, { members: [self, ...others], vouchers: [] });
-  await node.directory.noteStamped();
+  await node.directory.updateMembers(CLUSTER, self, { members: [self, ...others], vouchers: [] });
+  await node.directory.recordStamped();
   await node.close();
   return { dir, path: join(dir, 'node-1'), instance: identity.instance, secret: identity.secret };
 }
@@ -60,7 +60,7 @@ test('a resync keeps previously quarantined data', async (t) => {
   const node = await newNode(t, dir);
   assert.equal(node.directory.identity.predecessor, undefined, 'it has joined');
   const self = { actor: actorId(1), instance: node.directory.identity.instance, address: '127.0.0.1:3001' };
-  await node.directory.follow(CLUSTER, self, { members: [self, ...others], vouchers: [] });
+  await node.directory.updateMembers(CLUSTER, self, { members: [self, ...others], vouchers: [] });
   await node.close();
   const again = await open(dir);
   await again.resync(new FlotillaError('DATA_LOSS', 'twice'));
@@ -85,7 +85,7 @@ test('a node without peers refuses to resync, changes nothing and suggests recov
   const node = await newNode(t, dir);
   const { directory } = node;
   const self = { actor: actorId(1), instance: directory.identity.instance, address: '127.0.0.1:3001' };
-  await directory.follow(CLUSTER, self, { members: [self], vouchers: [] });
+  await directory.updateMembers(CLUSTER, self, { members: [self], vouchers: [] });
   const before = directory.identity;
   await assert.rejects(directory.resync(new FlotillaError('DATA_LOSS', 'record 7 is missing')), {
     code: 'DATA_LOSS',
@@ -140,7 +140,7 @@ test('openStorage rejects an outdated copy of the hard state', async (t) => {
   const hardState = join(groupPath(dir), 'hard-state');
   await copyFile(hardState, copy);
   const node = await openNode(t, dir);
-  await node.directory.noteStamped();
+  await node.directory.recordStamped();
   await node.close();
   await copyFile(copy, hardState);
   await assert.rejects(openNode(t, dir), { code: 'DATA_LOSS', message: /hard-state is an outdated copy/ });
@@ -152,11 +152,11 @@ test('persists the boot counters of peers, and treats a corrupt known-members fi
   assert.ok(two !== undefined && three !== undefined);
   const known = await KnownMembers.open(nodeDisk, path);
   assert.equal(known.lastBoot(two.instance)?.bootCounter, 0);
-  await known.saw(two.instance, BOOT);
+  await known.recordBoot(two.instance, BOOT);
   const self = { actor: actorId(1), instance, secret, address: '127.0.0.1:3001' };
-  await known.saw('f'.repeat(32), { ...BOOT, bootCounter: 9 });
+  await known.recordBoot('f'.repeat(32), { ...BOOT, bootCounter: 9 });
   const newcomer = { actor: actorId(4), instance: 'f'.repeat(32), address: '127.0.0.1:3004' };
-  await known.follow(CLUSTER, self, { members: [self, ...others, newcomer], vouchers: [] });
+  await known.updateMembers(CLUSTER, self, { members: [self, ...others, newcomer], vouchers: [] });
   const again = await KnownMembers.open(nodeDisk, path);
   assert.deepEqual(
     [two, three, newcomer].map((member) => again.lastBoot(member.instance)?.bootCounter),

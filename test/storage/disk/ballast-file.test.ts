@@ -125,10 +125,10 @@ test('the ballast is not used if space is sufficient or a failure has another ca
     ballast.lend(MiB, () => Promise.reject(new Error('damaged'))),
     /damaged/,
   );
-  await ballast.leave(MiB);
+  await ballast.ensureFree(MiB);
   assert.deepEqual([size(), disk.used], [whole, 0]);
   disk.others = 100 * MiB - whole;
-  await ballast.leave(MiB);
+  await ballast.ensureFree(MiB);
   assert.deepEqual([size(), disk.used], [whole - MiB, 1]);
 });
 

@@ -68,7 +68,7 @@ test('a value read at startup survives a power cut, even after a failed fsync', 
     await TwoSlotFile.create(disk, '/slots', 'zero');
     await disk.syncDirectory('/');
     const file = await TwoSlotFile.open<string>(disk, '/slots');
-    file.note('one');
+    file.writeUnsynced('one');
     if (seed % 2 === 0) {
       disk.troubles.syncFails = true;
       await assert.rejects(file.sync(), /EIO/);

@@ -45,7 +45,7 @@ async function scrubbedNode(context: TestContext, isAlone = true) {
   const { clock, round } = steppedScrub();
   const node = await openNode(context, dataDir, SEGMENT_BYTES, undefined, { clock, observer });
   const members = membersOf(1, 2);
-  await node.directory.follow(CLUSTER, members[0] ?? assert.fail(), { members, vouchers: [] });
+  await node.directory.updateMembers(CLUSTER, members[0] ?? assert.fail(), { members, vouchers: [] });
   node.storage.heal({ isAlone, fetch: async (_, from, to) => (isAlone ? [] : chain.records.slice(from - 1, to)) });
   const segment = (number: number): string => join(segmentsPath(dataDir), String(number).padStart(10, '0'));
   /** Asserts that the scrub finds and repairs exactly one fault, and that a restart finds every record. */
@@ -137,8 +137,8 @@ test('the scrub reports nothing during appends, votes, truncations and retention
       chain.truncate(kept);
       await node.storage.persist(append([chain.add({ term: 2 * next + 1 })], kept));
       await node.storage.persist([{ group: GROUP, records: [], cutThrough: log.cutPoint(logIndex(10 * next)) }]);
-      await node.directory.noteStamped();
-      await node.directory.known.saw(membersOf(2)[0]?.instance ?? '', { bootCounter: next, bootId: 'b' });
+      await node.directory.recordStamped();
+      await node.directory.known.recordBoot(membersOf(2)[0]?.instance ?? '', { bootCounter: next, bootId: 'b' });
     }
   };
   await Promise.all([

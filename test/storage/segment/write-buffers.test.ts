@@ -14,12 +14,12 @@ test('flushes the largest buffers, two at a time, and blocks writes only above t
   const write = (bytes: number): void =>
     buffers.wrote({ flush: () => new Promise((resolve) => flushing.set(bytes, resolve)) }, bytes);
   for (const bytes of [30, 80, 10, 70, 50]) write(bytes);
-  await buffers.relieve();
+  await buffers.flushIfFull();
   assert.deepEqual([...flushing.keys()], [80, 70]);
 
   write(60);
   let isRelieved = false;
-  const relieved = buffers.relieve().then(() => {
+  const relieved = buffers.flushIfFull().then(() => {
     isRelieved = true;
   });
   await turn();

@@ -55,7 +55,7 @@ test('an expired delivery does not fail the rest of a settlement, unless the set
   const member = await group.join();
   const acknowledged = [7, ...idsOf(member.inbox)];
   await assert.rejects(group.settle(member, { acknowledged, batch: { body: batch() } }), { code: 'DELIVERY_EXPIRED' });
-  await group.cluster.commitIsKnown();
+  await group.cluster.propagateCommit();
   assert.deepEqual([group.state.acknowledged, group.stream.state.nextCounter], [0, 3]);
   await assert.rejects(group.settle(member, { acknowledged }), { code: 'DELIVERY_EXPIRED', ids: [7] });
   assert.equal(group.state.acknowledged, 2);

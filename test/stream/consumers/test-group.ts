@@ -44,7 +44,7 @@ export class TestGroup {
   }
 
   async run<Result>(action: Promise<Result>): Promise<Result> {
-    return (await Promise.all([action, this.cluster.commitIsKnown()]))[0];
+    return (await Promise.all([action, this.cluster.propagateCommit()]))[0];
   }
 
   async append(namespaces: readonly string[], bytes = 0): Promise<void> {
@@ -102,7 +102,7 @@ export class TestGroup {
   }
 
   async failOver(): Promise<void> {
-    await this.cluster.commitIsKnown();
+    await this.cluster.propagateCommit();
     const old = this.leader;
     this.cluster.crash(old);
     this.leader = (old % 3) + 1;

@@ -16,7 +16,7 @@ async function append(cluster: TestCluster, leader: number, draws: RandomInputs)
   const stream = cluster.stream(leader);
   for (let batches = draws.pick([1, 1, 3]); batches > 0; batches--)
     trackPromise(stream.proposeFor(actorId(draws.pick([1, 1, 1, 2])), packBody(draws.batch(stream.state.nextCounter))));
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
 }
 
 async function leaderAmong(cluster: TestCluster, actors: number[]) {
@@ -107,7 +107,7 @@ for (let seed = 1; seed <= scaled(3, 150); seed++) {
       for (let count = draws.below(25); count >= 0; count--) await append(cluster, leader, draws);
       await compareWithScan(cluster, leader, draws);
       await fault(cluster, leader, draws);
-      await cluster.commitIsKnown();
+      await cluster.propagateCommit();
       for (const actor of ACTORS) await compareWithScan(cluster, actor, draws);
     }
   });
@@ -124,7 +124,7 @@ test('a crash at any step of a flush or merge loses no durable run and changes n
         namespace: draws.namespace().slice(0, 20),
         data: Buffer.alloc(50),
       }));
-      await Promise.all([cluster.stream(1).submit(packBody(events)), cluster.commitIsKnown()]);
+      await Promise.all([cluster.stream(1).submit(packBody(events)), cluster.propagateCommit()]);
     }
     return cluster;
   };

@@ -24,7 +24,7 @@ async function filled(eventAt = deposit, segmentBytes = 64 * 1024) {
   const stream = cluster.stream(1);
   for (let first = 0; first < 10_000; first += 100) {
     trackPromise(stream.submit(packBody(Array.from({ length: 100 }, (_, at) => eventAt(first + at)))));
-    await cluster.commitIsKnown();
+    await cluster.propagateCommit();
   }
   await cluster.advance(LIMITS.indexTickMs);
   const { storage, streams } = cluster.node(1);
@@ -41,7 +41,7 @@ test('reads, gets, conditions and listings of one aggregate read a few index blo
     [() => counters({ filter: aggregate(1), latest: true }), [8002]],
     [() => counters({ filter: aggregate(ACCOUNTS) }), []],
     [async () => (await stream.events.get(counter(778), UNSLICED))?.namespace, '/accounts/777/deposited'],
-    [async () => (await stream['conditions'].look(compileConditions([aggregate(1)]))).brokenBy?.counter, 8002],
+    [async () => (await stream['conditions'].lookUp(compileConditions([aggregate(1)]))).brokenBy?.counter, 8002],
     [
       async () => (await stream.namespaces({ namespaces: compileGlob('/accounts/1/*'), after: '' }).next()).value.count,
       5,
@@ -102,7 +102,7 @@ test('the leader delays writes while the index is behind, but not forever', asyn
   const { cluster, stream, files } = await filled();
   files.changesMax = files.changes.length;
   for (let count = 0; count < 40 && !stream.index.isOverloaded; count++)
-    await Promise.all([stream.submit(batch(1, 1024 * 1024)), cluster.commitIsKnown()]);
+    await Promise.all([stream.submit(batch(1, 1024 * 1024)), cluster.propagateCommit()]);
   const delayed = trackPromise(stream.submit(packBody([deposit(1)])));
   await cluster.advance(LIMITS.indexThrottleMs / 2);
   assert.deepEqual([delayed.value, delayed.code], [undefined, undefined]);
@@ -144,11 +144,11 @@ test('the memory tables of many streams share one budget', async (t) => {
   t.after(() => Object.assign(LIMITS, { indexTablesBytes }));
   Object.assign(LIMITS, { indexTablesBytes: 400_000 });
   const cluster = new TestCluster({ founders: [1], streams: 12, segmentBytes: 1024 * 1024 });
-  await cluster.advanceUntil('all streams have a leader', 5000, () => cluster.allLed);
+  await cluster.advanceUntil('all streams have a leader', 5000, () => cluster.allHaveLeaders);
   for (let round = 0; round < 8; round++) {
     for (const stream of cluster.node(1).streams.all) {
       trackPromise(stream.submit(packBody(Array.from({ length: 100 }, (_, at) => deposit(100 * round + at)))));
-      await cluster.commitIsKnown();
+      await cluster.propagateCommit();
       assert.deepEqual((await readWith(stream, { filter: aggregate(1) })).counters, [2]);
       assert.ok(stream['options'].budget.index['tableBytes'] <= 400_000);
     }
@@ -214,6 +214,6 @@ test('does not merge batches of empty events into a record that exceeds the batc
   await cluster.elect(1);
   const body = batch(40_000, 0);
   const fates = [body, body].map((each) => trackPromise(cluster.stream(1).submit(each)));
-  await cluster.commitIsKnown();
+  await cluster.propagateCommit();
   assert.equal(new Set(fates.map(({ value }) => value?.index)).size, 2);
 });

@@ -176,7 +176,7 @@ async function compareCondition(stream: Stream, all: Event[], draws: RandomInput
       ({ id, namespace, type }) =>
         id.counter > (terms.after?.counter ?? 0) && matches(namespace) && (!terms.types || type === 'paid'),
     );
-    const { brokenBy } = await stream['conditions'].look(compileConditions([terms]));
+    const { brokenBy } = await stream['conditions'].lookUp(compileConditions([terms]));
     assert.deepEqual(
       brokenBy && { counter: brokenBy.counter, actor: brokenBy.actor },
       expected?.id,

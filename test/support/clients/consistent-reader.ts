@@ -35,8 +35,8 @@ export class ConsistentReader {
   private refused = 0;
   private readonly newest: NewestAcknowledged;
   /** The start position of reads. It was acknowledged earlier, so a node that lacks it is stale. */
-  private beginning: string;
-  private nextBeginning: string;
+  private startAfter: string;
+  private nextStartAfter: string;
   private readonly expectations = new Set<{ readonly counter: number }>();
   private client: EventClient;
   private readonly reading: Promise<void>;
@@ -45,15 +45,15 @@ export class ConsistentReader {
   constructor(node: ClusterNode, newest: NewestAcknowledged) {
     this.node = node;
     this.newest = newest;
-    this.beginning = newest.id;
-    this.nextBeginning = newest.id;
+    this.startAfter = newest.id;
+    this.nextStartAfter = newest.id;
     this.client = node.connect();
-    this.reading = this.readOn();
+    this.reading = this.readLoop();
     // stop() rethrows the error.
     this.reading.catch(() => undefined);
   }
 
-  async answers(reads: number): Promise<void> {
+  async waitForReads(reads: number): Promise<void> {
     const goal = this.answered + reads;
     await until(`node ${this.node.actor} serves ${reads} more reads`, () => this.answered >= goal);
   }
@@ -71,7 +71,7 @@ export class ConsistentReader {
     return this.refused;
   }
 
-  private async readOn(): Promise<void> {
+  private async readLoop(): Promise<void> {
     const reads = new Set<Promise<void>>();
     for (let number = 1; !this.stopping; number++) {
       if (reads.size < MAX_READS_IN_FLIGHT) {
@@ -79,8 +79,8 @@ export class ConsistentReader {
         reads.add(read);
       }
       if (number % READS_PER_START_POSITION === 0) {
-        this.beginning = this.nextBeginning;
-        this.nextBeginning = this.newest.id;
+        this.startAfter = this.nextStartAfter;
+        this.nextStartAfter = this.newest.id;
       }
       await sleep(READ_PERIOD_MS);
     }
@@ -88,7 +88,7 @@ export class ConsistentReader {
   }
 
   private async readOnce(): Promise<void> {
-    const { beginning, client } = this;
+    const { startAfter: beginning, client } = this;
     const expected = { counter: this.newest.counter };
     this.expectations.add(expected);
     try {
@@ -101,14 +101,14 @@ export class ConsistentReader {
       if (!(error instanceof FlotillaError)) throw error;
       if (error.code === 'POSITION_MISMATCH') this.stale.push(`${error.message}: but it was acknowledged`);
       this.refused++;
-      this.connectAgain(client);
+      this.reconnect(client);
     } finally {
       this.expectations.delete(expected);
     }
   }
 
   /** Replaces the client to avoid the gRPC channel's growing reconnect backoff. */
-  private connectAgain(lost: EventClient): void {
+  private reconnect(lost: EventClient): void {
     if (this.client !== lost || this.stopping) return;
     lost.close();
     this.client = this.node.connect();

@@ -46,7 +46,7 @@ export class LongestGaps {
   }
 
   /** Resolves once a call of every kind that started after this point has succeeded. */
-  async moving(): Promise<void> {
+  async waitForProgress(): Promise<void> {
     const sinceMs = performance.now();
     await until('every kind of call succeeds', () => [...this.begunMs.values()].every((begunMs) => begunMs > sinceMs), {
       state: () => `${this.name}: ${JSON.stringify(this.longest)}`,

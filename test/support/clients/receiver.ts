@@ -29,7 +29,7 @@ export class Receiver {
   /** The number of connections accepted. */
   connections = 0;
   private readonly server: Server;
-  private atOnce = 0;
+  private concurrency = 0;
 
   private constructor(answer: (request: Received, count: number) => Answer | Promise<Answer>) {
     this.server = createServer((request, response) => void this.take(request, response, answer));
@@ -74,8 +74,8 @@ export class Receiver {
     response: ServerResponse,
     answer: (request: Received, count: number) => Answer | Promise<Answer>,
   ): Promise<void> {
-    this.mostAtOnce = Math.max(this.mostAtOnce, ++this.atOnce);
-    response.once('close', () => this.atOnce--);
+    this.mostAtOnce = Math.max(this.mostAtOnce, ++this.concurrency);
+    response.once('close', () => this.concurrency--);
     const { headers } = request;
     const received = { id: String(headers['webhook-id']), headers, body: await text(request) };
     this.requests.push(received);

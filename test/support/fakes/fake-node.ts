@@ -140,10 +140,10 @@ export class FakeNode {
   /** Sends a leader notice to all connected producers. */
   announce(leader: NonNullable<FakeNode['leader']>): void {
     this.leader = leader;
-    for (const stream of this.producing) this.tell(stream, leader);
+    for (const stream of this.producing) this.sendLeaderNotice(stream, leader);
   }
 
-  private tell(stream: ServerStream<proto.ProduceResponse>, leader: NonNullable<FakeNode['leader']>): void {
+  private sendLeaderNotice(stream: ServerStream<proto.ProduceResponse>, leader: NonNullable<FakeNode['leader']>): void {
     const value = { ...leader, isThisNode: leader.actorId === this.actor };
     void stream.send({ requestId: '0', outcome: { $case: 'leader', value } });
   }
@@ -155,7 +155,7 @@ export class FakeNode {
     this.openStreams++;
     this.producing.add(stream);
     call?.sendHeaders();
-    if (this.leader !== undefined) this.tell(stream, this.leader);
+    if (this.leader !== undefined) this.sendLeaderNotice(stream, this.leader);
     const answers: Promise<void>[] = [];
     // To preserve order, a NO_LEADER rejection also applies to all later batches on this gRPC stream.
     let refusal: Verdict | undefined;
@@ -172,10 +172,10 @@ export class FakeNode {
         if (typeof verdict === 'object' && 'failure' in verdict && verdict.failure.code === 'NO_LEADER')
           refusal = verdict;
         if (verdict instanceof Promise) {
-          answers.push(verdict.then((later) => this.answer(stream, request, later)));
+          answers.push(verdict.then((later) => this.respond(stream, request, later)));
           return undefined;
         }
-        return this.answer(stream, request, verdict);
+        return this.respond(stream, request, verdict);
       });
       await Promise.all(answers);
     } finally {
@@ -184,7 +184,7 @@ export class FakeNode {
     }
   }
 
-  private answer(
+  private respond(
     stream: ServerStream<proto.ProduceResponse>,
     { requestId, packed, producer }: proto.ProduceRequest,
     verdict: Verdict,

@@ -78,7 +78,7 @@ export class TestCluster {
   /** Selects messages to hold until {@link deliver} is called. */
   holds: (letter: NodeMessage) => boolean = () => false;
   /** Whether clock check messages can reach a node. */
-  telling: (actor: ActorId) => boolean = () => true;
+  receivesClockChecks: (actor: ActorId) => boolean = () => true;
   private readonly options: TestClusterOptions;
   private readonly founders: Membership;
   private readonly disks = new Map<ActorId, Map<GroupId, GroupDisk>>();
@@ -97,7 +97,7 @@ export class TestCluster {
       turns: this.turns,
       hosts: this.nodes,
       answerMs: LIMITS.outcomeWaitMs,
-      newsMs: () => 0,
+      notifyDelayMs: () => 0,
       network: {
         carry: (letter, deliver) => this.carry(letter, () => deliver(letter, 0)),
         loses: () => false,
@@ -149,7 +149,7 @@ export class TestCluster {
       }),
       links: {
         send: (letter) => this.links.send(letter),
-        tellClock: (to, message) => this.telling(to) && this.links.tellClock(node.actor, to, message),
+        tellClock: (to, message) => this.receivesClockChecks(to) && this.links.tellClock(node.actor, to, message),
         forward: (to, batch) => this.links.forward(process, to, batch),
         hasLetGo: async (to, seat, group) => (await this.nodes.get(to)?.running.part?.hasLetGo(seat, group)) === true,
       },
@@ -158,7 +158,7 @@ export class TestCluster {
     });
     node.process = process;
     this.nodes.set(node.actor, node);
-    process.takePart(storage);
+    process.loadGroups(storage);
     process.start();
     this.links.open(node);
     return node;
@@ -173,7 +173,7 @@ export class TestCluster {
     node.running.kill();
     node.process = undefined;
     this.nodes.delete(node.actor);
-    if (news === 'refused') for (const peer of this.nodes.values()) this.links.tell(peer, node, 'refused');
+    if (news === 'refused') for (const peer of this.nodes.values()) this.links.notify(peer, node, 'refused');
   }
 
   /** Gives a node an empty disk. It should then be started as a new instance. */
@@ -247,11 +247,11 @@ export class TestCluster {
   async elect(actor: number): Promise<void> {
     const { group } = this.stream(actor);
     await this.advanceUntil(`node ${actor} is elected`, 5000, () => group.role === 'leader', actor);
-    await this.commitIsKnown();
+    await this.propagateCommit();
   }
 
   /** Waits for the delayed commit notice that the leader sends if no append follows a commit. */
-  async commitIsKnown(): Promise<void> {
+  async propagateCommit(): Promise<void> {
     await this.settle();
     await this.advance(LIMITS.commitNoticeMs);
   }
@@ -269,7 +269,7 @@ export class TestCluster {
     });
   }
 
-  get allLed(): boolean {
+  get allHaveLeaders(): boolean {
     return this.leaders().every((leader) => leader !== undefined);
   }
 

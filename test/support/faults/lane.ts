@@ -25,35 +25,35 @@ export class Lane {
   private readonly to: Socket;
   private readonly waiting: QueuedItem[] = [];
   private waitingBytes = 0;
-  private weather: LinkCondition;
+  private condition: LinkCondition;
   private timer: NodeJS.Timeout | undefined;
 
   constructor(from: Socket, to: Socket, weather: LinkCondition) {
     this.from = from;
     this.to = to;
-    this.weather = weather;
+    this.condition = weather;
     from.on('data', (bytes: Buffer) => {
       this.waitingBytes += bytes.byteLength;
       if (this.waitingBytes > WAITING_BYTES) from.pause();
-      this.take(bytes);
+      this.enqueue(bytes);
     });
-    from.once('end', () => this.take('end'));
+    from.once('end', () => this.enqueue('end'));
     // The 'close' event follows and also reports the error.
     from.on('error', () => undefined);
     from.once('close', (broken) => {
-      if (broken) this.take('break');
+      if (broken) this.enqueue('break');
     });
     to.on('drain', () => this.next());
-    to.once('close', () => this.over());
+    to.once('close', () => this.discardQueue());
   }
 
-  enter(weather: LinkCondition): void {
-    this.weather = weather;
+  setCondition(weather: LinkCondition): void {
+    this.condition = weather;
     this.stopTimer();
     this.pass();
   }
 
-  private take(what: QueuedItem['what']): void {
+  private enqueue(what: QueuedItem['what']): void {
     if (this.to.destroyed) return;
     this.waiting.push({ what, sentMs: performance.now() });
     this.next();
@@ -66,8 +66,8 @@ export class Lane {
   /** Forwards as much queued data as the current condition allows. */
   private pass(): void {
     for (let next = this.waiting[0]; next !== undefined; next = this.waiting[0]) {
-      if (this.weather.name === 'cut' || this.to.writableNeedDrain) return;
-      const leftMs = this.weather.name === 'delayed' ? next.sentMs + this.weather.delayMs - performance.now() : 0;
+      if (this.condition.name === 'cut' || this.to.writableNeedDrain) return;
+      const leftMs = this.condition.name === 'delayed' ? next.sentMs + this.condition.delayMs - performance.now() : 0;
       if (leftMs > 0) {
         this.passLater(leftMs);
         return;
@@ -75,8 +75,8 @@ export class Lane {
       this.waiting.shift();
       if (next.what === 'end') this.to.end();
       else if (next.what === 'break') resetSocket(this.to);
-      else if (this.weather.name === 'dripping') {
-        this.dripFrom(next.what, next.sentMs, this.weather.bytesPerSecond);
+      else if (this.condition.name === 'dripping') {
+        this.dripFrom(next.what, next.sentMs, this.condition.bytesPerSecond);
         return;
       } else this.write(next.what);
     }
@@ -108,7 +108,7 @@ export class Lane {
   }
 
   /** Discards queued data after the destination has closed. The opposite lane notifies the sender. */
-  private over(): void {
+  private discardQueue(): void {
     this.stopTimer();
     this.waiting.length = 0;
     this.waitingBytes = 0;

@@ -119,12 +119,12 @@ async function measured(
   };
   const each = Object.values(all);
   await Promise.all(each.map((gaps) => gaps.start()));
-  await Promise.all(each.map((gaps) => gaps.moving()));
+  await Promise.all(each.map((gaps) => gaps.waitForProgress()));
   for (const gaps of each) gaps.begin();
   await begin(place);
   if (lastsMs !== undefined) await sleep(lastsMs);
   // Wait twice, because the first round may be served from the old leader's data or before its successor is elected.
-  else for (let round = 0; round < 2; round++) await Promise.all(each.map((gaps) => gaps.moving()));
+  else for (let round = 0; round < 2; round++) await Promise.all(each.map((gaps) => gaps.waitForProgress()));
   const longest = (): Gaps => Object.fromEntries(Object.entries(all).map(([name, gaps]) => [name, gaps.longest]));
   let found = longest();
   await end(place);
@@ -132,7 +132,7 @@ async function measured(
     await sleep(afterwardsMs);
     found = longest();
   }
-  await Promise.all(each.map((gaps) => gaps.moving()));
+  await Promise.all(each.map((gaps) => gaps.waitForProgress()));
   await Promise.all(each.map((gaps) => gaps.stop()));
   return found;
 }

@@ -28,11 +28,11 @@ class Endpoint {
     });
   }
 
-  say(text: string): void {
+  send(text: string): void {
     this.socket.write(text, 'latin1');
   }
 
-  async hears(text: string): Promise<void> {
+  async waitForData(text: string): Promise<void> {
     await until(`it receives ${text.length} characters`, () => this.heard === text, {
       timeoutMs: 10_000,
       state: () => this.heard,
@@ -70,21 +70,21 @@ async function withProxy(body: (scene: Fixture) => Promise<void>): Promise<void>
 /** Checks that a new connection carries data in both directions. */
 async function exchange({ dial }: Fixture): Promise<void> {
   const { caller, target } = await dial();
-  caller.say('ping');
-  await target.hears('ping');
-  target.say('pong');
-  await caller.hears('pong');
+  caller.send('ping');
+  await target.waitForData('ping');
+  target.send('pong');
+  await caller.waitForData('pong');
 }
 
 test('forwards data and half-closes in both directions', () =>
   withProxy(async (scene) => {
     const { caller, target } = await scene.dial();
-    caller.say('to the target');
-    await target.hears('to the target');
+    caller.send('to the target');
+    await target.waitForData('to the target');
     caller.socket.end();
     await until('the target sees the close', () => target.ended);
-    target.say('still talking');
-    await caller.hears('still talking');
+    target.send('still talking');
+    await caller.waitForData('still talking');
     target.socket.end();
     await until('the connection is gone', () => scene.proxy.connections === 0);
     await until('the caller sees the close', () => caller.ended);
@@ -94,31 +94,31 @@ test('a one-way cut leaves the other direction open and delivers held data in or
   withProxy(async ({ proxy, dial }) => {
     const { caller, target } = await dial();
     proxy.cut('there');
-    caller.say('one,');
-    target.say('back');
-    await caller.hears('back');
-    caller.say('two');
+    caller.send('one,');
+    target.send('back');
+    await caller.waitForData('back');
+    caller.send('two');
     const later = await dial();
-    later.caller.say('a later connection');
-    later.target.say('and back');
-    await later.caller.hears('and back');
+    later.caller.send('a later connection');
+    later.target.send('and back');
+    await later.caller.waitForData('and back');
     assert.deepEqual([target.heard, later.target.heard], ['', '']);
     proxy.heal();
-    await target.hears('one,two');
-    await later.target.hears('a later connection');
+    await target.waitForData('one,two');
+    await later.target.waitForData('a later connection');
   }));
 
 test('a two-way cut also holds back closes and resets until it heals', () =>
   withProxy(async ({ proxy, dial }) => {
     const [ends, breaks] = [await dial(), await dial()];
     proxy.cut();
-    ends.caller.say('last words');
+    ends.caller.send('last words');
     ends.caller.socket.end();
     breaks.target.socket.resetAndDestroy();
     for (let turn = 0; turn < 50; turn++) await new Promise(setImmediate);
     assert.deepEqual([ends.target.heard, ends.target.ended, breaks.caller.brokenBy], ['', false, undefined]);
     proxy.heal();
-    await ends.target.hears('last words');
+    await ends.target.waitForData('last words');
     await until('the close and reset arrive', () => ends.target.ended && breaks.caller.brokenBy === 'ECONNRESET');
   }));
 
@@ -127,7 +127,7 @@ test('a cut applies backpressure to the sender once the buffer is full', () =>
     const { caller, target } = await dial();
     proxy.cut('there');
     const all = 'x'.repeat(32 * 1024 * 1024);
-    caller.say(all);
+    caller.send(all);
     let before = -1;
     await until('the sender is blocked', () => {
       const taken = caller.socket.bytesWritten - caller.socket.writableLength;
@@ -145,9 +145,9 @@ test('delays data without reordering it', () =>
     const { caller, target } = await dial();
     proxy.delay(150, 'there');
     const saidMs = performance.now();
-    caller.say('slow,');
-    caller.say('slower');
-    await target.hears('slow,slower');
+    caller.send('slow,');
+    caller.send('slower');
+    await target.waitForData('slow,slower');
     const tookMs = performance.now() - saidMs;
     assert.ok(tookMs >= 149, `it took ${tookMs} ms`);
   }));
@@ -155,24 +155,24 @@ test('delays data without reordering it', () =>
 test('a throttled link delivers all data at the limited rate', () =>
   withProxy(async ({ proxy, dial }) => {
     const { caller, target } = await dial();
-    proxy.drip(1000, 'there');
+    proxy.throttle(1000, 'there');
     const startedMs = performance.now();
-    caller.say('d'.repeat(200));
+    caller.send('d'.repeat(200));
     await until('something arrives', () => target.heard.length > 0);
-    await target.hears('d'.repeat(200));
+    await target.waitForData('d'.repeat(200));
     const tookMs = performance.now() - startedMs;
     assert.ok(tookMs >= 150, `it took ${tookMs} ms`);
     proxy.heal();
     const rest = 'r'.repeat(100_000);
-    caller.say(rest);
+    caller.send(rest);
     await until('the rest arrives unthrottled', () => target.heard.endsWith(rest));
   }));
 
 test('a reset breaks open connections but allows new ones', () =>
   withProxy(async (scene) => {
     const { caller, target } = await scene.dial();
-    caller.say('before');
-    await target.hears('before');
+    caller.send('before');
+    await target.waitForData('before');
     scene.proxy.reset();
     await until('both ends are reset', () => caller.brokenBy === 'ECONNRESET' && target.brokenBy === 'ECONNRESET');
     await exchange(scene);
@@ -198,18 +198,18 @@ test('never loses, changes or reorders data under random cuts, delays and thrott
           for (const step of steps) {
             if (step === 'cut') proxy.cut();
             else if (step === 'delay') proxy.delay(3);
-            else if (step === 'drip') proxy.drip(2_000_000);
+            else if (step === 'drip') proxy.throttle(2_000_000);
             else if (step === 'heal') proxy.heal();
             else {
               const text = String.fromCharCode(33 + (said.length % 90)).repeat(Number(step));
               said += text;
-              caller.say(text);
+              caller.send(text);
             }
             await new Promise(setImmediate);
           }
           caller.socket.end();
           proxy.heal();
-          await target.hears(said);
+          await target.waitForData(said);
           await until('the close arrives', () => target.ended);
         }),
     ),

@@ -22,7 +22,7 @@ export class LinkProxy {
   private readonly server: Server;
   private readonly targetPort: number;
   private readonly pairs = new Set<Pair>();
-  private readonly weather: Record<Direction, LinkCondition> = { there: CLEAR, back: CLEAR };
+  private readonly conditions: Record<Direction, LinkCondition> = { there: CLEAR, back: CLEAR };
 
   private constructor(server: Server, targetPort: number) {
     this.server = server;
@@ -60,7 +60,7 @@ export class LinkProxy {
   }
 
   /** Throttles the bandwidth and forwards data in small chunks. */
-  drip(bytesPerSecond: number, ...ways: readonly Direction[]): void {
+  throttle(bytesPerSecond: number, ...ways: readonly Direction[]): void {
     this.change({ name: 'dripping', bytesPerSecond }, ways);
   }
 
@@ -85,8 +85,8 @@ export class LinkProxy {
   /** An empty `ways` means both directions. */
   private change(weather: LinkCondition, ways: readonly Direction[]): void {
     for (const way of ways.length === 0 ? BOTH : ways) {
-      this.weather[way] = weather;
-      for (const { lanes } of this.pairs) lanes[way].enter(weather);
+      this.conditions[way] = weather;
+      for (const { lanes } of this.pairs) lanes[way].setCondition(weather);
     }
   }
 
@@ -95,8 +95,8 @@ export class LinkProxy {
     const direct = { direct: true };
     const target = connect({ port: this.targetPort, host: '127.0.0.1', allowHalfOpen: true, noDelay: true, ...direct });
     const lanes = {
-      there: new Lane(caller, target, this.weather.there),
-      back: new Lane(target, caller, this.weather.back),
+      there: new Lane(caller, target, this.conditions.there),
+      back: new Lane(target, caller, this.conditions.back),
     };
     const pair: Pair = { caller, target, lanes };
     this.pairs.add(pair);

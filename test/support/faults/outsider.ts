@@ -229,7 +229,7 @@ async function relayForgedRead(findings: OutsiderKnowledge, peer: Peer, handshak
 /** Processes the handshake headers, and continues even if a different node than the intended one responded. */
 function prove(handshake: CallerHandshake, header: (key: string) => string | undefined): void {
   try {
-    handshake.takeHeaders(header);
+    handshake.verifyHeaders(header);
   } catch (error) {
     assert.ok(error instanceof FlotillaError);
   }

@@ -16,7 +16,7 @@ export class ResponseDropper {
   private readonly targetPort: number;
   private readonly every: number;
   private readonly sockets = new Set<Socket>();
-  private answers = 0;
+  private responses = 0;
 
   private constructor(server: Server, targetPort: number, every: number) {
     this.server = server;
@@ -65,7 +65,7 @@ export class ResponseDropper {
       while (waiting.length >= FRAME_HEADER_BYTES) {
         const frameBytes = FRAME_HEADER_BYTES + waiting.readUIntBE(0, 3);
         if (waiting.length < frameBytes) return;
-        if (frameBytes > FRAME_HEADER_BYTES && waiting[3] === DATA_FRAME && ++this.answers % this.every === 0) {
+        if (frameBytes > FRAME_HEADER_BYTES && waiting[3] === DATA_FRAME && ++this.responses % this.every === 0) {
           this.dropped++;
           end();
           return;

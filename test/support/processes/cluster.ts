@@ -159,7 +159,7 @@ export class Cluster {
   }
 
   /** Asserts that no node has blocked its event loop since it became ready or since the previous call. */
-  requireMovingLoops(): void {
+  assertNoEventLoopStalls(): void {
     for (const node of this.nodes) {
       const turnMs = node.takeLongestTurnMs();
       assert.ok(turnMs < TURN_MAX_MS, `one turn of the event loop of node ${node.actor} took ${turnMs} ms`);
@@ -196,7 +196,7 @@ export function withCluster(options: ClusterOptions, body: Body): (context: Test
     const cluster = await Cluster.plan(options);
     try {
       await body(cluster, context);
-      cluster.requireMovingLoops();
+      cluster.assertNoEventLoopStalls();
     } catch (error) {
       context.diagnostic(cluster.logs());
       throw error;

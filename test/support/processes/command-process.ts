@@ -117,7 +117,7 @@ export class CommandProcess {
   }
 
   /** Waits until stdout matches the regular expression, or equals the string exactly. */
-  async says(pattern: RegExp | string): Promise<void> {
+  async waitForOutput(pattern: RegExp | string): Promise<void> {
     const said = (): boolean => (typeof pattern === 'string' ? this.stdout === pattern : pattern.test(this.stdout));
     const state = (): string => `${JSON.stringify(this.exit)}\n${this.stdout}\n${this.stderr}`;
     await until(`it prints ${String(pattern)}`, () => said() || this.exit !== undefined, { state });

@@ -17,7 +17,7 @@ export class TestKey {
     writeFileSync(this.path, `${key.text}\n`, { mode: 0o600 });
     const authority = new CertificateAuthority(key.authorityKey);
     this.ca = authority.certificate;
-    this.identity = authority.identify('a test', []);
+    this.identity = authority.issueIdentity('a test', []);
   }
 }
 

@@ -20,7 +20,7 @@ export function sharedCluster(options: ClusterOptions): (body: Body) => (context
     try {
       await client.createStream(stream);
       await body(client);
-      cluster.requireMovingLoops();
+      cluster.assertNoEventLoopStalls();
     } catch (error) {
       context.diagnostic(cluster.logs());
       throw error;
