@@ -230,15 +230,7 @@ async function disk(_: Cluster, rounds: number): Promise<void> {
     const before = producers.acknowledged.size;
     await sleep(500);
     if (shape === '3-one') await producers.progress(50);
-    for (let start = 1; restart && start <= STARTS_WHILE_FULL; start++) {
-      for (const node of small) {
-        await node.kill(round % 4 === 0 ? 'SIGTERM' : 'SIGKILL');
-        await verifyFolder(node);
-        node.start();
-      }
-      if (Math.random() < 0.7)
-        await until('the nodes are ready', async () => (await Promise.all(small.map(isReady))).every(Boolean));
-    }
+    if (restart) await restartWhileFull(small, round % 4 === 0 ? 'SIGTERM' : 'SIGKILL');
     let lastFailure = '';
     const readable = await until(
       'all events are readable',
@@ -276,6 +268,18 @@ async function disk(_: Cluster, rounds: number): Promise<void> {
   await settle(producers);
   for (const node of cluster.nodes) await node.kill('SIGTERM');
   for (const node of cluster.nodes) await verifyFolder(node);
+}
+
+async function restartWhileFull(nodes: readonly ClusterNode[], signal: NodeJS.Signals): Promise<void> {
+  for (let start = 1; start <= STARTS_WHILE_FULL; start++) {
+    for (const node of nodes) {
+      await node.kill(signal);
+      await verifyFolder(node);
+      node.start();
+    }
+    if (Math.random() < 0.7)
+      await until('the nodes are ready', async () => (await Promise.all(nodes.map(isReady))).every(Boolean));
+  }
 }
 
 /** Fills the node's disk until only `freeBytes` are left. */

@@ -4,7 +4,7 @@ import { pageOf } from '../../src/base/index.js';
 import { type Contexts, loadContexts } from '../../src/node/config/index.js';
 import { addPageOptions, Settings } from '../io/options.js';
 import { printResult, tableOf } from '../io/output.js';
-import { contextListText, contextFilePath, readContexts } from './context-file.js';
+import { contextFilePath, contextListText, readContexts } from './context-file.js';
 
 const HELP = `
 A context stores a cluster's address and credentials. Define contexts in

@@ -7,6 +7,7 @@ export * from './byte-budget.js';
 export * from './bytes.js';
 export * from './call-limit.js';
 export * from './caller.js';
+export * from './cluster-versions.js';
 export * from './connection-limit.js';
 export * from './consecutive.js';
 export * from './control-characters.js';

@@ -1,13 +1,4 @@
-import { FlotillaError } from '../base/index.js';
-
-/** The initial active version of every cluster. */
-export const FIRST_VERSION = 1;
-
-/** The cluster version of release 0.2.0. Versions 2 and 3 belong to release a8c31cb and never become active. */
-export const VERSION_4 = 4;
-
-/** The cluster version of release 0.3.0. */
-export const VERSION_5 = 5;
+import { FlotillaError, VERSION_4, VERSION_5 } from '../base/index.js';
 
 /** The rules for appending records of one kind. */
 export interface RecordKindTraits {

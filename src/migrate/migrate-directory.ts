@@ -1,8 +1,7 @@
 import { join } from 'node:path';
-import { type ActorId, FlotillaError, messageOf } from '../base/index.js';
+import { type ActorId, FlotillaError, messageOf, VERSION_4 } from '../base/index.js';
 import { CLUSTER_GROUP, CLUSTER_GROUP_NAME, MACHINES } from '../cluster/index.js';
 import { CLUSTER_KIND } from '../machine/cluster/index.js';
-import { VERSION_4 } from '../machine/index.js';
 import { type Logger, type RecoveredGroup, systemClock } from '../raft-group/index.js';
 import {
   groupsPathOf,

@@ -1,5 +1,4 @@
-import { FlotillaError, type Member } from '../base/index.js';
-import { VERSION_4 } from '../machine/index.js';
+import { FlotillaError, type Member, VERSION_4 } from '../base/index.js';
 import { fetchIntroduction, RpcDiscoveryClient } from '../peer/index.js';
 
 export interface LegacyCluster {

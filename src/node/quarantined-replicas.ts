@@ -1,9 +1,8 @@
 import { randomInt } from 'node:crypto';
-import { type ActorId, FlotillaError, type GroupId, LIMITS } from '../base/index.js';
+import { type ActorId, FlotillaError, type GroupId, LIMITS, VERSION_4 } from '../base/index.js';
 import { CLUSTER_GROUP, missingGroups, type Replication } from '../cluster/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
 import { type CatalogueEntry, isHeldBy, streamOf } from '../machine/cluster/index.js';
-import { VERSION_4 } from '../machine/index.js';
 import type { Logger, QuarantineNote, ReplicaQuarantine } from '../raft-group/index.js';
 import type { NodeDirectory, QuarantinePolicy } from '../storage/index.js';
 import { DEFAULT_GROUP } from '../stream/index.js';

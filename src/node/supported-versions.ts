@@ -1,5 +1,4 @@
-import { FlotillaError } from '../base/index.js';
-import { FIRST_VERSION } from '../machine/index.js';
+import { FIRST_VERSION, FlotillaError } from '../base/index.js';
 import type { ActiveVersion, Logger } from '../raft-group/index.js';
 import type { VersionRange } from '../wire/index.js';
 

@@ -1,7 +1,6 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
-import { FlotillaError, messageOf, viewOf } from '../base/index.js';
-import { FIRST_VERSION, VERSION_4 } from '../machine/index.js';
+import { FIRST_VERSION, FlotillaError, messageOf, VERSION_4, viewOf } from '../base/index.js';
 import { lockDirectory, makeDirectories } from '../storage/directory/index.js';
 import {
   type Disk,

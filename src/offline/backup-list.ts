@@ -1,7 +1,6 @@
 import { join, resolve } from 'node:path';
-import { invalidArgument } from '../base/index.js';
+import { FIRST_VERSION, invalidArgument, VERSION_4 } from '../base/index.js';
 import { type Accounts, versionRequiredByAccounts } from '../machine/cluster/index.js';
-import { FIRST_VERSION, VERSION_4 } from '../machine/index.js';
 import { lockDirectory, makeDirectories } from '../storage/directory/index.js';
 import {
   guardFormatOf,

@@ -1,7 +1,6 @@
 import { join, resolve } from 'node:path';
-import { FlotillaError, LIMITS, messageOf } from '../base/index.js';
+import { FlotillaError, LIMITS, messageOf, VERSION_4 } from '../base/index.js';
 import type { FlotillaClient, LogStart } from '../client/index.js';
-import { VERSION_4 } from '../machine/index.js';
 import {
   isLegacyState,
   StreamMachine,

@@ -1,5 +1,4 @@
-import { type LogIndex, logIndex } from '../base/index.js';
-import { VERSION_4, VERSION_5 } from '../machine/index.js';
+import { type LogIndex, logIndex, VERSION_4, VERSION_5 } from '../base/index.js';
 import {
   type AggregateSnapshot,
   decodeAggregateSnapshot,

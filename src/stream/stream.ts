@@ -1,4 +1,4 @@
-import { type ActorId, FlotillaError, LIMITS, type LogIndex } from '../base/index.js';
+import { type ActorId, FlotillaError, LIMITS, type LogIndex, VERSION_4 } from '../base/index.js';
 import {
   DEAD_LETTERS_FLAG,
   type Event,
@@ -8,7 +8,7 @@ import {
   NO_PRODUCER,
   plainLengthOf,
 } from '../event/index.js';
-import { type Proposed, VERSION_4 } from '../machine/index.js';
+import type { Proposed } from '../machine/index.js';
 import {
   type AppendCommand,
   appendCommand,

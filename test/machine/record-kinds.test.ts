@@ -1,13 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import {
-  FIRST_VERSION,
-  RECORD_KINDS,
-  recordKindOf,
-  rejectionOfKind,
-  VERSION_4,
-  VERSION_5,
-} from '../../src/machine/index.js';
+import { FIRST_VERSION, VERSION_4, VERSION_5 } from '../../src/base/index.js';
+import { RECORD_KINDS, recordKindOf, rejectionOfKind } from '../../src/machine/index.js';
 
 test('a record kind is rejected until its version is active', () => {
   const refusal = rejectionOfKind('log-begin', 1, { since: 2 });

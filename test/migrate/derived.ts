@@ -1,46 +1,15 @@
 /** Checks the key `derived` of a fixture: indexed reads, snapshots, projections and scheduled events. */
 import assert from 'node:assert/strict';
-import type { CheckpointStore, Event, FlotillaClient, ReadOptions } from '../../src/client/index.js';
-import { assertDelivers, assertNoOtherKeys, summaryOf } from './expected.js';
+import type { CheckpointStore, Event, FlotillaClient } from '../../src/client/index.js';
+import {
+  assertDelivers,
+  assertNoOtherKeys,
+  type ExpectedAggregate,
+  type ExpectedDerived,
+  type ExpectedProjection,
+  summaryOf,
+} from './expected.js';
 import { toArray } from './fixtures.js';
-
-type IdsByGroup = Readonly<Record<string, readonly string[]>>;
-
-interface EventSummary {
-  readonly events: number;
-  readonly sha256: string;
-}
-
-interface ExpectedAggregate {
-  readonly namespace: string;
-  readonly name: string;
-  readonly version: number | string;
-  readonly state: object;
-  readonly replayed: number;
-}
-
-interface ExpectedProjection {
-  readonly name: string;
-  readonly glob: string;
-  readonly checkpoint?: string;
-  /** The value in the application's checkpoint store, if the projection has one. */
-  readonly stored?: string;
-  readonly pending: readonly string[];
-  readonly resets?: number;
-}
-
-export interface ExpectedDerived {
-  readonly reads?: readonly (EventSummary & { readonly options: ReadOptions })[];
-  readonly byId?: EventSummary & { readonly ids: readonly string[] };
-  readonly traces?: Readonly<Record<string, number>>;
-  readonly taken?: string;
-  readonly scheduled?: readonly object[];
-  readonly cancelled?: readonly string[];
-  readonly due?: IdsByGroup;
-  readonly paused?: IdsByGroup;
-  readonly projections?: readonly ExpectedProjection[];
-  readonly aggregates?: readonly ExpectedAggregate[];
-}
 
 /** Checks every key. It runs the consumer groups and projections, so it works only once. */
 export async function assertDerived(

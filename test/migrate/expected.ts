@@ -2,9 +2,8 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Event, EventInput, FlotillaClient } from '../../src/client/index.js';
+import type { Event, EventInput, FlotillaClient, ReadOptions } from '../../src/client/index.js';
 import { until } from '../support/until.js';
-import type { ExpectedDerived } from './derived.js';
 import { FIXTURES, toArray } from './fixtures.js';
 
 /** The keys that need special handling. All others are compared directly; see test/fixtures/README.md. */
@@ -17,6 +16,44 @@ export interface ExpectedStream {
   readonly pending?: Readonly<Record<string, readonly string[]>>;
   readonly undelivered?: Readonly<Record<string, readonly string[]>>;
   readonly refuses?: EventInput;
+}
+
+type IdsByGroup = Readonly<Record<string, readonly string[]>>;
+
+interface EventSummary {
+  readonly events: number;
+  readonly sha256: string;
+}
+
+export interface ExpectedAggregate {
+  readonly namespace: string;
+  readonly name: string;
+  readonly version: number | string;
+  readonly state: object;
+  readonly replayed: number;
+}
+
+export interface ExpectedProjection {
+  readonly name: string;
+  readonly glob: string;
+  readonly checkpoint?: string;
+  /** The value in the application's checkpoint store, if the projection has one. */
+  readonly stored?: string;
+  readonly pending: readonly string[];
+  readonly resets?: number;
+}
+
+export interface ExpectedDerived {
+  readonly reads?: readonly (EventSummary & { readonly options: ReadOptions })[];
+  readonly byId?: EventSummary & { readonly ids: readonly string[] };
+  readonly traces?: Readonly<Record<string, number>>;
+  readonly taken?: string;
+  readonly scheduled?: readonly object[];
+  readonly cancelled?: readonly string[];
+  readonly due?: IdsByGroup;
+  readonly paused?: IdsByGroup;
+  readonly projections?: readonly ExpectedProjection[];
+  readonly aggregates?: readonly ExpectedAggregate[];
 }
 
 export interface Expected {

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS, logIndex, unrestricted } from '../../src/base/index.js';
-import { VERSION_4, VERSION_5 } from '../../src/machine/index.js';
+import { LIMITS, logIndex, unrestricted, VERSION_4, VERSION_5 } from '../../src/base/index.js';
 import { changedProjections, decodeProjectionChange, type Projection } from '../../src/machine/stream/index.js';
 import { Leases } from '../../src/service/derived/projection-leases.js';
 import { Projections } from '../../src/stream/projections.js';

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { present } from '../../src/base/index.js';
-import { VERSION_5 } from '../../src/machine/index.js';
+import { present, VERSION_5 } from '../../src/base/index.js';
 import {
   type AggregateSnapshot,
   type StreamSettings,

@@ -1,6 +1,7 @@
 import {
   AssertionFailure,
   assert,
+  FIRST_VERSION,
   type GroupId,
   groupId,
   LIMITS,
@@ -9,9 +10,10 @@ import {
   type Member,
   type NodeInstance,
   sameInstance,
+  VERSION_4,
 } from '../../base/index.js';
 import { decodeContent, encodeContent } from '../content.js';
-import { FIRST_VERSION, type StreamRecordKind, VERSION_4 } from '../record-kinds.js';
+import type { StreamRecordKind } from '../record-kinds.js';
 import type { CommittedRecord, StateMachine } from '../state-machine.js';
 import { type ApiKey, accountNamed, type NewSecret } from './accounts.js';
 import { type CatalogueEntry, type NewStream, streamOf } from './catalogue.js';

@@ -1,4 +1,4 @@
-import { FIRST_VERSION, VERSION_4 } from '../record-kinds.js';
+import { FIRST_VERSION, VERSION_4 } from '../../base/index.js';
 import type { Accounts } from './accounts.js';
 
 /**

@@ -1,5 +1,6 @@
+import { FIRST_VERSION, VERSION_4, VERSION_5 } from '../../base/index.js';
 import { progressIn, savedBytesIn, schedulePartsIn } from '../../event/index.js';
-import { FIRST_VERSION, traitsOf, VERSION_4, VERSION_5 } from '../record-kinds.js';
+import { traitsOf } from '../record-kinds.js';
 import type { CommittedRecord } from '../state-machine.js';
 import { decodeGroupChange, decodeProgress } from './consumer-groups.js';
 import { marksLegacyRange } from './legacy/index.js';

@@ -16,6 +16,7 @@ import {
   parseRateLimits,
   type RateLimit,
   unrestricted,
+  VERSION_4,
 } from '../../base/index.js';
 import type { Cluster } from '../../cluster/index.js';
 import { checkAccountName, checkGroupName, checkStreamName, compileGlob } from '../../event/index.js';
@@ -27,7 +28,6 @@ import {
   type NewSecret,
   type User,
 } from '../../machine/cluster/index.js';
-import { VERSION_4 } from '../../machine/index.js';
 import type { Passwords } from '../../security/index.js';
 import type { ClusterView } from '../cluster/cluster.js';
 import { requireCluster } from '../cluster/members.js';

@@ -3,8 +3,7 @@
  * restrictions chose that filter, a caller with wider access would miss events without noticing, so the restrictions
  * are stored with the filter as `limitedTo`.
  */
-import { FlotillaError } from '../../base/index.js';
-import { VERSION_5 } from '../../machine/index.js';
+import { FlotillaError, VERSION_5 } from '../../base/index.js';
 import type { FilterOrigin, StoredFilter } from '../../machine/stream/index.js';
 import { requireCluster } from '../cluster/members.js';
 import type { VersionView } from '../routing/version-gate.js';

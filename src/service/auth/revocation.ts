@@ -1,5 +1,4 @@
-import { type Account, type Caller, FlotillaError, LIMITS } from '../../base/index.js';
-import { VERSION_5 } from '../../machine/index.js';
+import { type Account, type Caller, FlotillaError, LIMITS, VERSION_5 } from '../../base/index.js';
 import { requireCluster } from '../cluster/members.js';
 import type { AccountWebhook, WebhookUseCases } from '../consumers/webhooks.js';
 import type { VersionView } from '../routing/version-gate.js';

@@ -1,6 +1,5 @@
-import { type Caller, FlotillaError, invalidArgument, messageOf } from '../../base/index.js';
+import { type Caller, FIRST_VERSION, FlotillaError, invalidArgument, messageOf } from '../../base/index.js';
 import type { CatalogueEntry } from '../../machine/cluster/index.js';
-import { FIRST_VERSION } from '../../machine/index.js';
 import type { GroupRestoring } from '../../raft-group/index.js';
 import type { proto } from '../../wire/index.js';
 import { authorize } from '../auth/authorize.js';

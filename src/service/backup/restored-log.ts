@@ -1,6 +1,13 @@
-import { FlotillaError, invalidArgument, LIMITS, logIndex, messageOf, type NodeInstance } from '../../base/index.js';
+import {
+  FIRST_VERSION,
+  FlotillaError,
+  invalidArgument,
+  LIMITS,
+  logIndex,
+  messageOf,
+  type NodeInstance,
+} from '../../base/index.js';
 import type { CatalogueEntry } from '../../machine/cluster/index.js';
-import { FIRST_VERSION } from '../../machine/index.js';
 import {
   LEGACY_RULES_END,
   LEGACY_RULES_START,

@@ -1,7 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
-import { type Action, type Caller, FlotillaError, LIMITS } from '../../base/index.js';
+import { type Action, type Caller, FlotillaError, LIMITS, VERSION_4 } from '../../base/index.js';
 import { checkGroupName } from '../../event/index.js';
-import { VERSION_4 } from '../../machine/index.js';
 import {
   type Delivery,
   ExpiredDeliveries,

@@ -1,6 +1,5 @@
-import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS, VERSION_4 } from '../../base/index.js';
 import { type Event, excerpt, formatEventId, parseEventId, type ScheduleKey } from '../../event/index.js';
-import { VERSION_4 } from '../../machine/index.js';
 import { retryIfOvertaken, type Stream } from '../../stream/index.js';
 import { compileFilter } from '../../wire/index.js';
 import { isPermitted, type Scope } from '../auth/authorize.js';

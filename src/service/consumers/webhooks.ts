@@ -1,7 +1,15 @@
 import { randomUUID } from 'node:crypto';
-import { type Caller, checkRange, FlotillaError, hasControls, invalidArgument, LIMITS } from '../../base/index.js';
+import {
+  type Caller,
+  checkRange,
+  FlotillaError,
+  hasControls,
+  invalidArgument,
+  LIMITS,
+  VERSION_4,
+  VERSION_5,
+} from '../../base/index.js';
 import { checkGroupName } from '../../event/index.js';
-import { VERSION_4, VERSION_5 } from '../../machine/index.js';
 import {
   isWebhook,
   pauseOf,

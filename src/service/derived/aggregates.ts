@@ -1,6 +1,5 @@
-import { type Caller, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { type Caller, FlotillaError, invalidArgument, LIMITS, VERSION_4, VERSION_5 } from '../../base/index.js';
 import { parseEventId } from '../../event/index.js';
-import { VERSION_4, VERSION_5 } from '../../machine/index.js';
 import type { SaveOutcome, Stream } from '../../stream/index.js';
 import { compileFilter } from '../../wire/index.js';
 import { accountRefOf } from '../auth/account-ref.js';

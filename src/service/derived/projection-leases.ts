@@ -1,5 +1,4 @@
-import { type Caller, FlotillaError, LIMITS } from '../../base/index.js';
-import { VERSION_5 } from '../../machine/index.js';
+import { type Caller, FlotillaError, LIMITS, VERSION_5 } from '../../base/index.js';
 import type { Projection } from '../../machine/stream/index.js';
 import type { Stream } from '../../stream/index.js';
 import { type AccountRef, accountRefOf, CLUSTER_ACCOUNT, isValidAccount } from '../auth/account-ref.js';

@@ -1,6 +1,5 @@
-import { type Action, type Caller, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { type Action, type Caller, FlotillaError, invalidArgument, LIMITS, VERSION_4 } from '../../base/index.js';
 import { checkProjectionName, formatEventId, parseEventId } from '../../event/index.js';
-import { VERSION_4 } from '../../machine/index.js';
 import type { Projection, StoredFilter } from '../../machine/stream/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';

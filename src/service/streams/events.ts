@@ -1,6 +1,5 @@
-import { type ActorId, type Caller, FlotillaError } from '../../base/index.js';
+import { type ActorId, type Caller, FlotillaError, VERSION_4 } from '../../base/index.js';
 import { checkProducerName, type Event, type EventId, parseEventId } from '../../event/index.js';
-import { VERSION_4 } from '../../machine/index.js';
 import type { OpenedProducer, Stream } from '../../stream/index.js';
 import type { Metrics } from '../../telemetry/index.js';
 import { compileStoredFilter, type proto } from '../../wire/index.js';

@@ -1,6 +1,5 @@
-import { type Caller, counter, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { type Caller, counter, FlotillaError, invalidArgument, LIMITS, VERSION_4 } from '../../base/index.js';
 import { compileGlob, DEFAULT_GLOB, DEFAULT_STREAM, type EventId, narrowed } from '../../event/index.js';
-import { VERSION_4 } from '../../machine/index.js';
 import {
   checkSettingsChanges,
   type SettingsChanges,

@@ -1,4 +1,4 @@
-import { FIRST_VERSION, VERSION_4, VERSION_5 } from '../../machine/index.js';
+import { FIRST_VERSION, VERSION_4, VERSION_5 } from '../../base/index.js';
 
 /*
  * Every release reads a directory's identity, or a backup's manifest, before anything else, and stops if it does not

@@ -1,5 +1,4 @@
-import { FlotillaError, LIMITS } from '../../base/index.js';
-import { VERSION_4 } from '../../machine/index.js';
+import { FlotillaError, LIMITS, VERSION_4 } from '../../base/index.js';
 import { type ConsumerGroup, mergeRanges, without } from '../../machine/stream/index.js';
 import type { ActiveVersion, Clock, Timer } from '../../raft-group/index.js';
 import { firstOf } from '../stream-group.js';

@@ -1,6 +1,5 @@
-import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS, VERSION_4 } from '../../base/index.js';
 import { dueTimesIn } from '../../event/index.js';
-import { VERSION_4 } from '../../machine/index.js';
 import type { PackedBody } from '../../wire/index.js';
 import type { StreamOptions } from '../stream-group.js';
 

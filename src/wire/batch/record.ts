@@ -9,11 +9,13 @@ import {
   readUint64,
   type Term,
   term,
+  VERSION_4,
+  VERSION_5,
   viewOf,
   writeUint64,
 } from '../../base/index.js';
 import { readBatch, type StoredBatch, savedBytesIn } from '../../event/index.js';
-import { type RecordKind, recordKindOf, traitsOf, VERSION_4, VERSION_5 } from '../../machine/index.js';
+import { type RecordKind, recordKindOf, traitsOf } from '../../machine/index.js';
 import type { Configuration, EntryInfo, ReplicaInstance } from '../../raft/index.js';
 
 /**

@@ -1,4 +1,4 @@
-import { VERSION_5 } from '../../machine/index.js';
+import { VERSION_5 } from '../../base/index.js';
 
 /** An inclusive range of cluster versions, which cover both the peer protocol and the log format. */
 export interface VersionRange {

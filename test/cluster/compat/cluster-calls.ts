@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
+import { VERSION_4 } from '../../../src/base/index.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
-import { VERSION_4 } from '../../../src/machine/index.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
 import { until } from '../../support/until.js';
 import { useStream } from './stream-calls.js';

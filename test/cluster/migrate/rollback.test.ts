@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { VERSION_4, VERSION_5 } from '../../../src/machine/index.js';
+import { VERSION_4, VERSION_5 } from '../../../src/base/index.js';
 import { BackupFolder } from '../../../src/offline/backup-folder.js';
 import { backUp, restoreInto } from '../../../src/offline/index.js';
 import { guardedFor } from '../../../src/storage/disk/index.js';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { FIRST_VERSION, VERSION_4, VERSION_5 } from '../../../src/base/index.js';
 import { BATCH_HEADER_BYTES, PROGRESS_FLAG } from '../../../src/event/index.js';
 import { encodeContent } from '../../../src/machine/content.js';
-import { FIRST_VERSION, VERSION_4, VERSION_5 } from '../../../src/machine/index.js';
 import { versionRequiredByRecord } from '../../../src/machine/stream/index.js';
 
 function progress(content: object): Uint8Array {

@@ -7,8 +7,7 @@ import { createInterface } from 'node:readline';
 import { type TestContext, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { crc32 } from 'node:zlib';
-import { actorId } from '../../../src/base/index.js';
-import { VERSION_4, VERSION_5 } from '../../../src/machine/index.js';
+import { actorId, VERSION_4, VERSION_5 } from '../../../src/base/index.js';
 import { type Disk, type NodeDirectory, nodeDisk, openNodeDirectory } from '../../../src/storage/index.js';
 import { programArguments } from '../../support/processes/program.js';
 import {
