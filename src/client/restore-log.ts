@@ -1,12 +1,13 @@
-import { FlotillaError, LIMITS, toFlotillaError } from '../base/index.js';
+import { FlotillaError, LIMITS } from '../base/index.js';
 import { checkStreamName } from '../event/index.js';
 import { type ClientDuplex, RpcClient } from '../rpc/index.js';
 import { type LogRecord, proto } from '../wire/index.js';
 import { replicasOf } from './admin.js';
 import { checkOptions, checkText } from './arguments.js';
+import { withRetry } from './connection/call-with-retry.js';
 import { connected } from './connection/connected.js';
 import { KEEPALIVE } from './connection/connection-pool.js';
-import { type ClientContext, RetryState } from './connection/retry-state.js';
+import type { ClientContext } from './connection/retry-state.js';
 import { type CallOptions, linkSignals } from './connection/signals.js';
 import { optionsCheck } from './option-check.js';
 
@@ -40,25 +41,22 @@ export async function restoreLog(
   const replicas = replicasOf(options.replicas);
   const { signal, release } = linkSignals([context.closing, options.signal]);
   try {
-    const attempts = new RetryState(context, { signal });
-    for (;;) {
-      const client = new RpcClient(proto.BackupServiceDefinition, attempts.address, {
+    return await withRetry(context, { signal }, async (retry) => {
+      const client = new RpcClient(proto.BackupServiceDefinition, retry.address, {
         ...KEEPALIVE,
         cluster: context.cluster,
       });
       const call: Call = client.duplex('restoreLog', { signal });
       try {
-        await connected(client, call, attempts.attemptTimeoutMs());
-        attempts.recordResponse();
+        await connected(client, call, retry.attemptTimeoutMs());
+        retry.recordResponse();
         const start = { stream: name, replicas, checkpointBytes: copy.checkpoint.byteLength };
         return await awaitResponse(call, send(call, start, copy));
-      } catch (error) {
-        await attempts.failed(toFlotillaError(error));
       } finally {
         call.cancel();
         client.close();
       }
-    }
+    });
   } finally {
     release();
   }

@@ -4,11 +4,14 @@ import { proto } from '../../wire/index.js';
 import { type AttemptOptions, type ClientContext, RetryState } from './retry-state.js';
 import { type CallOptions, linkSignals, signalOf } from './signals.js';
 
-export interface RetryCallOptions extends AttemptOptions {
+export interface RetryOptions extends AttemptOptions {
+  /** Whether to retry after an error that is not normally retryable. */
+  readonly shouldRetry?: (failure: FlotillaError, waitedMs: number) => boolean;
+}
+
+export interface RetryCallOptions extends RetryOptions {
   /** The timeout of a single write attempt. Default: the call's remaining time. */
   readonly attemptMs?: number;
-  /** Whether to retry after an error that is not normally retryable. */
-  readonly goesOn?: (failure: FlotillaError, waitedMs: number) => boolean;
   /** A feature that the request uses. The request is never sent to a node that is older than `since`. */
   readonly feature?: string | undefined;
   /** The release that added the feature. Default: 0.2.0. */
@@ -20,36 +23,48 @@ const CLUSTER_VERSIONS = { '0.2.0': 4, '0.3.0': 5 } as const;
 
 /** Marks a call as idempotent, so it is retried after an unknown outcome. */
 export function idempotent(options: CallOptions): RetryCallOptions {
-  return { signal: signalOf(options), goesOn: ({ uncertain }) => uncertain };
+  return { signal: signalOf(options), shouldRetry: ({ uncertain }) => uncertain };
 }
 
 /**
- * Makes a unary call, failing over from node to node. By default, a write that may have taken effect is not retried.
+ * Runs `attempt` against `retry.address` until it succeeds, failing over from node to node. By default, a write that
+ * may have taken effect is not retried. For a call with many responses, see `resumableRead`.
  */
-export async function callWithRetry<Service extends RpcService, Name extends MethodNames<Service, false, false>>(
+export async function withRetry<Result>(
+  context: ClientContext,
+  options: RetryOptions,
+  attempt: (retry: RetryState) => Promise<Result>,
+): Promise<Result> {
+  const retry = new RetryState(context, options);
+  const beginMs = performance.now();
+  for (;;) {
+    try {
+      const result = await attempt(retry);
+      retry.recordResponse();
+      return result;
+    } catch (error) {
+      const failure = toFlotillaError(error);
+      const shouldRetry = options.shouldRetry?.(failure, performance.now() - beginMs) === true;
+      await retry.failed(failure, { shouldRetry });
+    }
+  }
+}
+
+/** Makes a unary call through {@link withRetry}. */
+export function callWithRetry<Service extends RpcService, Name extends MethodNames<Service, false, false>>(
   context: ClientContext,
   service: Service,
   name: Name,
   request: RequestOf<Service, Name>,
   options: RetryCallOptions = {},
 ): Promise<ResponseOf<Service, Name>> {
-  const { isRead = false, attemptMs = Number.POSITIVE_INFINITY, goesOn, signal } = options;
-  const attempts = new RetryState(context, { isRead, signal });
-  const beginMs = performance.now();
-  for (;;) {
-    try {
-      if (!isRead || options.feature !== undefined) await probeNode(context, attempts, options);
-      const limitMs = Math.max(attemptMs, context.pool.firstContact.minTimeoutMs);
-      const timeoutMs = isRead ? attempts.attemptTimeoutMs() : Math.min(attempts.writeTimeoutMs(), limitMs);
-      const call = { timeoutMs, signal };
-      const response = await callNode(context, attempts.address, service, name, request, call);
-      attempts.recordResponse();
-      return response;
-    } catch (error) {
-      const failure = toFlotillaError(error);
-      await attempts.failed(failure, { goesOn: goesOn?.(failure, performance.now() - beginMs) === true });
-    }
-  }
+  const { isRead = false, attemptMs = Number.POSITIVE_INFINITY, signal } = options;
+  return withRetry(context, options, async (retry) => {
+    if (!isRead || options.feature !== undefined) await probeNode(context, retry, options);
+    const limitMs = Math.max(attemptMs, context.pool.firstContact.minTimeoutMs);
+    const timeoutMs = isRead ? retry.attemptTimeoutMs() : Math.min(retry.writeTimeoutMs(), limitMs);
+    return await callNode(context, retry.address, service, name, request, { timeoutMs, signal });
+  });
 }
 
 /**
@@ -58,11 +73,11 @@ export async function callWithRetry<Service extends RpcService, Name extends Met
  */
 export async function probeNode(
   context: ClientContext,
-  attempts: RetryState,
+  retry: RetryState,
   { signal, feature, since = '0.2.0' }: RetryCallOptions,
 ): Promise<void> {
-  const { address } = attempts;
-  const timeoutMs = attempts.attemptTimeoutMs();
+  const { address } = retry;
+  const timeoutMs = retry.attemptTimeoutMs();
   try {
     const call = { timeoutMs, signal };
     const { highestVersion } = await callNode(
@@ -82,7 +97,7 @@ export async function probeNode(
     // UNAUTHENTICATED still proves that the node responds, and the actual request may not need a credential.
     if (cause.code !== 'UNAUTHENTICATED' || feature !== undefined) throw cause;
   }
-  attempts.recordResponse();
+  retry.recordResponse();
 }
 
 /** Makes one attempt, over a pooled connection. */

@@ -14,9 +14,9 @@ import { ProduceMultiplexer } from './produce-multiplexer.js';
 /**
  * Each lane has one connection per node, so that bulk data does not queue in front of small responses. `calls`: gets
  * and other calls with one response. `reads`: reads that are probably small. `bulk`: tails, scans, listings, backups.
- * `appends`: the producers of clients that share the pool.
+ * `appends`: the producers of clients that share the pool. `publishes`: non-durable events.
  */
-export type Lane = 'calls' | 'reads' | 'bulk' | 'appends';
+export type Lane = 'calls' | 'reads' | 'bulk' | 'appends' | 'publishes';
 
 export type Connection = RpcClient<typeof proto.MultiplexServiceDefinition>;
 
@@ -55,6 +55,7 @@ export class ConnectionPool {
     reads: new Map(),
     bulk: new Map(),
     appends: new Map(),
+    publishes: new Map(),
   };
   /** Includes multiplexers that accept no new calls but still serve earlier ones. */
   private readonly multiplexers = new Set<Multiplexer | ProduceMultiplexer>();
@@ -174,7 +175,8 @@ export class ConnectionPool {
         keepaliveTimeoutMs,
         Math.min(this.firstContact.minTimeoutMs, LIMITS.clientOverdueMsMax),
       ),
-      pingsWhenIdle: false,
+      // A publish is neither probed nor retried once it is sent, so a dead node must be noticed beforehand.
+      pingsWhenIdle: lane === 'publishes',
       cluster,
     };
     const slot = { connection: new RpcClient(proto.MultiplexServiceDefinition, address, options) };

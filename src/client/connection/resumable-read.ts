@@ -50,19 +50,19 @@ export async function* resumableRead<Response, Item>(
 ): AsyncGenerator<Item, void, undefined> {
   const read = begin();
   const signals = [read.signal, stop];
-  const attempts = new RetryState(context, { isRead: true, signal: read.signal, stop });
+  const retry = new RetryState(context, { isRead: true, signal: read.signal, stop });
   /** The node that just timed out after the extended wait for an election. */
   let waitedAt: string | undefined;
   while (!read.complete) {
-    attempts.throwIfStopped();
-    const { address } = attempts;
-    const beginTimeoutMs = attempts.attemptTimeoutMs(
+    retry.throwIfStopped();
+    const { address } = retry;
+    const beginTimeoutMs = retry.attemptTimeoutMs(
       waitedAt !== undefined && waitedAt !== address ? 1 : FIRST_RESPONSE_TIMEOUT_FACTOR,
     );
     const responses = read.open({
       context,
       address,
-      connectTimeoutMs: attempts.attemptTimeoutMs(),
+      connectTimeoutMs: retry.attemptTimeoutMs(),
       beginTimeoutMs,
       signals,
     });
@@ -71,14 +71,14 @@ export async function* resumableRead<Response, Item>(
     try {
       for (let response = await responses.next(); response !== undefined; response = await responses.next()) {
         const item = read.take(response, address);
-        if (!isAccepted) attempts.recordResponse();
+        if (!isAccepted) retry.recordResponse();
         isAccepted = true;
         if (item !== undefined) {
           yield item;
           // Record progress after the yield, so that time spent in the application does not count against the timeout.
-          attempts.progress();
+          retry.progress();
         }
-        attempts.throwIfStopped();
+        retry.throwIfStopped();
         if (read.complete) return;
       }
       read.ended?.();
@@ -91,9 +91,9 @@ export async function* resumableRead<Response, Item>(
     if (read.complete) return;
     failure ??= new FlotillaError('UNREACHABLE', `${address} ended the read`);
     waitedAt = waitedAt === undefined && failure.code === 'DEADLINE_EXCEEDED' ? address : undefined;
-    const leniency = read.afterFailure?.(failure);
-    if (leniency === 'at once') continue;
-    await attempts.failed(failure, leniency);
+    const override = read.afterFailure?.(failure);
+    if (override === 'at once') continue;
+    await retry.failed(failure, override);
     read.onReconnect?.(failure);
   }
 }

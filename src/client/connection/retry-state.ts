@@ -42,7 +42,7 @@ export interface AttemptOptions {
 /** Overrides the default retry policy for one failure. */
 export interface RetryOverride {
   /** Retry even though the error is not normally retryable. */
-  readonly goesOn?: boolean;
+  readonly shouldRetry?: boolean;
   /** Keep retrying past the call's timeout. */
   readonly isEndless?: boolean;
   /** The call may legitimately be idle for a long time, so its timeout starts at the first failure. */
@@ -75,7 +75,7 @@ export class RetryState {
   private readonly context: ClientContext;
   private readonly options: AttemptOptions;
   private readonly backOff = new BackOff();
-  private readonly answerTimeout: AdaptiveTimeout;
+  private readonly responseTimeout: AdaptiveTimeout;
   private lastProgressMs = performance.now();
   /** When the timeout started to run for the failures since the last progress. */
   private timeoutStartMs: number | undefined;
@@ -83,9 +83,9 @@ export class RetryState {
   private isEndless = false;
   /** When the current attempt started. Undefined once the node has responded. */
   private attemptStartMs: number | undefined = performance.now();
-  private answered = false;
+  private hasResponded = false;
   /** The most informative error so far, which is reported if the call times out. */
-  private reason: FlotillaError | undefined;
+  private bestFailure: FlotillaError | undefined;
   /** The error of a write attempt that may have taken effect. Later rejections do not rule that out. */
   private uncertainFailure: FlotillaError | undefined;
   /** The addresses at which another cluster has responded since this client's cluster last did. */
@@ -94,7 +94,7 @@ export class RetryState {
   constructor(context: ClientContext, options: AttemptOptions) {
     this.context = context;
     this.options = options;
-    this.answerTimeout = new AdaptiveTimeout(context.hosts, context.pool.firstContact);
+    this.responseTimeout = new AdaptiveTimeout(context.hosts, context.pool.firstContact);
     this.address = context.hosts.preferred;
     this.throwIfStopped();
   }
@@ -104,7 +104,7 @@ export class RetryState {
    * remaining time.
    */
   attemptTimeoutMs(times = 1): number {
-    return Math.ceil(Math.min(this.leftMs, times * this.answerTimeout.ms));
+    return Math.ceil(Math.min(this.leftMs, times * this.responseTimeout.ms));
   }
 
   /**
@@ -112,7 +112,7 @@ export class RetryState {
    * attempt gets a full response timeout, because cutting it short would turn a rejection into an unknown outcome.
    */
   writeTimeoutMs(times = Number.POSITIVE_INFINITY): number {
-    const usualMs = this.answerTimeout.ms;
+    const usualMs = this.responseTimeout.ms;
     return Math.ceil(Math.max(Math.min(this.leftMs, times * usualMs), Math.min(usualMs, this.timeLimitMs)));
   }
 
@@ -124,8 +124,8 @@ export class RetryState {
 
   /** Records that the current node has responded. */
   recordResponse(): void {
-    this.answered = true;
-    this.answerTimeout.recordResponse();
+    this.hasResponded = true;
+    this.responseTimeout.recordResponse();
     this.attemptStartMs = undefined;
     this.context.onConnected(this.address);
   }
@@ -133,7 +133,7 @@ export class RetryState {
   /** Records progress, which restarts the call's timeout. Merely reconnecting does not count as progress. */
   progress(): void {
     this.backOff.succeeded();
-    this.reason = undefined;
+    this.bestFailure = undefined;
     this.uncertainFailure = undefined;
     this.foreign = undefined;
     this.timeoutStartMs = undefined;
@@ -150,22 +150,22 @@ export class RetryState {
   /** Handles a failed attempt: picks the next node and backs off. Throws if the call must not be retried. */
   async failed(
     failure: FlotillaError,
-    { goesOn = false, isEndless: outlastsOutages = false, mayIdle = false }: RetryOverride = {},
+    { shouldRetry = false, isEndless: outlastsOutages = false, mayIdle = false }: RetryOverride = {},
   ): Promise<void> {
     const { hosts, closing, pool, connectTimeoutMs } = this.context;
     const { isRead = false, signal, stop } = this.options;
     this.throwIfStopped();
     // Another host may belong to the right cluster, or run a version that supports the call.
     const isForeign = failure.code === 'FOREIGN_NODE' && hosts.all.length > 1;
-    if (!goesOn && !isForeign && !failure.retryable && !(isRead && failure.uncertain)) throw this.final(failure);
+    if (!shouldRetry && !isForeign && !failure.retryable && !(isRead && failure.uncertain)) throw this.final(failure);
     if (!isRead && failure.uncertain) this.uncertainFailure = failure;
     if (this.attemptStartMs !== undefined) {
       const waitedMs = performance.now() - this.attemptStartMs;
-      this.answerTimeout.recordTimeout(waitedMs);
+      this.responseTimeout.recordTimeout(waitedMs);
       pool.firstContact.failedAfter(waitedMs, Math.min(this.leftMs, connectTimeoutMs));
     }
-    if (!isForeign && !isNoResponse(failure)) this.answered = true;
-    if (this.reason === undefined || !isNoResponse(failure)) this.reason = failure;
+    if (!isForeign && !isNoResponse(failure)) this.hasResponded = true;
+    if (this.bestFailure === undefined || !isNoResponse(failure)) this.bestFailure = failure;
     // Make later calls start with another host.
     if (isNoResponse(failure)) hosts.failed(this.address);
     const isEndless = outlastsOutages && !this.isClusterReplaced(failure);
@@ -175,7 +175,7 @@ export class RetryState {
     const { retryAfterMs = 0 } = failure;
     if (!isEndless && this.leftMs <= Math.max(1, retryAfterMs))
       throw this.final(
-        isNoResponse(this.reason) ? unreachableError(hosts, this.reason, this.timeLimitMs) : this.reason,
+        isNoResponse(this.bestFailure) ? unreachableError(hosts, this.bestFailure, this.timeLimitMs) : this.bestFailure,
       );
     // Rate limits are per node. Stay on this node instead of evading its limit by switching to the next.
     if (retryAfterMs === 0) this.address = (isRead ? undefined : failure.leader) ?? hosts.after(this.address);
@@ -207,7 +207,8 @@ export class RetryState {
   private get timeLimitMs(): number {
     const { cluster, pool, timeoutMs, connectTimeoutMs } = this.context;
     const isFound =
-      (this.answered || cluster.isPinned || pool.firstContact.hasResponded) && this.reason?.code !== 'FOREIGN_NODE';
+      (this.hasResponded || cluster.isPinned || pool.firstContact.hasResponded) &&
+      this.bestFailure?.code !== 'FOREIGN_NODE';
     return isFound ? timeoutMs : connectTimeoutMs;
   }
 }

@@ -105,21 +105,21 @@ export class Worker<Out, In> {
   private async follow(): Promise<void> {
     const { context, name: group } = this.group;
     const { signal } = this.stopping;
-    const attempts = new RetryState(context, { isRead: true, signal });
+    const retry = new RetryState(context, { isRead: true, signal });
     /** Nodes that did not respond. If the leader is one of them, another node relays the session. */
     const silent = new Set<string>();
     let isRelayed = false;
     let incarnation = '';
     while (!signal.aborted) {
-      const membership = new ConsumerSession(context, attempts.address);
+      const membership = new ConsumerSession(context, retry.address);
       this.membership = membership;
       const join = { group, leaderOnly: context.followLeader && !isRelayed, incarnation };
-      const failure = await membership.follow(join, attempts.attemptTimeoutMs(), {
+      const failure = await membership.follow(join, retry.attemptTimeoutMs(), {
         joined: (joined, order) => {
           incarnation = joined;
           silent.clear();
-          attempts.recordResponse();
-          attempts.progress();
+          retry.recordResponse();
+          retry.progress();
           this.joined = membership;
           this.jobs.joined(membership, order);
         },
@@ -129,14 +129,14 @@ export class Worker<Out, In> {
       });
       if (signal.aborted) break;
       const { leader, code } = failure;
-      const asked = attempts.address;
+      const asked = retry.address;
       if (code === 'UNREACHABLE' || code === 'DEADLINE_EXCEEDED') silent.add(asked);
       // This node cannot relay more sessions, so the leader is tried again.
       if (code === 'TOO_MANY_REQUESTS') silent.clear();
-      attempts.address = leader ?? asked;
-      await attempts.failed(failure, { isEndless: true });
+      retry.address = leader ?? asked;
+      await retry.failed(failure, { isEndless: true });
       isRelayed = leader !== undefined && silent.has(leader);
-      if (leader !== undefined) attempts.address = isRelayed ? asked : leader;
+      if (leader !== undefined) retry.address = isRelayed ? asked : leader;
     }
   }
 

@@ -3,6 +3,7 @@ import type { ConditionTerms, NewEvent } from '../../event/index.js';
 import type { proto } from '../../wire/index.js';
 import { applyOnUnknown } from '../compat/unknown-outcome.js';
 import { type ClientContext, clientClosed } from '../connection/retry-state.js';
+import { onAbort } from '../connection/signals.js';
 import { abortedBeforeSend, STOPPED, tooLateToSend, unknownOutcome } from './append-errors.js';
 import { type Batch, PendingCall } from './batch.js';
 import { CompressionGate } from './compression-gate.js';
@@ -22,7 +23,6 @@ import {
 } from './rejections.js';
 import { ResponseTimer } from './response-timer.js';
 import type { Sequencer } from './sequencer.js';
-import { SignalledCalls } from './signalled-calls.js';
 
 /**
  * Groups calls into batches, sends them and settles the calls. A batch contains the calls made in one event loop turn,
@@ -39,7 +39,6 @@ export class BatchSender implements ProduceLinkEvents {
   private readonly connection: ProducerConnection;
   private readonly answers: ResponseTimer;
   private readonly leaderHints = new LeaderHints();
-  private readonly signalled = new SignalledCalls((calls) => this.stopped(calls));
   private readonly pace: CongestionWindow;
   private readonly compression: CompressionGate | undefined;
   /** Set when batches lose their sequence numbers. To preserve order, sending pauses until none are in flight. */
@@ -90,7 +89,7 @@ export class BatchSender implements ProduceLinkEvents {
     const call = new PendingCall(events, bytes, performance.now() + timeoutMs, conditions);
     this.pending.add(call);
     this.deadlineTimer ??= setTimeout(() => this.expire(), timeoutMs);
-    if (signal !== undefined) this.signalled.add(signal, call);
+    if (signal !== undefined) this.abandonOnAbort(call, signal);
     this.schedule();
     return call.promise;
   }
@@ -317,13 +316,17 @@ export class BatchSender implements ProduceLinkEvents {
     return false;
   }
 
-  /** Abandons calls whose signal was aborted. */
-  private stopped(calls: Iterable<PendingCall>): void {
+  private abandonOnAbort(call: PendingCall, signal: AbortSignal): void {
+    const release = onAbort([signal], () => this.abandon(call));
+    call.promise.then(release, release);
+  }
+
+  private abandon(call: PendingCall): void {
     const errorFor = (batch: Batch | undefined): FlotillaError =>
       batch !== undefined && (batch.maybeProposed || batch.requestId !== 0)
         ? this.unknown(batch, STOPPED, this.lastError)
         : abortedBeforeSend();
-    for (const call of calls) this.pending.abandon(call, errorFor);
+    this.pending.abandon(call, errorFor);
     this.hasAbandonedCalls = true;
     this.schedule();
   }

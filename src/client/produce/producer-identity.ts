@@ -48,7 +48,7 @@ export class ProducerIdentity {
       attemptMs: LIMITS.clientOpenAttemptMs,
       // Opening is idempotent, so retry after an unknown outcome. Also retry UPGRADE_NEEDED briefly, because a newly
       // formed or upgraded cluster raises its version within moments.
-      goesOn: ({ uncertain, code }, waitedMs) =>
+      shouldRetry: ({ uncertain, code }, waitedMs) =>
         uncertain || (code === 'UPGRADE_NEEDED' && waitedMs < LIMITS.clientUpgradeMs),
     });
     const identity = new ProducerIdentity(name, opened);

@@ -1,10 +1,8 @@
-import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
+import { FlotillaError, LIMITS } from '../../base/index.js';
 import type { NewEvent } from '../../event/index.js';
-import { RpcClient } from '../../rpc/index.js';
 import { packBody, proto } from '../../wire/index.js';
-import { probeNode } from '../connection/call-with-retry.js';
-import { KEEPALIVE } from '../connection/connection-pool.js';
-import { type ClientContext, RetryState } from '../connection/retry-state.js';
+import { probeNode, withRetry } from '../connection/call-with-retry.js';
+import type { ClientContext } from '../connection/retry-state.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import { traceSend } from '../tracing/send-span.js';
 import { checkCallSize, type EventInput, toNewEvents } from './event-input.js';
@@ -12,12 +10,10 @@ import { checkCallSize, type EventInput, toNewEvents } from './event-input.js';
 const EVENT = proto.EventServiceDefinition;
 
 /**
- * Publishes non-durable events to current listeners. Calls are sent one at a time over one connection, which preserves
- * their order.
+ * Publishes non-durable events to current listeners. Calls are sent one at a time, which preserves their order.
  */
 export class Publisher {
   private readonly context: ClientContext;
-  private client: RpcClient<typeof EVENT> | undefined;
   private last: Promise<unknown> = Promise.resolve();
   private waitingBytes = 0;
 
@@ -50,39 +46,29 @@ export class Publisher {
     }
   }
 
-  /** Waits for the call in flight and disconnects. Calls still queued are cancelled. */
+  /** Waits for the call in flight. Calls still queued are cancelled. */
   async close(): Promise<void> {
     await this.last;
-    this.client?.close();
   }
 
   /** Retries only if the attempt definitely had no effect, so that no listener receives an event twice. */
-  private async send(request: proto.PublishRequest, signal: AbortSignal | undefined): Promise<number> {
-    const attempts = new RetryState(this.context, { signal });
-    for (;;) {
+  private send(request: proto.PublishRequest, signal: AbortSignal | undefined): Promise<number> {
+    const { context } = this;
+    return withRetry(context, { signal }, async (retry) => {
+      // A publish to an unresponsive host would have an unknown outcome and could not be retried, so probe the host
+      // first.
+      if (!context.cluster.isPinned) await probeNode(context, retry, { signal });
+      // A short timeout helps only if the next call can go to another node.
+      const timeoutMs = context.hosts.all.length > 1 ? retry.writeTimeoutMs(TIMEOUT_FACTOR) : context.timeoutMs;
+      // Unlike `callNode`, this lets the call finish while the client closes.
+      const connection = context.pool.connection(retry.address, 'publishes');
       try {
-        // A publish to an unresponsive host would have an unknown outcome and could not be retried, so probe the host
-        // first.
-        if (!this.context.cluster.isPinned) await probeNode(this.context, attempts, { signal });
-        // A short timeout helps only if the next call can go to another node.
-        const timeoutMs =
-          this.context.hosts.all.length > 1 ? attempts.writeTimeoutMs(TIMEOUT_FACTOR) : this.context.timeoutMs;
-        const call = { timeoutMs, signal };
-        const { nodes } = await this.clientTo(attempts.address).unary('publish', request, call);
-        attempts.recordResponse();
-        return nodes;
+        return (await connection.unaryOf(EVENT, 'publish', request, { timeoutMs, signal })).nodes;
       } catch (error) {
-        await attempts.failed(toFlotillaError(error));
+        context.pool.dropIfBroken(connection);
+        throw error;
       }
-    }
-  }
-
-  private clientTo(address: string): RpcClient<typeof EVENT> {
-    if (this.client?.address !== address) {
-      this.client?.close();
-      this.client = new RpcClient(EVENT, address, { ...KEEPALIVE, cluster: this.context.cluster });
-    }
-    return this.client;
+    });
   }
 }
 

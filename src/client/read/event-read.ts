@@ -169,9 +169,9 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
       return 'at once';
     }
     // Another node may have an intact replica or have reached this position, so fail only if the error persists.
-    const goesOn = code === 'POSITION_MISMATCH' && this.hasStarted;
+    const shouldRetry = code === 'POSITION_MISMATCH' && this.hasStarted;
     const mayIdle = this.initialRequest.tail && this.hasStarted;
-    return { goesOn, mayIdle, isEndless: mayIdle && !goesOn && code !== 'DATA_LOSS' };
+    return { shouldRetry, mayIdle, isEndless: mayIdle && !shouldRetry && code !== 'DATA_LOSS' };
   }
 
   /** Called when the node ends the read without an error. */

@@ -3,8 +3,8 @@ import { formatEventId, parseEventId } from '../../event/index.js';
 import { isUnknownMethod } from '../../rpc/index.js';
 import { decodeMessage, eventFromProto, proto } from '../../wire/index.js';
 import { checkText } from '../arguments.js';
-import { callNode } from '../connection/call-with-retry.js';
-import { type ClientContext, RetryState } from '../connection/retry-state.js';
+import { callNode, withRetry } from '../connection/call-with-retry.js';
+import type { ClientContext, RetryState } from '../connection/retry-state.js';
 import { type CallOptions, cancelOnAbort, signalOf } from '../connection/signals.js';
 import { type Event, plainEvent } from './event.js';
 
@@ -14,28 +14,19 @@ export async function getEvent(context: ClientContext, id: string, options: Call
   const { stream, incarnation } = context;
   const request = { stream, id: formatEventId(parseEventId(id, 'id')), incarnation: incarnation.first };
   const signal = signalOf(options);
-  const attempts = new RetryState(context, { isRead: true, signal });
-  for (;;) {
-    try {
-      const event = await getFrom(context, attempts, request, signal);
-      attempts.recordResponse();
-      if (event === undefined) break;
-      return plainEvent(eventFromProto(event));
-    } catch (error) {
-      await attempts.failed(toFlotillaError(error));
-    }
-  }
-  throw new FlotillaError('INTERNAL', 'the node responded without an event');
+  const event = await withRetry(context, { isRead: true, signal }, (retry) => getFrom(context, retry, request, signal));
+  if (event === undefined) throw new FlotillaError('INTERNAL', 'the node responded without an event');
+  return plainEvent(eventFromProto(event));
 }
 
 async function getFrom(
   context: ClientContext,
-  attempts: RetryState,
+  retry: RetryState,
   request: proto.GetRequest,
   signal: AbortSignal | undefined,
 ): Promise<proto.Event | undefined> {
-  const { address } = attempts;
-  const timeoutMs = attempts.attemptTimeoutMs();
+  const { address } = retry;
+  const timeoutMs = retry.attemptTimeoutMs();
   if (context.pool.mayMultiplex(address, 'calls')) {
     const call = context.pool
       .multiplexer(address, 'calls', timeoutMs)
