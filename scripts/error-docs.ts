@@ -4,7 +4,7 @@
  */
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { ERRORS } from '../src/base/index.js';
+import { ERROR_REASONS, ERRORS } from '../src/base/index.js';
 
 export const ERROR_DOCS = fileURLToPath(new URL('../docs/reference/errors.md', import.meta.url));
 
@@ -27,15 +27,31 @@ A gRPC \`UNAVAILABLE\` status without a Flotilla code is a transport error, and 
 exit code of the CLI, which also exits with 2 for an invalid command line.
 `;
 
+const REASONS_INTRODUCTION = `## Reasons
+
+Some errors also have a reason, which narrows down the cause. It appears in the gRPC trailer \`flotilla-reason\`, the
+\`reason\` field of a \`Failure\` message or HTTP problem document, and \`FlotillaError.reason\`. Reasons are stable,
+but later releases may add more. If the reason is missing or unknown, handle the error by its code. Nodes before 0.3.0
+send none.
+`;
+
 export function errorDocs(): string {
   const rows = Object.entries(ERRORS).map(
     ([code, row]) =>
       `| \`${code}\` | ${row.grpc} | ${row.http} | ${row.exit} | ${retryableText(row)} | ${row.meaning} |`,
   );
+  const reasons = Object.entries(ERROR_REASONS).map(
+    ([reason, { code, meaning }]) => `| \`${reason}\` | \`${code}\` | ${meaning} |`,
+  );
   return `${INTRODUCTION}
 | Code | gRPC | HTTP | Exit | Retryable | Meaning |
 |---|---|---|---|---|---|
 ${rows.join('\n')}
+
+${REASONS_INTRODUCTION}
+| Reason | Code | Meaning |
+|---|---|---|
+${reasons.join('\n')}
 `;
 }
 

@@ -35,8 +35,7 @@ async function findingsOf(settings: Settings, stalledAfterMs: number | undefined
     return await withReader(settings, (client) => client.diagnose({ stalledAfterMs }), { timeoutMs: TIMEOUT_MS });
   } catch (error) {
     if (!(error instanceof FlotillaError) || !['UNREACHABLE', 'NOT_READY'].includes(error.code)) throw error;
-    const { isConnectionMismatch } = await import('../../src/rpc/index.js');
-    const command = isConnectionMismatch(error.message) ? 'flotilla doctor --help' : 'systemctl status flotilla';
+    const command = error.reason === 'PROTOCOL_MISMATCH' ? 'flotilla doctor --help' : 'systemctl status flotilla';
     return [{ check: 'node', severity: 'failure', evidence: error.message, command }];
   }
 }

@@ -1,4 +1,4 @@
-import { FlotillaError, isErrorCode } from './errors.js';
+import { ERROR_REASONS, type ErrorReason, FlotillaError, isErrorCode, isErrorReason } from './errors.js';
 
 /**
  * An error as plain data, which every transport carries in full. Nodes relay it as it is, so its property names are
@@ -7,21 +7,41 @@ import { FlotillaError, isErrorCode } from './errors.js';
 export interface ErrorRecord {
   readonly code: string;
   readonly message: string;
+  readonly reason?: string | undefined;
   readonly leader?: string | undefined;
   readonly retryAfterMs?: number | undefined;
   readonly hadNoEffect?: boolean | undefined;
 }
 
-export function errorToRecord({ code, message, leader, retryAfterMs, hadNoEffect }: FlotillaError): ErrorRecord {
-  return { code, message, leader, retryAfterMs, hadNoEffect };
+export function errorToRecord(error: FlotillaError): ErrorRecord {
+  const { code, message, reason, leader, retryAfterMs, hadNoEffect } = error;
+  return { code, message, leader, retryAfterMs, hadNoEffect, ...(reason !== undefined && { reason }) };
 }
 
 /** Protobuf's defaults count as absent. A code of a later release must not be mistaken for a definite failure. */
 export function errorFromRecord(record: ErrorRecord, cause?: unknown): FlotillaError {
+  const { reason = '' } = record;
   return new FlotillaError(isErrorCode(record.code) ? record.code : 'OUTCOME_UNKNOWN', record.message, {
     cause,
+    reason: isErrorReason(reason) ? reason : legacyReason(record),
     leader: record.leader || undefined,
     retryAfterMs: record.retryAfterMs || undefined,
     hadNoEffect: record.hadNoEffect === true,
   });
+}
+
+/**
+ * Releases before 0.3.0 neither send nor relay a reason, and their clients look for these words, so messages must keep
+ * them. A new reason needs no entry here.
+ */
+const LEGACY_WORDING: readonly (readonly [ErrorReason, RegExp])[] = [
+  ['MALFORMED_MESSAGE', /^the message is not well-formed protobuf: /],
+  ['INVALID_TOKEN', /^authorization:/],
+  ['INCARNATION_MISMATCH', /^(\w+\.)?incarnation: the stream/],
+  ['APPEND_OVERLOAD', / its append_bytes limit /],
+  ['CONNECTION_LIMIT', / its grpc_connections limit /],
+];
+
+function legacyReason({ code, message }: ErrorRecord): ErrorReason | undefined {
+  return LEGACY_WORDING.find(([reason, words]) => ERROR_REASONS[reason].code === code && words.test(message))?.[0];
 }

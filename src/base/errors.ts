@@ -219,10 +219,47 @@ export function isErrorCode(value: string): value is ErrorCode {
   return Object.hasOwn(ERRORS, value);
 }
 
-/** The class of all Flotilla errors. Branch on `code`; the wording of `message` can change. */
+/** Reasons distinguish the causes of one code that callers handle differently. Like codes, they are a public contract. */
+export const ERROR_REASONS = {
+  MALFORMED_MESSAGE: {
+    code: 'INVALID_ARGUMENT',
+    meaning: 'The request is not well-formed protobuf, as opposed to having an invalid value.',
+  },
+  INVALID_TOKEN: {
+    code: 'UNAUTHENTICATED',
+    meaning: 'The bearer token or API key is malformed, unknown, expired or revoked. A new one may succeed.',
+  },
+  INCARNATION_MISMATCH: {
+    code: 'POSITION_MISMATCH',
+    meaning: 'The stream was recreated or restored after the caller saw the incarnation that it sent.',
+  },
+  APPEND_OVERLOAD: {
+    code: 'TOO_MANY_REQUESTS',
+    meaning: 'The node receives appends faster than it commits them. Send fewer at a time.',
+  },
+  CONNECTION_LIMIT: {
+    code: 'TOO_MANY_REQUESTS',
+    meaning: 'The node has no connection left for this caller. Another node may have one.',
+  },
+  CONNECTION_REFUSED: { code: 'UNREACHABLE', meaning: 'The host is up, but nothing listens on the port.' },
+  PROTOCOL_MISMATCH: {
+    code: 'UNREACHABLE',
+    meaning: 'A server is listening, but it does not speak gRPC or needs other TLS settings.',
+  },
+} as const satisfies Record<string, { readonly code: ErrorCode; readonly meaning: string }>;
+
+export type ErrorReason = keyof typeof ERROR_REASONS;
+
+export function isErrorReason(value: string): value is ErrorReason {
+  return Object.hasOwn(ERROR_REASONS, value);
+}
+
+/** The class of all Flotilla errors. Branch on `code` and `reason`; the wording of `message` can change. */
 export class FlotillaError extends Error {
   override readonly name = 'FlotillaError';
   readonly code: ErrorCode;
+  /** Narrows down the cause for some codes. Most errors have none, and later releases may add reasons. */
+  declare readonly reason?: ErrorReason;
   /** The leader's HOST:PORT, if known. */
   readonly leader: string | undefined;
   /** The minimum time to wait before retrying, if known. */
@@ -235,6 +272,7 @@ export class FlotillaError extends Error {
     message: string,
     options: {
       cause?: unknown;
+      reason?: ErrorReason | undefined;
       leader?: string | undefined;
       retryAfterMs?: number | undefined;
       hadNoEffect?: boolean;
@@ -242,6 +280,7 @@ export class FlotillaError extends Error {
   ) {
     super(message, options.cause === undefined ? undefined : { cause: options.cause });
     this.code = code;
+    if (options.reason !== undefined) this.reason = options.reason;
     this.leader = options.leader;
     this.retryAfterMs = options.retryAfterMs;
     if (options.hadNoEffect === true) this.hadNoEffect = true;

@@ -1,6 +1,14 @@
 /** The public API of the TypeScript client. */
 
-export { type Action, type ErrorCode, type Finding, FlotillaError, type Permission, type Role } from '../base/index.js';
+export {
+  type Action,
+  type ErrorCode,
+  type ErrorReason,
+  type Finding,
+  FlotillaError,
+  type Permission,
+  type Role,
+} from '../base/index.js';
 export type { EventJson, NonDurableEventJson } from '../wire/index.js';
 export {
   Access,

@@ -10,7 +10,7 @@ import {
 import type { EventLimits } from '../event/index.js';
 import type { LargeRequest, LargeRequests } from '../rpc/index.js';
 import { checkBatch } from '../service/index.js';
-import { decodeScanned, inflate, isMalformed, type PackedBody, proto, scanMessage, varintOf } from '../wire/index.js';
+import { decodeScanned, inflate, type PackedBody, proto, scanMessage, varintOf } from '../wire/index.js';
 import { type BatchRequest, contentFromProto } from './batch-mapping.js';
 
 /** Requests that carry batches. */
@@ -98,7 +98,7 @@ export function decodeBatch({ path, schema, bytes, compression }: LargeRequest, 
  * unaffected. Returns undefined for a malformed message, because the rest of the stream cannot be trusted either.
  */
 export function rejectedBatch(path: string, bytes: Uint8Array, error: FlotillaError): AnyBatchRequest | undefined {
-  if (path !== PRODUCE || isMalformed(error)) return undefined;
+  if (path !== PRODUCE || error.reason === 'MALFORMED_MESSAGE') return undefined;
   const requestId = varintOf(bytes, REQUEST_ID).toString();
   return { requestId, stream: '', events: [], packed: undefined, producer: undefined, conditions: [], taken: error };
 }

@@ -158,7 +158,9 @@ export class PeerConnection {
     else if (performance.now() - openedAtMs >= LIMITS.reconnectBackoffMsMax) this.backoffMs = 0;
     this.timer = setTimeout(() => this.dial(), this.backoffMs * (0.75 + Math.random() / 2)).unref();
     this.backoffMs = Math.min(Math.max(this.backoffMs * 2, LIMITS.reconnectBackoffMs), LIMITS.reconnectBackoffMsMax);
-    if (openedAtMs !== undefined || isLikeliest) this.enter(wasRefused(failure) ? 'refused' : 'closed');
+    // Unlike packet loss or a pause, a refused connection shows that the process is down.
+    if (openedAtMs !== undefined || isLikeliest)
+      this.enter(failure?.reason === 'CONNECTION_REFUSED' ? 'refused' : 'closed');
   }
 
   private discard(): void {
@@ -173,11 +175,6 @@ export class PeerConnection {
     this.state = state;
     this.options.onState(state);
   }
-}
-
-/** Whether the peer's host refused the connection. Unlike packet loss or a pause, that shows the process is down. */
-function wasRefused(failure: FlotillaError | undefined): boolean {
-  return failure?.code === 'UNREACHABLE' && failure.message.includes('ECONNREFUSED');
 }
 
 /** Another member, and the two connections that this node opens to it. */

@@ -47,9 +47,9 @@ export class CallToken {
     if (this.token !== undefined) this.source.accepted(this.token);
   }
 
-  /** Returns the error to report for the call. A wrong password is also UNAUTHENTICATED, but names another field. */
+  /** Returns the error to report for the call. A wrong password is also UNAUTHENTICATED, but has no reason. */
   explain(error: FlotillaError): FlotillaError {
-    if (this.token !== undefined && error.code === 'UNAUTHENTICATED' && error.message.startsWith('authorization:'))
+    if (this.token !== undefined && error.reason === 'INVALID_TOKEN')
       this.failure ??= this.source.rejected(this.token, error);
     return this.failure ?? error;
   }

@@ -56,7 +56,7 @@ export class GrpcConnections {
     if (releaseOwn === undefined) {
       release();
       const message = `${principal} has reached its grpc_connections limit of ${limit} on this node; use another node`;
-      throw new FlotillaError('TOO_MANY_REQUESTS', message);
+      throw new FlotillaError('TOO_MANY_REQUESTS', message, { reason: 'CONNECTION_LIMIT' });
     }
     this.byPrincipal.set(principal, own);
     return () => {

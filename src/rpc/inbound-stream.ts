@@ -6,7 +6,15 @@ import {
   type ServerHttp2Stream,
   type ServerStreamResponseOptions,
 } from 'node:http2';
-import { type ByteBudget, type Caller, type ErrorCode, type Evictable, FlotillaError, LIMITS } from '../base/index.js';
+import {
+  type ByteBudget,
+  type Caller,
+  type ErrorCode,
+  type ErrorReason,
+  type Evictable,
+  FlotillaError,
+  LIMITS,
+} from '../base/index.js';
 import { type Compression, inflate } from '../wire/index.js';
 import type { CallScheduler } from './call-scheduler.js';
 import type { Budgets } from './caller-budgets.js';
@@ -219,7 +227,7 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
       if (!(error instanceof FlotillaError)) throw error;
       // Clients see this as UNAVAILABLE, so they retry and then get the authentication error.
       if (!requestStream) this.close(constants.NGHTTP2_REFUSED_STREAM);
-      else if (this.state === 'open') this.reject(error.code, error.message);
+      else if (this.state === 'open') this.reject(error.code, error.message, error.reason);
     }
   }
 
@@ -346,11 +354,11 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
   }
 
   /** Replaces the incoming message with an error for the handler's side, and ignores all further input. */
-  private reject(code: ErrorCode, why: string): void {
+  private reject(code: ErrorCode, why: string, reason?: ErrorReason): void {
     // A single request is rejected entirely. On a request stream, the earlier messages are still delivered.
     if (this.options.requestStream) this.dropArriving();
     else this.dropAll();
-    this.messages.push(refused(new FlotillaError(code, why)));
+    this.messages.push(refused(new FlotillaError(code, why, { reason })));
     this.state = 'ended';
     this.flow();
   }

@@ -19,7 +19,6 @@ export { CLIENT_VERSION, CLIENT_VERSION_HEADER } from './client-version.js';
 export { CLUSTER_HEADER, ClusterPin } from './cluster-pin.js';
 export { MESSAGE_BYTES_MAX } from './connections.js';
 export type { OnMessage } from './flow-control.js';
-export { isConnectionMismatch } from './grpc-internals/index.js';
 export type { CallContext, DuplexStream, Handlers, NestedCalls, ResponseStream, ServerStream } from './server-call.js';
 export type { LargeRequest, LargeRequests, MethodNames, RequestOf, ResponseOf, RpcService } from './service.js';
 export { isUnknownMethod } from './status.js';

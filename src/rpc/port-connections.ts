@@ -55,6 +55,7 @@ export function budgetExhausted(name: BudgetName, { limit }: BudgetUse): Flotill
     'TOO_MANY_REQUESTS',
     `this node has reached its ${name} limit of ${limit}; try again, use another node, ` +
       'or check its limit of open files (ulimit -n)',
+    { reason: 'CONNECTION_LIMIT' },
   );
 }
 

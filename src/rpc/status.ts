@@ -3,14 +3,15 @@ import { status as GrpcStatus, Metadata, type StatusObject } from '@grpc/grpc-js
 import { ERRORS, type ErrorCode, errorFromRecord, FlotillaError, isErrorCode } from '../base/index.js';
 import {
   cleanDetails,
-  connectionFailureReason,
+  connectionFailure,
   isAmbiguous,
   isEncodingFailure,
   mayHaveBeenSent,
 } from './grpc-internals/index.js';
 
-/** Trailers of a failed call: the stable error code, and the leader's HOST:PORT if known. */
+/** Trailers of a failed call: the stable error code and reason, and the leader's HOST:PORT if known. */
 const CODE_TRAILER = 'flotilla-code';
+const REASON_TRAILER = 'flotilla-reason';
 const LEADER_TRAILER = 'flotilla-leader';
 const NO_EFFECT_TRAILER = 'flotilla-no-effect';
 /** The retry delay in milliseconds. This is a standard gRPC trailer, which clients with a retry policy obey. */
@@ -35,8 +36,9 @@ export function isUnknownMethod({ cause }: FlotillaError): boolean {
 
 /** Converts a handler's error to a gRPC status. */
 export function statusFromError(error: unknown): StatusObject {
-  const { code, message, leader, retryAfterMs, hadNoEffect } = publicError(error);
+  const { code, message, reason, leader, retryAfterMs, hadNoEffect } = publicError(error);
   const metadata = metadataOf({ [CODE_TRAILER]: code });
+  if (reason !== undefined) metadata.set(REASON_TRAILER, reason);
   if (leader !== undefined && /^[\x21-\x7e]+$/.test(leader)) metadata.set(LEADER_TRAILER, leader);
   if (retryAfterMs !== undefined) metadata.set(RETRY_TRAILER, String(retryAfterMs));
   if (hadNoEffect === true) metadata.set(NO_EFFECT_TRAILER, 'true');
@@ -124,16 +126,17 @@ export function errorFromStatus(failed: StatusObject, { address }: { readonly ad
       {
         code: told,
         message: details,
+        reason: textOf(metadata, REASON_TRAILER),
         leader: textOf(metadata, LEADER_TRAILER),
         retryAfterMs: Number(textOf(metadata, RETRY_TRAILER)),
         hadNoEffect: textOf(metadata, NO_EFFECT_TRAILER) === 'true',
       },
       failed.code === GrpcStatus.UNIMPLEMENTED ? failed : undefined,
     );
-  if (!mayHaveBeenSent(failed))
-    return new FlotillaError('UNREACHABLE', `${address}: can't be reached: ${connectionFailureReason(details)}`, {
-      cause: failed,
-    });
+  if (!mayHaveBeenSent(failed)) {
+    const { text, reason } = connectionFailure(details);
+    return new FlotillaError('UNREACHABLE', `${address}: can't be reached: ${text}`, { cause: failed, reason });
+  }
   const code = codeOfTransport(failed);
   const hint = HINTS[code];
   const words = cleanDetails(details);

@@ -76,7 +76,7 @@ export class TokenSource {
       const isInGrace = this.hasWorked && Date.now() - this.firstRejected.atMs < STALE_GRACE_MS;
       if (this.firstRejected.token !== token && !isInGrace) return error;
     }
-    return new RenewableError(error.code, error.message, { cause: error });
+    return new RenewableError(error.code, error.message, { cause: error, reason: error.reason });
   }
 
   private renewEarly(): void {

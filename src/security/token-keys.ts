@@ -39,6 +39,7 @@ export class TokenKeys {
         if (cause instanceof this.jwt.TokenExpiredError)
           throw new FlotillaError('UNAUTHENTICATED', 'authorization: the token has expired: get another one', {
             cause,
+            reason: 'INVALID_TOKEN',
           });
         // This includes a SyntaxError for a malformed token.
         reason = cause;
@@ -46,6 +47,7 @@ export class TokenKeys {
     }
     throw new FlotillaError('UNAUTHENTICATED', 'authorization: the token is not valid for this cluster', {
       cause: reason,
+      reason: 'INVALID_TOKEN',
     });
   }
 }

@@ -18,7 +18,7 @@ export interface SnapshotSaveOptions {
   readonly isTrusted?: (stored: AggregateSnapshot) => boolean;
 }
 
-export type SaveOutcome = 'saved' | 'superseded' | SkippedSnapshot['reason'];
+export type SaveOutcome = 'saved' | 'superseded' | SkippedSnapshot['outcome'];
 
 /** The aggregate snapshots of a stream. They are only a cache, so a lookup never scans unindexed records. */
 export class AggregateSnapshots {
@@ -79,7 +79,7 @@ export class AggregateSnapshots {
       await group.execute(snapshotCommand(group.self, content, generation));
       return 'saved';
     } catch (error) {
-      if (error instanceof SkippedSnapshot) return error.reason;
+      if (error instanceof SkippedSnapshot) return error.outcome;
       throw error;
     }
   }

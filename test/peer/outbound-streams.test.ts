@@ -74,7 +74,7 @@ test('the rejection of a forwarded batch keeps its code and message', async (con
 });
 
 test('the rejection of a forwarded batch keeps every field of its error', async (context) => {
-  const fields = { leader: 'b:1', retryAfterMs: 700, hadNoEffect: true };
+  const fields = { reason: 'APPEND_OVERLOAD', leader: 'b:1', retryAfterMs: 700, hadNoEffect: true };
   const { a, two } = await pair(context, {
     onForward: () => Promise.reject(new FlotillaError('DATA_LOSS', 'quarantined', fields)),
   });

@@ -179,7 +179,11 @@ test('an unknown method and an unknown service are UNIMPLEMENTED', async (contex
 test('a closed port is UNREACHABLE', async () => {
   const port = await closedPort();
   const client = new RpcClient(proto.EventServiceDefinition, `127.0.0.1:${port}`);
-  await assert.rejects(client.unary('append', appendRequest('')), { code: 'UNREACHABLE', message: /ECONNREFUSED/ });
+  await assert.rejects(client.unary('append', appendRequest('')), {
+    code: 'UNREACHABLE',
+    reason: 'CONNECTION_REFUSED',
+    message: /ECONNREFUSED/,
+  });
   await assert.rejects(client.waitForReady(100), { code: 'UNREACHABLE' });
   client.close();
 });

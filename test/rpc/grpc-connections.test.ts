@@ -11,9 +11,17 @@ test('one account cannot take all connections', () => {
   const connections = new GrpcConnections({ budget });
   const call = (name: string) => connections.admit(connections.port.of(new Socket()), 'client', account(name));
   const [end] = [call('a'), call('a'), call('a')];
-  assert.throws(() => call('a'), { code: 'TOO_MANY_REQUESTS', message: /grpc_connections limit of 3/ });
+  assert.throws(() => call('a'), {
+    code: 'TOO_MANY_REQUESTS',
+    reason: 'CONNECTION_LIMIT',
+    message: /grpc_connections limit of 3/,
+  });
   call('b');
-  assert.throws(() => call('b'), { code: 'TOO_MANY_REQUESTS', message: /grpc_connections limit of 4/ });
+  assert.throws(() => call('b'), {
+    code: 'TOO_MANY_REQUESTS',
+    reason: 'CONNECTION_LIMIT',
+    message: /grpc_connections limit of 4/,
+  });
   end();
   call('a');
 });

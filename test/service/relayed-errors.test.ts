@@ -9,14 +9,15 @@ import { RelayedProducer, relayedProducer } from '../../src/service/routing/rela
 import { withLeader } from '../../src/service/streams/streams.js';
 import { decodePlainData, encodePlainData } from '../../src/wire/index.js';
 
-const FIELDS = { leader: 'b:1', retryAfterMs: 700, hadNoEffect: true };
+const FIELDS = { reason: 'APPEND_OVERLOAD' as const, leader: 'b:1', retryAfterMs: 700, hadNoEffect: true };
 const FAILURE = new FlotillaError('DATA_LOSS', 'quarantined', FIELDS);
 /** Earlier releases read `code`, `message` and `leader` from this, and ignore the rest. */
 const RECORD = { code: 'DATA_LOSS', message: 'quarantined', ...FIELDS };
 
-const fieldsOf = ({ code, message, leader, retryAfterMs, hadNoEffect }: FlotillaError) => ({
+const fieldsOf = ({ code, message, reason, leader, retryAfterMs, hadNoEffect }: FlotillaError) => ({
   code,
   message,
+  reason,
   leader,
   retryAfterMs,
   hadNoEffect,
@@ -73,7 +74,7 @@ test('an error from an earlier release, or with an unknown code, stays uncertain
 });
 
 test('adding a leader hint keeps the other fields', () => {
-  const error = new FlotillaError('NO_LEADER', 'electing', { retryAfterMs: 700, hadNoEffect: true });
+  const error = new FlotillaError('NO_LEADER', 'electing', { ...FIELDS, leader: undefined });
   const hinted = withLeader(error, { leaderAddress: () => 'b:1' } as never, { group: { leader: undefined } });
   assert.deepEqual(fieldsOf(hinted as FlotillaError), { code: 'NO_LEADER', message: 'electing', ...FIELDS });
 });

@@ -8,7 +8,7 @@ test('a node without a leader returns NO_LEADER for another incarnation, as it m
   await cluster.elect(1);
   await cluster.propagateCommit();
   const ask = (): void => requireIncarnation(cluster.stream(3), 'f'.repeat(32));
-  assert.throws(ask, { code: 'POSITION_MISMATCH' });
+  assert.throws(ask, { code: 'POSITION_MISMATCH', reason: 'INCARNATION_MISMATCH' });
   for (const actor of [1, 2]) cluster.crash(actor, 'refused');
   await cluster.advance(3000);
   assert.throws(ask, { code: 'NO_LEADER', message: /^incarnation: .*recreated/ });

@@ -636,6 +636,7 @@ export interface components {
             detail: string;
             expired?: number[];
             leader?: string;
+            reason?: string;
             retryAfterMs?: number;
         };
     };
@@ -947,6 +948,7 @@ export interface operations {
                         line?: number;
                         expired?: number[];
                         leader?: string;
+                        reason?: string;
                         retryAfterMs?: number;
                     };
                 };

@@ -19,5 +19,6 @@ export function tooLateToSend(last: FlotillaError | undefined): FlotillaError {
   const why = last === undefined ? 'events are produced faster than the cluster commits them' : last.message;
   const code = last === undefined ? 'TOO_MANY_REQUESTS' : last.retryable ? last.code : 'UNREACHABLE';
   const message = `not appended: too little of the timeout was left to send the events: ${why}`;
-  return new FlotillaError(code, message, { cause: last, leader: last?.leader });
+  const reason = code === last?.code ? last.reason : undefined;
+  return new FlotillaError(code, message, { cause: last, reason, leader: last?.leader });
 }

@@ -13,14 +13,7 @@ import { type Deferred, deferred, PendingBatches } from './pending-batches.js';
 import { type ProduceLink, type ProduceLinkEvents, RpcProduceLink } from './produce-link.js';
 import { ProducerConnection } from './producer-connection.js';
 import type { Receipt } from './receipt.js';
-import {
-  isIncarnationMismatch,
-  isPermanentRejection,
-  LEADERSHIP_LOST,
-  NEVER_APPENDED,
-  OUT_OF_ORDER,
-  UNKNOWN_PRODUCER,
-} from './rejections.js';
+import { isPermanentRejection, LEADERSHIP_LOST, NEVER_APPENDED, OUT_OF_ORDER, UNKNOWN_PRODUCER } from './rejections.js';
 import { ResponseTimer } from './response-timer.js';
 import type { Sequencer } from './sequencer.js';
 
@@ -284,7 +277,7 @@ export class BatchSender implements ProduceLinkEvents {
 
   /** Handles a batch rejected for its content or its sequence number. Returns true if the batch will be resent. */
   private onBatchRejected(batch: Batch, error: FlotillaError): boolean {
-    if (isIncarnationMismatch(error) && !this.numbering.isNamed) {
+    if (error.reason === 'INCARNATION_MISMATCH' && !this.numbering.isNamed) {
       // All pending calls were meant for the old incarnation. Calls made after this error go to the new one.
       this.rejectAll(error);
       this.numbering.resetIdentity();
@@ -399,6 +392,7 @@ export class BatchSender implements ProduceLinkEvents {
     const code = last?.retryable === true ? last.code : 'UNREACHABLE';
     return new FlotillaError(code, `not appended: no node accepted the events ${why}`, {
       cause: last,
+      reason: code === last?.code ? last.reason : undefined,
       leader: last?.leader,
     });
   }

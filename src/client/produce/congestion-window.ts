@@ -54,9 +54,9 @@ export class CongestionWindow {
     this.isCongested &&= this.batches < this.widest;
   }
 
-  refused({ code, message }: FlotillaError, nowMs: number): void {
+  refused({ reason }: FlotillaError, nowMs: number): void {
     // A rate limit has the same code, but says nothing about the speed of the node.
-    if (code !== 'TOO_MANY_REQUESTS' || !message.includes('append_bytes')) return;
+    if (reason !== 'APPEND_OVERLOAD') return;
     this.note(LIMITS.appendDelayMs, nowMs);
     this.narrowTo(1);
   }

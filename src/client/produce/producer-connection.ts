@@ -3,7 +3,6 @@ import { AdaptiveTimeout } from '../connection/adaptive-timeout.js';
 import type { FirstContact } from '../connection/first-contact.js';
 import { BackOff, type ClientContext, unreachableError } from '../connection/retry-state.js';
 import type { ProduceLink } from './produce-link.js';
-import { isOutOfConnections } from './rejections.js';
 
 export interface LinkKeeperOptions
   extends Pick<ClientContext, 'hosts' | 'followLeader' | 'connectTimeoutMs' | 'onConnected'> {
@@ -327,7 +326,7 @@ export class ProducerConnection {
     const isTaking = error.leader !== address || error.uncertain;
     if (error.leader !== undefined && isTaking && this.preferLeader(error.leader)) return;
     // Another node may have a free connection, and can forward to the leader over its peer link.
-    if (isOutOfConnections(error)) this.avoid(address);
+    if (error.reason === 'CONNECTION_LIMIT') this.avoid(address);
     else if (error.code === 'TOO_MANY_REQUESTS') return;
     if (answers && error.code !== 'SHUTTING_DOWN' && !followLeader && this.staysWith(address)) return;
     hosts.failed(address);

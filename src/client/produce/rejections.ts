@@ -26,14 +26,5 @@ export function isPermanentRejection(error: FlotillaError): boolean {
   return !error.retryable && !error.uncertain && error.code !== 'FOREIGN_NODE';
 }
 
-/** Whether the stream was recreated or restored since the producer's last receipt. */
-export function isIncarnationMismatch({ code, message }: FlotillaError): boolean {
-  return code === 'POSITION_MISMATCH' && message.includes('producer.incarnation');
-}
-
-export function isOutOfConnections({ code, message }: FlotillaError): boolean {
-  return code === 'TOO_MANY_REQUESTS' && message.includes('grpc_connections');
-}
-
 /** The codes with which a leader fails its pending batches when it loses leadership. */
 export const LEADERSHIP_LOST: ReadonlySet<ErrorCode> = new Set(['NOT_LEADER', 'NO_LEADER', 'OUTCOME_UNKNOWN']);

@@ -36,6 +36,7 @@ const FAILURE = { status: COUNT, code: text('see docs/reference/errors.md'), det
 const HINTS = {
   expired: listOf(count('delivery id that expired; the other answers were applied')),
   leader: text('gRPC address of the leader (HOST:PORT)'),
+  reason: text('narrows down the cause for some codes; see docs/reference/errors.md'),
   retryAfterMs: count('time to wait before the rate limit allows a retry'),
 };
 

@@ -1,4 +1,4 @@
-import { ERRORS, type ErrorCode, FlotillaError } from '../../base/index.js';
+import { ERRORS, type ErrorCode, type ErrorReason, FlotillaError } from '../../base/index.js';
 import { ExpiredDeliveries } from '../../stream/index.js';
 
 /** An error response in the problem details format of RFC 9457. */
@@ -6,6 +6,7 @@ export interface Problem extends Readonly<Record<string, unknown>> {
   readonly status: number;
   /** See docs/reference/errors.md. */
   readonly code: ErrorCode;
+  readonly reason?: ErrorReason | undefined;
   readonly detail: string;
   /** HOST:PORT of the leader's gRPC endpoint. */
   readonly leader?: string | undefined;
@@ -13,9 +14,17 @@ export interface Problem extends Readonly<Record<string, unknown>> {
 }
 
 export function problemOf(error: FlotillaError): Problem {
-  const { code, message, leader, retryAfterMs } = error;
+  const { code, reason, message, leader, retryAfterMs } = error;
   const expired = error instanceof ExpiredDeliveries && { expired: error.ids };
-  return { status: ERRORS[code].http, code, detail: withJsonFieldNames(message), leader, retryAfterMs, ...expired };
+  return {
+    status: ERRORS[code].http,
+    code,
+    reason,
+    detail: withJsonFieldNames(message),
+    leader,
+    retryAfterMs,
+    ...expired,
+  };
 }
 
 /** Whether an error can be reported to the caller. Any other error is a bug in the node. */

@@ -51,11 +51,11 @@ function mergeSmallestPair(ranges: Range[]): void {
 
 /** The leader did not append a snapshot. Snapshots are a cache, so this is not reported as a failure. */
 export class SkippedSnapshot extends FlotillaError {
-  readonly reason: 'over-limit' | 'outdated';
+  readonly outcome: 'over-limit' | 'outdated';
 
-  constructor(reason: SkippedSnapshot['reason']) {
-    super('NOT_READY', `the snapshot was not saved: ${reason}`);
-    this.reason = reason;
+  constructor(outcome: SkippedSnapshot['outcome']) {
+    super('NOT_READY', `the snapshot was not saved: ${outcome}`);
+    this.outcome = outcome;
   }
 }
 
@@ -95,6 +95,6 @@ function sizeOf(ranges: readonly Range[]): number {
   return ranges.reduce((sum, [, bytes]) => sum + bytes, 0);
 }
 
-function skip(reason: SkippedSnapshot['reason']): Decision {
-  return { kind: 'refuse', error: new SkippedSnapshot(reason), isCertain: true };
+function skip(outcome: SkippedSnapshot['outcome']): Decision {
+  return { kind: 'refuse', error: new SkippedSnapshot(outcome), isCertain: true };
 }

@@ -14,9 +14,8 @@ export {
 } from './server.js';
 export {
   cleanDetails,
-  connectionFailureReason,
+  connectionFailure,
   isAmbiguous,
-  isConnectionMismatch,
   isEncodingFailure,
   mayHaveBeenSent,
 } from './status-texts.js';

@@ -1,5 +1,6 @@
 /** Interprets the error messages of grpc-js, which are not part of its API. */
 import { status as GrpcStatus, type StatusObject } from '@grpc/grpc-js';
+import type { ErrorReason } from '../../base/index.js';
 
 /** grpc-js also uses these codes for a reset stream. They have their usual meaning only with these words. */
 const UNAMBIGUOUS_DETAILS: Readonly<Record<number, string>> = {
@@ -35,17 +36,13 @@ export function mayHaveBeenSent({ code, details }: StatusObject): boolean {
 }
 
 /** Extracts the useful part of a connection error: the end of "… Last error: Error: connect ECONNREFUSED …". */
-export function connectionFailureReason(details: string): string {
-  const reason = cleanDetails(details)
+export function connectionFailure(details: string): { readonly text: string; readonly reason?: ErrorReason } {
+  const text = cleanDetails(details)
     .replace(/^.*Last error: (Error: )?/s, '')
     .replace(/ \(\d{4}-\d\d-\d\dT[\d:.]+Z\)/g, '');
-  const hint = CONNECTION_HINTS.find(([words]) => words.test(reason))?.[1];
-  return hint === undefined ? reason : `the server ${hint}: ${reason}`;
-}
-
-/** Whether an error message reports a server that is running, but expects another protocol or other TLS settings. */
-export function isConnectionMismatch(message: string): boolean {
-  return CONNECTION_HINTS.some(([, hint]) => message.includes(hint));
+  const hint = CONNECTION_HINTS.find(([words]) => words.test(text))?.[1];
+  if (hint !== undefined) return { text: `the server ${hint}: ${text}`, reason: 'PROTOCOL_MISMATCH' };
+  return text.includes('ECONNREFUSED') ? { text, reason: 'CONNECTION_REFUSED' } : { text };
 }
 
 const CONNECTION_HINTS: readonly (readonly [words: RegExp, hint: string])[] = [

@@ -65,10 +65,11 @@ class LocalChannel implements ChannelInterface {
   private server(): LocalServer | FlotillaError {
     const server = this.route.target();
     if (server instanceof FlotillaError || server?.isClosed === false) return server;
-    // Peers take ECONNREFUSED as proof that a node is down, and start an election early.
+    // Peers take CONNECTION_REFUSED as proof that a node is down, and start an election early.
     return new FlotillaError(
       'UNREACHABLE',
       `${this.route.address}: can't be reached: the node is stopped (ECONNREFUSED)`,
+      { reason: 'CONNECTION_REFUSED' },
     );
   }
 }

@@ -46,15 +46,18 @@ export function authenticate(
 ): Caller {
   if (authorization === undefined) {
     if (hasClusterKey) return unrestricted('the holder of the cluster key');
-    throw refused('an API key or token is required; send it as "authorization: Bearer API-KEY"');
+    throw new FlotillaError(
+      'UNAUTHENTICATED',
+      'an API key or token is required; send it as "authorization: Bearer API-KEY"',
+    );
   }
   const secret = /^Bearer +(\S+)$/i.exec(authorization)?.[1];
-  if (secret === undefined) throw refused('authorization: expected "Bearer" followed by an API key or a token');
+  if (secret === undefined) throw invalidToken('expected "Bearer" followed by an API key or a token');
   if (TOKEN.test(secret)) return holderOf(secret, accounts, tokens);
   const hash = hashOf(secret);
   const apiKey = indexOf(accounts.apiKeys).get(hash);
   const holder = apiKey && holderOfKey(apiKey, hashOf(hash));
-  if (holder === undefined) throw refused('authorization: the API key is unknown, revoked or rotated');
+  if (holder === undefined) throw invalidToken('the API key is unknown, revoked or rotated');
   return holder;
 }
 
@@ -87,7 +90,7 @@ function holderOf(token: string, { apiKeys, users }: Accounts, tokens: TokenKeys
   const user = kind === 'user' ? accountNamed(users, name) : undefined;
   const holder = (apiKey && holderOfKey(apiKey, fpr)) ?? (user && loggedIn(user));
   if (holder?.account?.fingerprint !== fpr)
-    throw refused('authorization: the API key or password used to create this token is no longer valid');
+    throw invalidToken('the API key or password used to create this token is no longer valid');
   const expiresMs = Math.min(exp * 1000, holder.expiresMs ?? Number.POSITIVE_INFINITY);
   return { ...holder, permissions: may?.map(knownPermission) ?? holder.permissions, expiresMs };
 }
@@ -105,6 +108,6 @@ function indexOf(apiKeys: readonly ApiKey[]): ReadonlyMap<string, ApiKey> {
   return index;
 }
 
-function refused(why: string): FlotillaError {
-  return new FlotillaError('UNAUTHENTICATED', why);
+function invalidToken(why: string): FlotillaError {
+  return new FlotillaError('UNAUTHENTICATED', `authorization: ${why}`, { reason: 'INVALID_TOKEN' });
 }

@@ -40,7 +40,9 @@ export class Leases {
     await cluster.group.confirmReadIndex();
     this.revoked = suspects.filter(isInvalid);
     if (this.revoked.includes(this.account))
-      throw new FlotillaError('UNAUTHENTICATED', 'authorization: the API key or password is no longer valid');
+      throw new FlotillaError('UNAUTHENTICATED', 'authorization: the API key or password is no longer valid', {
+        reason: 'INVALID_TOKEN',
+      });
   }
 
   /** Whether an instance holds the lease, which prevents other instances from acquiring it. */

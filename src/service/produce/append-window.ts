@@ -30,7 +30,7 @@ export class AppendWindow {
       'TOO_MANY_REQUESTS',
       `this node is overloaded and has reached its append_bytes limit of ${this.limit}; nothing was proposed: ` +
         'slow down and try again',
-      { retryAfterMs: Math.ceil((LIMITS.appendDelayMs / 4) * (1 + 2 * Math.random())) },
+      { reason: 'APPEND_OVERLOAD', retryAfterMs: Math.ceil((LIMITS.appendDelayMs / 4) * (1 + 2 * Math.random())) },
     );
   }
 

@@ -116,5 +116,6 @@ export function requireIncarnation(stream: Stream, incarnation: string, field = 
     'POSITION_MISMATCH',
     `${field}: the stream has incarnation ${stream.group.incarnation}, ` +
       `not ${incarnation}; it was recreated or restored`,
+    { reason: 'INCARNATION_MISMATCH' },
   );
 }

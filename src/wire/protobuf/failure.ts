@@ -6,8 +6,8 @@ const UNKNOWN_COLUMN = 'packed.body: not a batch body: it has 11 elements';
 
 /** Encodes the failure of one request within a streaming call. */
 export function failureToProto(error: FlotillaError): proto.Failure {
-  const { code, message, leader = '', retryAfterMs = 0, hadNoEffect = false } = errorToRecord(error);
-  return { code, message, leader, retryAfterMs, hadNoEffect };
+  const { code, message, reason = '', leader = '', retryAfterMs = 0, hadNoEffect = false } = errorToRecord(error);
+  return { code, message, reason, leader, retryAfterMs, hadNoEffect };
 }
 
 /** The inverse of {@link failureToProto}, for clients. */

@@ -1,6 +1,6 @@
 import { gunzipSync, inflateSync } from 'node:zlib';
 import { BinaryReader, type BinaryWriter } from '@bufbuild/protobuf/wire';
-import { type FlotillaError, invalidArgument, messageOf, type Permission } from '../../base/index.js';
+import { FlotillaError, invalidArgument, messageOf, type Permission } from '../../base/index.js';
 import type { Permission as ProtoPermission } from '../gen/flotilla/v1/access_service.js';
 import { type Allocate, MessageWriter } from './message-writer.js';
 
@@ -80,15 +80,9 @@ class SaturatingReader extends BinaryReader {
   }
 }
 
-const MALFORMED = 'the message is not well-formed protobuf: ';
-
 export function malformedMessage(why: string, cause?: unknown): FlotillaError {
-  return invalidArgument(`${MALFORMED}${why}`, { cause });
-}
-
-/** Whether the error is about a malformed message, as opposed to an invalid value in a well-formed one. */
-export function isMalformed(error: FlotillaError): boolean {
-  return error.message.startsWith(MALFORMED);
+  const message = `the message is not well-formed protobuf: ${why}`;
+  return new FlotillaError('INVALID_ARGUMENT', message, { cause, reason: 'MALFORMED_MESSAGE' });
 }
 
 /** The gRPC names of the supported request compressions. */

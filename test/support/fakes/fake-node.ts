@@ -198,6 +198,7 @@ export class FakeNode {
         leader: '',
         retryAfterMs: 0,
         hadNoEffect: false,
+        reason: '',
         ...failure,
       };
       return stream.send({ requestId, outcome: { $case: 'failure', value } });

@@ -71,6 +71,7 @@ export interface Failure {
   leader: string;
   retryAfterMs: number;
   hadNoEffect: boolean;
+  reason: string;
 }
 
 export interface LeaderNotice {
@@ -740,7 +741,7 @@ export const ProduceResponse: MessageFns<ProduceResponse> = {
 };
 
 function createBaseFailure(): Failure {
-  return { code: "", message: "", leader: "", retryAfterMs: 0, hadNoEffect: false };
+  return { code: "", message: "", leader: "", retryAfterMs: 0, hadNoEffect: false, reason: "" };
 }
 
 export const Failure: MessageFns<Failure> = {
@@ -759,6 +760,9 @@ export const Failure: MessageFns<Failure> = {
     }
     if (message.hadNoEffect !== false) {
       writer.uint32(40).bool(message.hadNoEffect);
+    }
+    if (message.reason !== "") {
+      writer.uint32(50).string(message.reason);
     }
     return writer;
   },
@@ -814,6 +818,14 @@ export const Failure: MessageFns<Failure> = {
             }
 
             message.hadNoEffect = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.reason = reader.string();
             continue;
           }
         }

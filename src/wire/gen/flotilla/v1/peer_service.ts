@@ -209,6 +209,7 @@ export interface ForwardResponse_Failure {
   leader: string;
   retryAfterMs: number;
   hadNoEffect: boolean;
+  reason: string;
 }
 
 export interface RelayRequest {
@@ -2355,7 +2356,7 @@ export const ForwardResponse_Proposed: MessageFns<ForwardResponse_Proposed> = {
 };
 
 function createBaseForwardResponse_Failure(): ForwardResponse_Failure {
-  return { code: "", message: "", leader: "", retryAfterMs: 0, hadNoEffect: false };
+  return { code: "", message: "", leader: "", retryAfterMs: 0, hadNoEffect: false, reason: "" };
 }
 
 export const ForwardResponse_Failure: MessageFns<ForwardResponse_Failure> = {
@@ -2374,6 +2375,9 @@ export const ForwardResponse_Failure: MessageFns<ForwardResponse_Failure> = {
     }
     if (message.hadNoEffect !== false) {
       writer.uint32(40).bool(message.hadNoEffect);
+    }
+    if (message.reason !== "") {
+      writer.uint32(50).string(message.reason);
     }
     return writer;
   },
@@ -2429,6 +2433,14 @@ export const ForwardResponse_Failure: MessageFns<ForwardResponse_Failure> = {
             }
 
             message.hadNoEffect = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.reason = reader.string();
             continue;
           }
         }
