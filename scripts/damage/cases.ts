@@ -73,14 +73,14 @@ type FileDamage = (path: string, older: string | undefined) => void;
 const SECTOR_BYTES = 512;
 
 const FILE_DAMAGES: Readonly<Record<string, FileDamage>> = {
-  'flipped at the begin': (path) => change(path, (content) => flip(content, 2)),
+  'flipped at the start': (path) => change(path, (content) => flip(content, 2)),
   'flipped in the middle': (path) => change(path, (content) => flip(content, content.length >> 1)),
   'flipped at the end': (path) => change(path, (content) => flip(content, content.length - 3)),
   'cut in half': (path) => truncateSync(path, statSync(path).size >> 1),
-  'cut by a little': (path) => truncateSync(path, Math.max(0, statSync(path).size - 100)),
+  'cut by 100 bytes': (path) => truncateSync(path, Math.max(0, statSync(path).size - 100)),
   zeroed: (path) => change(path, (content) => content.fill(0)),
   // Zeroes a sector in the middle. In a two-slot file, that is the second slot.
-  'zeroed in part': (path) =>
+  'partly zeroed': (path) =>
     change(path, (content) =>
       content
         .subarray(content.length >> 1)
@@ -172,7 +172,7 @@ function folderCase(kind: string, [place, name]: readonly [Place, string], what:
 }
 
 const WHOLE_FOLDER: DamageCase = {
-  ...needs("the whole folder yesterday's, older"),
+  ...needs('whole directory older'),
   isWholeFolder: true,
   apply: (folder, older) =>
     changing(folder, () => {

@@ -83,7 +83,7 @@ export class TermIndex {
   /** Removes all entries up to and including `index`, so that the log starts after it. */
   compactThrough(index: LogIndex): void {
     const termOfEntry = this.termAt(index);
-    assert(termOfEntry !== undefined, `the log can't begin after ${index}, which is outside it`);
+    assert(termOfEntry !== undefined, `the log cannot start after ${index}, which is out of range`);
     const kept = this.starts.filter((start) => start.index > index);
     this.starts = [{ index, term: termOfEntry }, ...kept];
   }

@@ -59,7 +59,7 @@ export class Ledger {
         continue;
       }
       assert.ok(!ids.has(text), `${stream}: ${id} duplicates ${ids.get(text)}`);
-      assert.ok(acknowledged.has(text) || unknown.has(text), `${stream}: ${id} was refused or never sent`);
+      assert.ok(acknowledged.has(text) || unknown.has(text), `${stream}: ${id} was rejected or never sent`);
       ids.set(text, id);
       if (namespace.startsWith('/jobs/')) unanswered.add(id);
       if (namespace !== '/chain') continue;
