@@ -18,7 +18,7 @@ test('at the limit, the busiest connection gets no new calls and is closed to ad
     [true, true, true, true, true],
   );
   assert.equal(limit.begin(busy), false);
-  assert.equal(limit.end(busy), false, 'it has others');
+  assert.equal(limit.end(busy), false, 'the caller has other calls in flight');
   assert.equal(busy.isOpen, true);
 
   assert.equal(limit.begin(third), true);
@@ -26,7 +26,7 @@ test('at the limit, the busiest connection gets no new calls and is closed to ad
   // The closed connection's calls were already released, so ending them later has no effect.
   for (let call = 0; call < 3; call++) assert.equal(limit.end(busy), false);
   assert.deepEqual([limit.begin(third), limit.begin(third)], [true, true]);
-  assert.equal(limit.begin(third), false, 'five are under way');
+  assert.equal(limit.begin(third), false, 'five calls are in flight');
   limit.closed(third);
   assert.equal(limit.end(other), false);
   assert.equal(limit.end(other), true);

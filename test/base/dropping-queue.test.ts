@@ -11,7 +11,7 @@ test('drops and returns the oldest items on overflow', () => {
   assert.deepEqual(queue.push('e', 6), ['c']);
   assert.deepEqual(queue.drain(), ['d', 'e']);
   assert.equal(queue.isEmpty, true);
-  assert.deepEqual(queue.push('f', 10), [], 'what was taken out counts no more');
+  assert.deepEqual(queue.push('f', 10), [], 'drained items no longer count');
 });
 
 test('keeps the newest item even if it exceeds the capacity', () => {

@@ -31,9 +31,9 @@ test('allows a burst of the full limit and refills at the configured rate', () =
   assert.equal(take(60, 0), 0);
   assert.equal(take(40, 0), 0);
   assert.equal(take(50, 0), 500);
-  assert.equal(take(50, 499), LIMITS.rateLimitWaitMsMin, 'who is told to wait has some of it at once then');
+  assert.equal(take(50, 499), LIMITS.rateLimitWaitMsMin, 'a retry delay is never below the minimum');
   assert.equal(take(50, 500), 0);
-  assert.equal(take(100, 10_000), 0, 'no more is saved than the limit allows at once');
+  assert.equal(take(100, 10_000), 0, 'a full bucket allows one burst');
   assert.equal(take(1, 10_000), LIMITS.rateLimitWaitMsMin);
 });
 
@@ -50,15 +50,15 @@ test('enforces each of several limits, and a rejected call consumes no tokens', 
   const take = caller('read=10/s,20/m');
   assert.equal(take(10, 0), 0);
   assert.equal(take(10, 1000), 0);
-  assert.equal(take(1, 2000), 1000, 'a call comes back every three seconds');
+  assert.equal(take(1, 2000), 1000, 'the bucket refills by one call every three seconds');
 });
 
 test('each caller has a separate bucket, and the number of buckets is limited', () => {
   const meter = new RateMeter();
-  const limit = present(parseRateLimits(['read=1/h'])[0], 'it is one');
+  const limit = present(parseRateLimits(['read=1/h'])[0], 'the limit is valid');
   const take = (name: string): boolean => meter.take([{ name, limit }], 1, 0) === undefined;
   assert.deepEqual([take('ann'), take('ann'), take('bob')], [true, false, true]);
   for (let other = 0; other < LIMITS.rateBuckets; other++) assert.ok(take(`caller ${other}`));
   assert.equal(meter.size, LIMITS.rateBuckets);
-  assert.ok(take('ann'), 'who was there longest ago is as new');
+  assert.ok(take('ann'), 'the least recently used bucket was evicted');
 });

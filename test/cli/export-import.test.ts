@@ -138,7 +138,8 @@ test('import stops at an invalid line, keeps all earlier lines and reports the l
 
 test('import resends a batch with an unknown outcome and continues', async () => {
   let calls = 0;
-  node.onBatch = () => (++calls === 2 ? { failure: { code: 'OUTCOME_UNKNOWN', message: 'who knows' } } : 'append');
+  node.onBatch = () =>
+    ++calls === 2 ? { failure: { code: 'OUTCOME_UNKNOWN', message: 'the outcome is unknown' } } : 'append';
   const stdin = Array.from({ length: 9000 }, (_, number) => line({ namespace: '/g', data: String(number) })).join('');
   const result = await runCli(at('import', '-'), { stdin });
   assert.deepEqual([result.code, result.stdout], [0, 'Imported 9000 events\n']);

@@ -177,7 +177,7 @@ test('hundreds of calls of each kind leak no handles or memory', async () => {
     'a read that exits early': async () => {
       for await (const event of lasting.tail({ signal })) if (event.counter > 0) break;
     },
-    'an event by its id': () => lasting.get('3.1'),
+    'a get by id': () => lasting.get('3.1'),
   };
   // Open the pooled connections, which stay open.
   await lasting.get('3.1');

@@ -45,7 +45,7 @@ for (const implementation of DISKS) {
     test('writes to an open file in place, and the change is visible immediately', async (t) => {
       const { disk, path } = await implementation.open(t);
       await disk.writeFile(join(path, 'file'), bytes('0123456789'));
-      const file = (await disk.openFile(join(path, 'file'))) ?? assert.fail('it is there');
+      const file = (await disk.openFile(join(path, 'file'))) ?? assert.fail('the entry exists');
       file.write(bytes('abc'), 4);
       assert.equal(text(await file.read(6)), '0123ab');
       assert.equal(text(await file.read(100)), '0123abc789');

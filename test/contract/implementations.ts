@@ -35,14 +35,14 @@ const SEGMENT_BYTES = 8 * 1024;
 
 export const STORAGES: readonly StorageImplementation[] = [
   {
-    name: "LevelDB on the machine's disk",
+    name: 'LevelDB on a real disk',
     open: async (t) => {
       const disk = new FailingDisk(Number.POSITIVE_INFINITY);
       return await openLevel(t, { disk, breakDisk: () => (disk.changesLeft = 0) }, await scratchDirectory(t), true);
     },
   },
   {
-    name: 'the same code on the simulated disk',
+    name: 'LevelDB storage on the simulated disk',
     open: async (t) => {
       const disk = simulatedDisk();
       const breakDisk = (): void => {
@@ -77,7 +77,7 @@ export interface DiskImplementation {
 }
 
 export const DISKS: readonly DiskImplementation[] = [
-  { name: "the machine's disk", open: async (t) => ({ disk: nodeDisk, path: await scratchDirectory(t) }) },
+  { name: 'a real disk', open: async (t) => ({ disk: nodeDisk, path: await scratchDirectory(t) }) },
   {
     name: 'the simulated disk',
     open: async () => {

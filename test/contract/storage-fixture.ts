@@ -68,7 +68,7 @@ export function laterLog(): { snapshot: Checkpoint; chain: RecordChain; request:
 }
 
 export function tailAt(chain: RecordChain, index: number): ReturnType<typeof tailAfter> {
-  return tailAfter(chain.records[index - 1] ?? assert.fail(`there is a record ${index}`));
+  return tailAfter(chain.records[index - 1] ?? assert.fail(`record ${index} is missing`));
 }
 
 export async function assertCheckpoint(log: GroupLog, chain: RecordChain, index: LogIndex): Promise<void> {

@@ -123,18 +123,21 @@ for (const implementation of STORAGES) {
 
     test('an invariant violation fails the persist call and all later ones', async (t) => {
       const broken: readonly (readonly [string, (chain: RecordChain) => PersistRequest[]])[] = [
-        ['a record that does not follow', (chain) => append(chain.addMany(2).slice(1))],
-        ['a later term than the hard state', (chain) => [{ group: GROUP, records: [chain.add({ term: 8 })] }]],
-        ['what is committed is truncated', () => append([], 89)],
+        ['a gap before a record', (chain) => append(chain.addMany(2).slice(1))],
         [
-          'a snapshot of what is committed',
+          'a record with a later term than the hard state',
+          (chain) => [{ group: GROUP, records: [chain.add({ term: 8 })] }],
+        ],
+        ['a truncation of committed records', () => append([], 89)],
+        [
+          'a snapshot below the commit index',
           (chain) => [{ ...laterLog().request, snapshot: { ...laterLog().snapshot, before: tailAt(chain, 90) } }],
         ],
         [
           'a snapshot of another incarnation',
           () => [{ ...laterLog().request, snapshot: { ...laterLog().snapshot, incarnation: 'f'.repeat(32) } }],
         ],
-        ['what is not committed is given up', (chain) => cutThrough(chain.tail.index)],
+        ['a compaction of uncommitted records', (chain) => cutThrough(chain.tail.index)],
       ];
       for (const [what, requests] of broken) {
         const opened = await implementation.open(t);
@@ -175,7 +178,11 @@ for (const implementation of STORAGES) {
       assert.deepEqual(await read(3, 20, 3000), [3, 4, 5]);
       assert.deepEqual(await read(18, 20, 100_000), [18, 19, 20]);
       assert.deepEqual(await read(5, 5, 100_000), [5]);
-      assert.deepEqual(await read(21, 30, 100_000), [], 'nothing is there: it may have been truncated meanwhile');
+      assert.deepEqual(
+        await read(21, 30, 100_000),
+        [],
+        'a range past the end is empty, because it may have been truncated',
+      );
     });
 
     test('indexOfCounter returns the record that contains the counter, or undefined', async (t) => {
@@ -207,7 +214,7 @@ for (const implementation of STORAGES) {
       assert.equal(
         await opened.storage.group(GROUP).indexOfTime(timeBound([], 0, logIndex(0))),
         undefined,
-        'an empty log has none',
+        'an empty log has no index for any time',
       );
       const chain = new RecordChain();
       let persisted = 0;
@@ -234,7 +241,7 @@ for (const implementation of STORAGES) {
       await assertFound(0);
       await commit(opened.storage, chain, 40);
       const point = opened.storage.group(GROUP).cutPoint(logIndex(40));
-      assert.ok(point > 0, 'a segment begins there');
+      assert.ok(point > 0, 'the compaction point is after the first segment');
       await opened.storage.persist(cutThrough(point));
       await assertFound(point);
       opened = await opened.reopen();
@@ -261,13 +268,14 @@ for (const implementation of STORAGES) {
       for (let index = 0; index <= chain.tail.index; index += 10) {
         const point = log.cutPoint(logIndex(index));
         assert.ok(point <= index);
-        assert.equal(log.cutPoint(point), point, 'it is one itself');
+        assert.equal(log.cutPoint(point), point, 'a compaction point maps to itself');
         await assertCheckpoint(log, chain, point);
       }
       const point = log.cutPoint(logIndex(90));
-      assert.ok(point > 43, 'there is one behind the change of members');
+      assert.ok(point > 43, 'a compaction point follows the membership change');
       await opened.storage.persist(cutThrough(point));
-      for (const index of [0, 10, point]) assert.equal(log.cutPoint(logIndex(index)), point, 'none before the begin');
+      for (const index of [0, 10, point])
+        assert.equal(log.cutPoint(logIndex(index)), point, 'no compaction point precedes the start of the log');
       await assertCheckpoint(log, chain, point);
     });
 
@@ -313,7 +321,7 @@ for (const implementation of STORAGES) {
       assert.deepEqual(recovered.begin, snapshot.before);
       assert.deepEqual(recovered.tail, chain.tail);
       assert.deepEqual(recovered.memberships, [{ index: 199, membership: membershipOf(1, 2, 3) }]);
-      assert.ok(recovered.commitIndex >= 200, 'a snapshot is of what is committed');
+      assert.ok(recovered.commitIndex >= 200, 'a snapshot covers only committed records');
       assert.deepEqual(checksums(await readAll(storage, 200)), checksums(chain.records));
       assert.deepEqual(await storage.group(GROUP).checkpointAt(logIndex(200)), snapshot);
     });

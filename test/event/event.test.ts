@@ -8,8 +8,8 @@ const event = (parts: Partial<NewEvent>): NewEvent => ({ namespace: '/a', data: 
 
 describe('new event', () => {
   const taken: readonly (readonly [what: string, parts: Partial<NewEvent>])[] = [
-    ['the least there can be', {}],
-    ['data of exactly the limit', { data: new Uint8Array(1000) }],
+    ['only the required fields', {}],
+    ['data at the size limit', { data: new Uint8Array(1000) }],
     [
       'everything',
       {
@@ -20,11 +20,11 @@ describe('new event', () => {
       },
     ],
     [
-      '8 KiB of attributes together',
+      '8 KiB of attributes in total',
       { type: 'a'.repeat(4096), contentType: 'é'.repeat(1024), metadata: new Map([['k', 'v'.repeat(2047)]]) },
     ],
     [
-      'keys like any other',
+      'metadata keys that shadow Object.prototype',
       {
         metadata: new Map([
           ['__proto__', 'x'],
@@ -42,7 +42,7 @@ describe('new event', () => {
     ['a bad namespace', { namespace: ' ' }, 'INVALID_ARGUMENT', /^events\[3\]\.namespace: /],
     ['a system namespace', { namespace: '/$x' }, 'INVALID_ARGUMENT', /^events\[3\]\.namespace: /],
     [
-      'a byte of data too many',
+      'data one byte over the limit',
       { data: new Uint8Array(1001) },
       'MESSAGE_TOO_LARGE',
       /^events\[3\]\.data: 1001 bytes .* 1000 .*--max-event-bytes/,
@@ -62,7 +62,7 @@ describe('new event', () => {
       /^events\[3\]\.metadata: .*surrogate/,
     ],
     [
-      'a byte of attributes too many',
+      'attributes one byte over the limit',
       { type: 'a'.repeat(4096), contentType: 'é'.repeat(1024), metadata: new Map([['k', 'v'.repeat(2048)]]) },
       'INVALID_ARGUMENT',
       /^events\[3\]: .* 8193 bytes, .* 8192/,

@@ -34,14 +34,14 @@ describe('namespace', () => {
     ['1,025 bytes', 'a'.repeat(1025), /longer than 1024 bytes/],
     ['1,025 bytes in 1,024 characters', `é${'a'.repeat(1023)}`, /longer than 1024 bytes/],
     ['1,026 bytes in 513 characters', 'é'.repeat(513), /longer than 1024 bytes/],
-    ['1,028 bytes in 514 units', '😀'.repeat(257), /longer than 1024 bytes/],
+    ['1,028 bytes in 514 UTF-16 code units', '😀'.repeat(257), /longer than 1024 bytes/],
     ['ten million characters', 'a'.repeat(10_000_000), /longer than 1024 bytes/],
     ['NUL', '/a\0b', /control character/],
     ['a line break', '/a\n', /control character/],
     ['a tab', '\t/a', /control character/],
     ['DEL', '/a\x7f', /control character/],
-    ['the first of C1', '/a\x80', /control character/],
-    ['the last of C1', '/a\x9f', /control character/],
+    ['the first C1 control character', '/a\x80', /control character/],
+    ['the last C1 control character', '/a\x9f', /control character/],
     ['a control character beside other text', '/é\x1b', /control character/],
     ['a space', ' ', /only white space/],
     ['spaces', '   ', /only white space/],
@@ -50,8 +50,8 @@ describe('namespace', () => {
     ['a lone high surrogate in the middle', '/\ud800a', /lone surrogate/],
     ['a lone low surrogate', '\udc00/a', /lone surrogate/],
     ['surrogates in the wrong order', '\udc00\ud800', /lone surrogate/],
-    ["the system's prefix", '/$', /is reserved/],
-    ["the system's names", '/$parked/a', /is reserved/],
+    ['the reserved prefix', '/$', /is reserved/],
+    ['a system namespace', '/$parked/a', /is reserved/],
   ];
   for (const [what, namespace, why] of refused) {
     test(`rejects ${what} and names the field`, () => {

@@ -33,7 +33,7 @@ async function begun(replaceAfterMs?: number): Promise<TestCluster> {
 /** Advances the simulated time until `work` settles, and asserts that it resolved. */
 async function done(cluster: TestCluster, work: Promise<unknown> | undefined): Promise<void> {
   const fate = trackPromise(work ?? assert.fail());
-  await cluster.advanceUntil('it is done', 5000, () => fate.state !== 'pending');
+  await cluster.advanceUntil('the operation has finished', 5000, () => fate.state !== 'pending');
   assert.equal(fate.state, 'resolved', fate.code);
 }
 
@@ -69,17 +69,17 @@ test('replaces the replicas of a long-unreachable member, and rebalances when it
   const gone = [1, 2, 3, 4].find((actor) => actor !== leaderOf(cluster)?.group.self) ?? assert.fail();
   cluster.crash(gone, 'refused');
   await cluster.advance(REPLACE_AFTER_MS - 2000);
-  assert.equal(heldBy(cluster, gone), 3, 'it may come back in time');
+  assert.equal(heldBy(cluster, gone), 3, 'the member may still return in time');
   await cluster.advance(4000);
   assert.equal(heldBy(cluster, gone), 0);
   await isInPlace(cluster);
   for (const { group } of placedIn(cluster))
     for (const actor of cluster.nodes.keys())
       assert.equal(cluster.stream(actor, group).state.nextCounter, 2, 'the copy has the event');
-  assert.equal(leaderOf(cluster)?.state.members.length, 4, 'it stays a member');
+  assert.equal(leaderOf(cluster)?.state.members.length, 4, 'the node is still a member');
 
   cluster.start(gone);
-  await cluster.advanceUntil('it is back', 5000, () => heldBy(cluster, gone) === 3);
+  await cluster.advanceUntil('the returned member has its replicas again', 5000, () => heldBy(cluster, gone) === 3);
   await isInPlace(cluster);
   for (const { fatal } of cluster.nodes.values()) assert.deepEqual(fatal, []);
 });
@@ -102,7 +102,7 @@ test('a stream without a majority is not moved until it regains one', async () =
   assert.equal(heldBy(cluster, gone), 1);
 
   cluster.start(late);
-  await cluster.advanceUntil('it is replaced', 5000, () => heldBy(cluster, gone) === 0);
+  await cluster.advanceUntil('the absent member is replaced', 5000, () => heldBy(cluster, gone) === 0);
   await isInPlace(cluster);
 });
 
@@ -114,7 +114,7 @@ test('a member that joins while streams lack a majority gets its replicas once t
   cluster.start(5);
   const voucher = { actor: member.actor, instance: member.instance, index: 1, by: 'key', signature: 'it' };
   await done(cluster, leader.addMember(member, voucher, { unreachable }));
-  await cluster.advanceUntil('it has its share of replicas', 5000, () => heldBy(cluster, 5) === 2);
+  await cluster.advanceUntil('the member has its share of replicas', 5000, () => heldBy(cluster, 5) === 2);
   await isInPlace(cluster);
 });
 
@@ -132,7 +132,7 @@ test('a rebalance that an unreachable member blocked is repeated once when it re
   assert.equal(heldBy(cluster, down), 3);
 
   cluster.start(down);
-  await cluster.advanceUntil('it has its share of replicas', 5000, () => heldBy(cluster, down) === 6);
+  await cluster.advanceUntil('the member has its share of replicas', 5000, () => heldBy(cluster, down) === 6);
   await isInPlace(cluster);
   assert.equal(leader.group.state.machine.appliedIndex, appliedIndex + 1);
 });
@@ -159,7 +159,7 @@ test('a member marked as away clears that mark if it is the leader of group 0', 
     cluster,
     group.execute(clusterCommand('member-away', group.self, { actor: group.self, instance, isAway: true })),
   );
-  await cluster.advanceUntil('it has its share of replicas', 5000, () => heldBy(cluster, group.self) === 3);
+  await cluster.advanceUntil('the member has its share of replicas', 5000, () => heldBy(cluster, group.self) === 3);
   assert.ok(leaderOf(cluster)?.state.members.every(({ isAway }) => isAway !== true));
 });
 
@@ -179,20 +179,20 @@ test('a drained member transfers all leaderships, including new ones, until it i
   const drained = leader.group.self;
   const { instance } = memberOf(drained);
   await done(cluster, leader.drain({ actor: drained, instance, isDrained: true }));
-  await cluster.advanceUntil('it leads nothing', 3000, () => ledBy(drained).length === 0);
+  await cluster.advanceUntil('the member leads no streams', 3000, () => ledBy(drained).length === 0);
   await isInPlace(cluster);
 
   // The drained member can still win an election after the leader crashes, so that the stream stays available.
   const before = cluster.stream(drained).group.leader ?? assert.fail();
   cluster.crash(before, 'refused');
   await cluster.elect(drained);
-  await cluster.advanceUntil('it has transferred leadership', 3000, () => ledBy(drained).length === 0);
+  await cluster.advanceUntil('the member has transferred leadership', 3000, () => ledBy(drained).length === 0);
   cluster.start(before);
   await isInPlace(cluster);
 
   await done(cluster, leaderOf(cluster)?.drain({ actor: drained, instance, isDrained: false }));
   await isInPlace(cluster);
-  assert.equal(ledBy(drained).filter((group) => group > groupId(1)).length, 1, 'it leads its share of streams');
+  assert.equal(ledBy(drained).filter((group) => group > groupId(1)).length, 1, 'the member leads its share of streams');
 });
 
 test('a drained leader of group 0 tries another member if the first transfer fails', async () => {
@@ -226,7 +226,7 @@ for (const why of ['drained', 'leaving'])
     assert.deepEqual(terms(), before);
 
     for (const { groups } of others) groups.diskPressureChanged('ok');
-    await cluster.advanceUntil('it leads nothing', 5000, () => !leads());
+    await cluster.advanceUntil('the member leads no streams', 5000, () => !leads());
   });
 
 test('a member can be drained while all disks are low, so that its disk can be replaced', async () => {
@@ -235,7 +235,7 @@ test('a member can be drained while all disks are low, so that its disk can be r
   await cluster.advance(3000);
   const drained = leaderOf(cluster)?.group.self ?? assert.fail();
   await done(cluster, leaderOf(cluster)?.drain({ ...memberOf(drained), isDrained: true }));
-  await cluster.advanceUntil('it leads nothing', 3000, () =>
+  await cluster.advanceUntil('the member leads no streams', 3000, () =>
     [...cluster.node(drained).groups.all].every(({ role }) => role !== 'leader'),
   );
 });

@@ -25,7 +25,7 @@ function clusterOn(cluster: TestCluster, actor: number): Cluster {
 const stateOn = (cluster: TestCluster, actor: number): ClusterState => clusterOn(cluster, actor).state;
 
 function groupOn(cluster: TestCluster, actor: number, group: typeof STREAM): HostedGroup {
-  return present(cluster.node(actor).groups.group(group), 'it has that group');
+  return present(cluster.node(actor).groups.group(group), 'the node does not host the Raft group');
 }
 
 /** Waits until the cluster is founded and all Raft groups have a leader. Returns the leader of group 0. */
@@ -92,7 +92,7 @@ test('a removal resolves only once no Raft configuration lists the member', asyn
   const leader = await led(cluster);
   const [leaving = 0] = [1, 2, 3].filter((actor) => actor !== leader);
   const removed = trackPromise(clusterOn(cluster, leader).remove(memberOf(actorId(leaving))));
-  await cluster.advanceUntil('it is removed', 5000, () => removed.state !== 'pending');
+  await cluster.advanceUntil('the member is removed', 5000, () => removed.state !== 'pending');
   assert.equal(removed.state, 'resolved', removed.code);
   const others = [1, 2, 3].filter((actor) => actor !== leaving);
   await cluster.advance(500);
@@ -106,7 +106,7 @@ test('a removed node fails a confirmed read with NO_LEADER instead of hanging', 
   const leader = await led(cluster);
   const other = (leader % 3) + 1;
   const removed = trackPromise(clusterOn(cluster, leader).remove(memberOf(actorId(other))));
-  await cluster.advanceUntil('it is removed', 5000, () => removed.state !== 'pending');
+  await cluster.advanceUntil('the member is removed', 5000, () => removed.state !== 'pending');
   const read = trackPromise(clusterOn(cluster, other).group.confirmReadIndex());
   await cluster.advance(3000);
   assert.deepEqual([read.state, read.code], ['rejected', 'NO_LEADER']);
@@ -116,7 +116,7 @@ test('the leader of group 0 can remove itself, and the next leader deletes its m
   const cluster = await founded();
   const leader = await led(cluster);
   const removed = trackPromise(clusterOn(cluster, leader).remove(memberOf(actorId(leader))));
-  await cluster.advanceUntil('it is removed', 5000, () => removed.state !== 'pending');
+  await cluster.advanceUntil('the member is removed', 5000, () => removed.state !== 'pending');
   assert.equal(removed.state, 'resolved', removed.code);
   cluster.crash(leader, 'refused');
   const others = [1, 2, 3].filter((actor) => actor !== leader);
@@ -178,7 +178,7 @@ test('a stream leader that lags in group 0 does not remove a member that it does
   const ofStream = present(cluster.leaders()[0], 'the stream has a leader');
   const lagging = present(
     [1, 2, 3].find((actor) => actor !== leader && actor !== ofStream),
-    'a third node',
+    'a third node exists',
   );
   cluster.loses = (letter) => letter.message !== undefined && letter.group === CLUSTER_GROUP && letter.to === lagging;
   cluster.start(4);
@@ -215,7 +215,7 @@ test('a leader of group 0 that has not joined a stream keeps members that the st
   const { voters } = groupOn(cluster, 4, CLUSTER_GROUP).membership;
   assert.ok(voters.includes(actorId(leader)), 'group 0 is reconfigured last');
   cluster.loses = () => false;
-  await cluster.advanceUntil('it is removed', 6000, () => removed.state !== 'pending');
+  await cluster.advanceUntil('the member is removed', 6000, () => removed.state !== 'pending');
   assert.equal(removed.state, 'resolved', removed.code);
 });
 
@@ -242,7 +242,7 @@ test('a node stays in group 0 while an uncommitted configuration of a stream lis
   await cluster.advance(1000);
   assert.deepEqual([named(STREAM), named(CLUSTER_GROUP)], [true, true]);
   cluster.loses = () => false;
-  await cluster.advanceUntil('it is removed', 9000, () => removed.state !== 'pending');
+  await cluster.advanceUntil('the member is removed', 9000, () => removed.state !== 'pending');
   assert.deepEqual([removed.state, named(STREAM), named(CLUSTER_GROUP)], ['resolved', false, false]);
 });
 
@@ -274,7 +274,7 @@ test('a node added to a stream after its removal from group 0 does not stay its 
   void group.handOver(1000, member.actor);
   await cluster.advanceUntil('it has been elected', 5000, () => cluster.stream(4, STREAM).group.term > term);
   cluster.loses = () => false;
-  await cluster.advanceUntil('it is removed', 9000, () => removed.state !== 'pending');
+  await cluster.advanceUntil('the member is removed', 9000, () => removed.state !== 'pending');
   assert.deepEqual([removed.state, group.membership.voters], ['resolved', [1, 2, 3]]);
 });
 
@@ -289,7 +289,7 @@ test('a stream leader retries its read of group 0 if it gets no response', async
   const never = (): Promise<never> => new Promise(() => undefined);
   const { mock } = context.mock.method(clusterOn(cluster, asking).group, 'confirmReadIndex', never, { times: 1 });
   const removed = trackPromise(clusterOn(cluster, leader).remove(memberOf(actorId((asking % 3) + 1))));
-  await cluster.advanceUntil('it is removed', 9000, () => removed.state !== 'pending');
+  await cluster.advanceUntil('the member is removed', 9000, () => removed.state !== 'pending');
   assert.deepEqual([mock.callCount(), removed.state], [1, 'resolved']);
 });
 
@@ -319,7 +319,7 @@ test('one of three voters is not removed until its replacement has become a vote
   await cluster.advance(2000);
   assert.deepEqual(groupOn(cluster, leader, STREAM).membership.voters, [1, 2, 3]);
   cluster.loses = () => false;
-  await cluster.advanceUntil('it is removed', 6000, () => removed.state !== 'pending');
+  await cluster.advanceUntil('the member is removed', 6000, () => removed.state !== 'pending');
   assert.equal(removed.state, 'resolved', removed.code);
 });
 

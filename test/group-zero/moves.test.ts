@@ -100,7 +100,9 @@ const clusterLeader = ({ nodes }: TestCluster): Cluster | undefined =>
 
 /** Creates a stream that avoids the `unreachable` members, commits one event, and returns its Raft group id. */
 async function create(cluster: TestCluster, name: string, replicas: number, unreachable: number[]): Promise<GroupId> {
-  await cluster.advanceUntil('it is founded', WITHIN_MS, () => Boolean(clusterLeader(cluster)?.state.clusterId));
+  await cluster.advanceUntil('the cluster is founded', WITHIN_MS, () =>
+    Boolean(clusterLeader(cluster)?.state.clusterId),
+  );
   const leader = present(clusterLeader(cluster), 'group 0 has a leader');
   trackPromise(
     leader.createStream({ name, incarnation: 'b'.repeat(32), replicas, unreachable: unreachable.map(actorId) }),
@@ -125,7 +127,7 @@ test('a member stays in group 0 while a stream that the group 0 leader lacks sti
   assert.deepEqual([removed.state, leaving.group.members.hasLeft], ['pending', false]);
 
   cluster.loses = () => false;
-  await cluster.advanceUntil('it is removed', 4000, () => removed.state === 'resolved');
+  await cluster.advanceUntil('the member is removed', 4000, () => removed.state === 'resolved');
   assert.deepEqual(cluster.stream(3, stream).group.members.committed.voters, [3]);
 });
 
@@ -148,7 +150,7 @@ test('a member can leave while the least loaded member, with a single-replica st
   const removed = trackPromise(
     leader.remove(memberOf(actorId(leader.group.self === 3 ? 2 : 3)), { unreachable: [actorId(4)] }),
   );
-  await cluster.advanceUntil('it is removed', WITHIN_MS, () => removed.state !== 'pending');
+  await cluster.advanceUntil('the member is removed', WITHIN_MS, () => removed.state !== 'pending');
   assert.equal(removed.state, 'resolved', removed.code);
 });
 
@@ -240,7 +242,7 @@ test('a re-added replica is marked as replaying while its log lists it as a form
   await untilVoters(cluster, '1,2,4');
   cluster.start(3);
   await cluster.advanceUntil('node 3 has deleted its replica', WITHIN_MS, () => !has(cluster, 3));
-  await cluster.advanceUntil('it is back', WITHIN_MS, () =>
+  await cluster.advanceUntil('the member is back', WITHIN_MS, () =>
     cluster.node(5).cluster.state.members.every(({ isAway }) => isAway !== true),
   );
   const replica = () => cluster.node(3).streams.get(STREAM)?.group;

@@ -76,7 +76,7 @@ class Run {
     const { leader } = this;
     if (leader === undefined) return;
     for (const holder of this.clusterOn(leader).state.members) {
-      const member = present(this.members.get(holder.actor), 'it is known');
+      const member = present(this.members.get(holder.actor), 'unknown member');
       if (member.instance !== holder.instance) this.takeSeat(member, holder.instance);
     }
   }
@@ -86,19 +86,19 @@ class Run {
     const leader = this.leader;
     if (leader === undefined) return 'group 0 has no leader';
     const { members, clusterId } = this.clusterOn(leader).state;
-    if (clusterId === '') return 'it is not founded';
+    if (clusterId === '') return 'the cluster is not founded';
     if (members.some(({ isLeaving }) => isLeaving)) return 'a member is leaving';
     const seats = members.map(({ actor, instance }) => `${actor}:${instance}`).join();
     for (const { actor } of members) {
       const node = this.cluster.nodes.get(actor);
-      if (node === undefined) return `member ${actor} does not run`;
+      if (node === undefined) return `member ${actor} is not running`;
       if (JSON.stringify(this.clusterOn(actor).state) !== JSON.stringify(this.clusterOn(leader).state))
-        return `node ${actor} has another state`;
+        return `the state of node ${actor} differs`;
       for (const id of [CLUSTER_GROUP, STREAM]) {
-        const { membership, leader: known } = present(node.groups.group(id), 'it has the group');
+        const { membership, leader: known } = present(node.groups.group(id), 'the node does not host the Raft group');
         const named = membership.members.map((seat) => `${seat.actor}:${seat.instance}`).join();
-        if (named !== seats) return `group ${id} of node ${actor} names ${named}, and the members are ${seats}`;
-        if (membership.voters.length !== members.length) return `not all vote in group ${id}`;
+        if (named !== seats) return `group ${id} on node ${actor} lists ${named}, but the members are ${seats}`;
+        if (membership.voters.length !== members.length) return `group ${id} still has learners`;
         if (known === undefined) return `group ${id} has no leader at node ${actor}`;
       }
     }
@@ -118,7 +118,7 @@ class Run {
 
   private viewOf(actor: ActorId): MembersView {
     return {
-      self: present(this.members.get(actor), 'it is known'),
+      self: present(this.members.get(actor), 'unknown member'),
       clusterId: CLUSTER_ID,
       cluster: this.clusterOn(actor),
       stream: undefined,
@@ -159,7 +159,7 @@ class Run {
   }
 
   private takeIn(actor: number): void {
-    const member = present(this.members.get(actor), 'it is known');
+    const member = present(this.members.get(actor), 'unknown member');
     if (!this.cluster.nodes.has(actorId(actor))) this.cluster.start(actor, member);
     this.attempt(
       (view) => addMember(view, member),
@@ -176,7 +176,7 @@ class Run {
 
   /** Wipes a node's disk and starts a new instance under its actor id, which requests to replace the old one. */
   private replace(actor: number): void {
-    const before = present(this.members.get(actor), 'it was known');
+    const before = present(this.members.get(actor), 'unknown member');
     const leader = this.leader;
     // Wiping a node of a degraded cluster could destroy the majority.
     if (leader === undefined || leader === actor || !this.isWhole(leader)) return;
@@ -224,7 +224,7 @@ test(`members, configurations and states converge after random faults (${SEEDS} 
       for (const { fatal } of run.cluster.nodes.values()) assert.deepEqual(fatal, []);
     } catch (cause) {
       throw new Error(
-        `seed ${seed}: ${run.disagreement ?? 'all agree'} (GROUP_ZERO_FIRST=${seed} GROUP_ZERO_SEEDS=1)`,
+        `seed ${seed}: ${run.disagreement ?? 'converged'} (GROUP_ZERO_FIRST=${seed} GROUP_ZERO_SEEDS=1)`,
         {
           cause,
         },

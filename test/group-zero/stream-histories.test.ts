@@ -35,7 +35,7 @@ function requireEvenShares({ members, streams }: ClusterState): void {
     assert.equal(
       counts.reduce((sum, count) => sum + count),
       actors.length,
-      `${what} on a member that is gone`,
+      `${what} on a removed member`,
     );
     assert.ok(Math.max(...counts) <= (1.3 * actors.length) / there.length, `${what}: ${counts}`);
   }

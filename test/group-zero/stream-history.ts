@@ -101,9 +101,9 @@ export class StreamHistory {
 
   private get disagreement(): string | undefined {
     const state = this.leader?.state;
-    if (state === undefined) return 'nobody leads the cluster';
+    if (state === undefined) return 'the cluster has no leader';
     const unnoticed = state.members.find(({ actor, isAway = false }) => isAway === this.cluster.nodes.has(actor));
-    if (unnoticed !== undefined) return `nobody has noticed that node ${unnoticed.actor} is gone, or back`;
+    if (unnoticed !== undefined) return `the away flag of node ${unnoticed.actor} is outdated`;
     return this.invariants.disagreementWith(state);
   }
 
@@ -199,7 +199,7 @@ export class StreamHistory {
   }
 
   private anyOf<Item>(items: readonly Item[]): Item {
-    return present(items[Math.floor(this.random() * items.length)], 'there is a choice');
+    return present(items[Math.floor(this.random() * items.length)], 'there is at least one choice');
   }
 }
 

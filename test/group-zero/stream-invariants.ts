@@ -57,7 +57,7 @@ export class StreamInvariants {
   private flawOf({ streams }: TestNode, { group, placement }: CatalogueEntry): string | undefined {
     if (placement === undefined) return undefined;
     const stream = streams.get(group);
-    if (stream === undefined) return 'does not run';
+    if (stream === undefined) return 'is not running';
     const { leader, membership } = stream.group;
     const parts = [membership.voters, membership.outgoing, membership.learners].join(';');
     if (parts !== `${placement.replicas};;`) return `has the members ${parts}, not ${placement.replicas}`;
@@ -85,7 +85,7 @@ export class StreamInvariants {
     const disk = this.disks.get(actor) ?? { stored: [], deleted: new Set<GroupId>() };
     this.disks.set(actor, disk);
     const back = storage.created.splice(0).find((group) => disk.deleted.has(group));
-    if (back !== undefined) throw new Error(`a deleted stream has come back: node ${actor}, group ${back}`);
+    if (back !== undefined) throw new Error(`a deleted stream has reappeared: node ${actor}, group ${back}`);
     const stored = new Set(storage.groups());
     for (const group of disk.stored.filter((each) => !stored.has(each))) {
       const { state } = cluster;

@@ -84,7 +84,7 @@ class Run {
 
   private get disagreement(): string | undefined {
     const { leader, cluster } = this;
-    if (leader === undefined) return 'nobody leads the cluster';
+    if (leader === undefined) return 'the cluster has no leader';
     const wanted = [0, ...leader.state.streams.map(({ group }) => group)].join();
     for (const node of cluster.nodes.values()) {
       const onDisk = node.storage.groups().toSorted((a, b) => a - b);

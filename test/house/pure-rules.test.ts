@@ -49,7 +49,7 @@ const PULLED: Readonly<Record<string, string>> = {
 for (const [what, content] of Object.entries(PULLED)) {
   test(`detects a callback injected into a pure folder as ${what}`, () => {
     plant('src/raft/pulls.ts', content);
-    assert.match(callbacksIntoDecisions(tree).join('\n'), /^src\/raft\/pulls\.ts:\d: room is a function from outside/);
+    assert.match(callbacksIntoDecisions(tree).join('\n'), /^src\/raft\/pulls\.ts:\d: room is an injected callback/);
     remove('src/raft/pulls.ts');
   });
 }

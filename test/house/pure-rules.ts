@@ -90,7 +90,7 @@ function keptFunction(node: ts.Node, functionTypes: ReadonlySet<string>): string
     ts.isInterfaceDeclaration(node.parent) &&
     /(Options|Settings)$/.test(node.parent.name.text);
   if (!isOption && !(isKept && node.type !== undefined && holdsFunction(node.type, functionTypes))) return undefined;
-  return `${node.name?.getText()} is a function from outside: make what it tells an input`;
+  return `${node.name?.getText()} is an injected callback: pass its result as an input instead`;
 }
 
 /** Whether the type is a function type, an alias of one or a union that includes one. Nested functions do not count. */

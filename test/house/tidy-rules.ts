@@ -39,16 +39,14 @@ export function vagueNames(root: string): Finding[] {
     const parts = path.split('/');
     const last = basename(path, extname(path)).replace(/\.(test|d)$/, '');
     const vague = [...parts.slice(0, -1), last].find((part) => VAGUE_NAMES.test(part));
-    return vague === undefined ? [] : [`${path}: "${vague}" says nothing; name what it does`];
+    return vague === undefined ? [] : [`${path}: "${vague}" is too vague; name it after its purpose`];
   });
 }
 
 export function foldersWithoutEntry(root: string): Finding[] {
   const files = new Set(houseFiles(root));
   const folders = new Set([...files].flatMap((path) => /^src\/[^/]+(?=\/)/.exec(path)?.[0] ?? []));
-  return [...folders]
-    .filter((folder) => !files.has(`${folder}/index.ts`))
-    .map((folder) => `${folder} has no index.ts to enter by`);
+  return [...folders].filter((folder) => !files.has(`${folder}/index.ts`)).map((folder) => `${folder} has no index.ts`);
 }
 
 export function unrunTests(root: string): Finding[] {
@@ -57,7 +55,7 @@ export function unrunTests(root: string): Finding[] {
     root,
     (path) => path.startsWith('test/') && path.endsWith('.test.ts'),
     marks,
-    'a test that does not run',
+    'a skipped or exclusive test',
   );
 }
 
@@ -66,7 +64,9 @@ export function joinedTitles(root: string): Finding[] {
   const marks = /\b(?:test|it|describe|suite)\(\s*['"`](\w*[a-z]\w*_\w+|[a-z]+[A-Z]\w*(?=['"`]))/g;
   return houseFiles(root)
     .filter((path) => path.startsWith('test/') && path.endsWith('.test.ts'))
-    .flatMap((path) => [...read(root, path).matchAll(marks)].map(([, title]) => `${path}: "${title}" is no sentence`));
+    .flatMap((path) =>
+      [...read(root, path).matchAll(marks)].map(([, title]) => `${path}: "${title}" is not a sentence`),
+    );
 }
 
 export function postponedWork(root: string): Finding[] {
@@ -85,7 +85,7 @@ export function tracesOfWorkplace(root: string): Finding[] {
   const shared = ['/', '/home', '/root', '/tmp', '/Users', tmpdir(), dirname(tmpdir())];
   const places = [`${root}/`, ...(shared.includes(around) ? [] : [`${around}/`])];
   const marks = new RegExp([...places.map(literally), 'registry\\.[a-z]+js\\.'].join('|'));
-  return matches(root, () => true, marks, "this machine's paths and registries mean nothing elsewhere");
+  return matches(root, () => true, marks, 'a path or registry host that is specific to this machine');
 }
 
 /** Finds shell syntax in npm scripts other than `&&`, which is the only operator that works in every shell. */

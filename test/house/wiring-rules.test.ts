@@ -39,7 +39,7 @@ test('the wiring rules detect too many collaborators and fields exposed before a
     /^src\/node\/crowded\.ts: Crowded is given 9 collaborators, more than 8: one, two,.*$/,
   );
   assert.deepEqual(lateFields(tree, program), [
-    'src/node/hasty.ts: a function that reaches into Hasty.second is handed out before that is assigned',
+    'src/node/hasty.ts: a callback that reads Hasty.second is passed on before that field is assigned',
   ]);
   for (const path of ['src/node/crowded.ts', 'src/node/hasty.ts']) remove(path);
 });

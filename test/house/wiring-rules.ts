@@ -78,7 +78,7 @@ function isNamedHere(root: string, symbol: ts.Symbol): boolean {
 export function lateFields(root: string, program: ts.Program): Finding[] {
   return productionClasses(root, program).flatMap(([path, node]) => {
     const late = [...new Set(lateFieldsOf(node))].map((field) => `${node.name?.text}.${field}`);
-    return late.map((field) => `${path}: a function that reaches into ${field} is handed out before that is assigned`);
+    return late.map((field) => `${path}: a callback that reads ${field} is passed on before that field is assigned`);
   });
 }
 

@@ -108,7 +108,7 @@ describe('HTTP API', () => {
     const enough = new AbortController();
     const asked = { headers: { authorization: 'flood' }, signal: enough.signal };
     const flood = Array.from({ length: 0.75 * LIMITS.httpCalls }, () => fetch(url, asked).catch(() => undefined));
-    await until('all of them are under way', () => reads === flood.length);
+    await until('all requests are in flight', () => reads === flood.length);
     assert.equal((await fetch(url, asked)).status, 429);
     assert.equal((await post(url, '{"namespace":"/a"}', { authorization: 'shop' })).status, 201);
     enough.abort();
@@ -183,16 +183,24 @@ describe('HTTP API', () => {
     const contradiction = new FlotillaError('INVALID_ARGUMENT', 'until_ms: a tail has no end');
     const url = await serve({ append: async () => RECEIPT, readInto: reading([], contradiction) });
     const refusals: readonly (readonly [string, Promise<Response>, RegExp])[] = [
-      ['a form', post(url, 'a=b', { 'content-type': 'application/x-www-form-urlencoded' }), /content-type/],
-      ['no JSON', post(url, '[{},nothing]'), /events\[1\]: not JSON/],
+      ['a form body', post(url, 'a=b', { 'content-type': 'application/x-www-form-urlencoded' }), /content-type/],
+      ['invalid JSON', post(url, '[{},nothing]'), /events\[1\]: not JSON/],
       ['an unknown key', post(url, '[{"namespace":"/a"},{"nmespace":"/a"}]'), /events\[1\].*nmespace/],
-      ['a condition', post(url, '{}', { 'append-condition': '{"glob":["/a"]}' }), /append-condition\[0\].globs/],
-      ['a parameter', fetch(`${url}?limt=1`), /limt.*limit/],
-      ['a number', fetch(`${url}?limit=1001`), /limit.*1000/],
-      ['a word', fetch(`${url}?backwards=maybe`), /backwards.*true or false/],
-      ['a time', fetch(`${url}?since=yesterday`), /since.*yesterday/],
-      ['a contradiction', fetch(`${url}?until=1h`, { headers: { accept: 'text/event-stream' } }), /^until: a tail/],
-      ['a repeated one', fetch(`${url}?limit=1&limit=2`), /limit.*2 times/],
+      [
+        'an invalid condition',
+        post(url, '{}', { 'append-condition': '{"glob":["/a"]}' }),
+        /append-condition\[0\].globs/,
+      ],
+      ['an unknown parameter', fetch(`${url}?limt=1`), /limt.*limit/],
+      ['a number out of range', fetch(`${url}?limit=1001`), /limit.*1000/],
+      ['an invalid boolean', fetch(`${url}?backwards=maybe`), /backwards.*true or false/],
+      ['an invalid time', fetch(`${url}?since=yesterday`), /since.*yesterday/],
+      [
+        'conflicting parameters',
+        fetch(`${url}?until=1h`, { headers: { accept: 'text/event-stream' } }),
+        /^until: a tail/,
+      ],
+      ['a repeated parameter', fetch(`${url}?limit=1&limit=2`), /limit.*2 times/],
     ];
     for (const [what, answer, detail] of refusals) {
       const response = await answer;
@@ -294,7 +302,7 @@ describe('HTTP API', () => {
     const lines = 'application/x-ndjson';
     await Promise.all(Array.from({ length: LIMITS.httpCalls }, () => ask(lines)));
     assert.equal((await ask(lines)).status, 429);
-    assert.equal((await ask('text/event-stream')).status, 200, 'event streams count by themselves');
+    assert.equal((await ask('text/event-stream')).status, 200, 'SSE requests have a separate limit');
     assert.equal((await fetch(new URL('/readyz', url))).status, 200);
     leaving.abort();
   });

@@ -15,7 +15,7 @@ function textsOf(cutter: JsonSplitter, body: string, size = Number.POSITIVE_INFI
       taken += length;
     }
   for (const { text } of cutter.end()) texts.push(text);
-  assert.ok(taken <= bytes.length, 'more was given back than was taken');
+  assert.ok(taken <= bytes.length, 'more bytes were released than reserved');
   return texts;
 }
 

@@ -43,10 +43,10 @@ test('serves pipelined requests in order, and drops those queued behind an SSE r
     if (!signal.aborted) await once(signal, 'abort');
   };
   const { socket, heard } = send(await apis.serve({ events: { readInto } }), `${LIVE}${LIVE}${TAIL}${TAIL}${LIVE}`);
-  await until('two are answered, and the third begins', () => heard().split('{"live":true}').length === 3);
-  await until('one reads', () => readers.length > 0);
+  await until('the first two requests have responses', () => heard().split('{"live":true}').length === 3);
+  await until('a read has started', () => readers.length > 0);
   socket.destroy();
-  await until('nobody reads any more', () => readers.every(({ aborted }) => aborted));
+  await until('all reads are aborted', () => readers.every(({ aborted }) => aborted));
   assert.equal(readers.length, 1);
 });
 
@@ -61,7 +61,7 @@ for (const [what, upgrade] of Object.entries(UPGRADES))
       await once(socket, 'close');
     }
     const next = send(address, LIVE);
-    await until('others are answered', () => next.heard().includes('{"live":true}'));
+    await until('another connection is served', () => next.heard().includes('{"live":true}'));
     next.socket.destroy();
   });
 
@@ -79,9 +79,9 @@ test('limits pipelined requests across all connections, and frees the slots when
   const ahead = 64;
   const length = LIMITS.httpWaitingRequests / ahead + 1;
   const sockets = Array.from({ length }, () => send(address, TAIL.repeat(1 + ahead)).socket);
-  await until('one is cut', () => sockets.some(({ destroyed }) => destroyed));
+  await until('one connection is closed', () => sockets.some(({ destroyed }) => destroyed));
   for (const socket of sockets) socket.destroy();
-  await until('requests may wait again', async () => {
+  await until('pipelined requests are accepted again', async () => {
     const last = 'GET /livez HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n';
     const { socket, heard } = send(address, LIVE.repeat(2) + last);
     await once(socket, 'close');

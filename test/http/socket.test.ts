@@ -48,7 +48,7 @@ class Caller {
   async ask(message: Record<string, unknown>, op: string): Promise<Record<string, unknown>[]> {
     const from = this.heard.length;
     this.socket.send(JSON.stringify(message));
-    await until(`an answer: ${op}`, () => this.heard.slice(from).some((each) => each['op'] === op));
+    await until(`the response ${op} arrives`, () => this.heard.slice(from).some((each) => each['op'] === op));
     return this.heard.slice(from);
   }
 }
@@ -70,7 +70,7 @@ describe('websocket', () => {
     await caller.ask({ op: 'unsubscribe', id: 't' }, 'unsubscribed');
     assert.deepEqual(dataOf(await caller.ask({ op: 'subscribe', id: 't' }, 'caught-up')), ['1', '2', '3', '4', '5']);
     caller.socket.terminate();
-    await until('the end of the call', () => apis.answered.some(([call]) => call.endsWith('/Socket')));
+    await until('the call has ended', () => apis.answered.some(([call]) => call.endsWith('/Socket')));
     assert.deepEqual(apis.defects, []);
   });
 
@@ -120,7 +120,7 @@ describe('websocket', () => {
       assert.equal(refusal?.['code'], 'INVALID_ARGUMENT');
     }
     caller.socket.send(Buffer.from('{}'));
-    await until('a refusal of bytes', () => /not as bytes/.test(String(caller.heard.at(-1)?.['detail'])));
+    await until('the binary message is rejected', () => /not as bytes/.test(String(caller.heard.at(-1)?.['detail'])));
   });
 
   it('authenticates a client in the handshake or with an authenticate message', async () => {
@@ -140,7 +140,7 @@ describe('websocket', () => {
     assert.equal((await silent.ask({ op: 'authenticate', credential: 'x' }, 'error'))[0]?.['code'], 'UNAUTHENTICATED');
     await silent.ask({ op: 'authenticate', credential: 'k' }, 'authenticated');
     await silent.ask({ op: 'subscribe', id: 't' }, 'caught-up');
-    assert.equal(apis.answered.filter(([, code]) => code === 'UNAUTHENTICATED').length, 3, 'refusals are told');
+    assert.equal(apis.answered.filter(([, code]) => code === 'UNAUTHENTICATED').length, 3, 'rejections are reported');
     for (const caller of [known, silent]) {
       const [second] = await caller.ask({ op: 'authenticate', credential: 'k' }, 'error');
       assert.match(String(second?.['detail']), /this WebSocket is already authenticated/);
@@ -175,11 +175,11 @@ describe('websocket', () => {
     let pongs = 0;
     socket.on('pong', () => pongs++);
     socket.ping();
-    await until('a pong', () => pongs === 1);
+    await until('the pong arrives', () => pongs === 1);
     socket.pause();
     const flood = 100_000;
     for (let at = 0; at < flood; at++) socket.ping('x'.repeat(125));
-    await until('the pings to leave', () => socket.bufferedAmount === 0);
+    await until('the pings are sent', () => socket.bufferedAmount === 0);
     socket.resume();
     await caller.ask({}, 'error');
     assert.ok(pongs < flood, `${pongs} pongs`);

@@ -161,14 +161,14 @@ describe('configuration: file', () => {
     ['a camel-case key', 'actorId: 2\n', '"actorId"'],
     ['a key of Object.prototype', '__proto__: 2\n', '"__proto__"'],
     ['the key config', 'config: other.yaml\n', '"config"'],
-    ['a key twice', 'port: 1\nport: 2\n', 'line 2', 'unique'],
-    ['broken YAML', 'port: [1\n', 'f.yaml'],
+    ['a duplicate key', 'port: 1\nport: 2\n', 'line 2', 'unique'],
+    ['invalid YAML', 'port: [1\n', 'f.yaml'],
     ['a list', '- port\n', 'key: value'],
     ['a map as a value', 'port:\n  a: 1\n', 'port (f.yaml, line 1)', 'single value'],
     ['no value', 'port:\n', 'port (f.yaml, line 1)'],
     ['an unknown tag', 'port: !boom 1\n', 'line 1'],
-    ['aliases without end', `peer-addr: [&a "a:1", ${'*a, '.repeat(40)}]\n`, 'line 1'],
-    ['more than it may be long', `# ${'x'.repeat(LIMITS.configFileBytes)}`, 'exceeds the size limit'],
+    ['too many aliases', `peer-addr: [&a "a:1", ${'*a, '.repeat(40)}]\n`, 'line 1'],
+    ['more bytes than the limit', `# ${'x'.repeat(LIMITS.configFileBytes)}`, 'exceeds the size limit'],
   ] as const) {
     it(`rejects a file with ${what}`, async () => {
       await assertRejected({ file }, ...words);

@@ -39,7 +39,7 @@ const LOSSES: Record<string, (dataDir: string) => void> = {
   'directory is deleted': remove,
   'directory is renamed': (dataDir) => renameSync(dataDir, `${dataDir}-moved`),
   'lock file is deleted': (dataDir) => remove(join(dataDir, 'node-1/lock/LOCK')),
-  'groups folder is recreated': (dataDir) => {
+  'groups directory is recreated': (dataDir) => {
     remove(join(dataDir, 'node-1/groups'));
     mkdirSync(join(dataDir, 'node-1/groups'));
   },

@@ -35,7 +35,7 @@ test('merges similar events and counts the events dropped over the limit', async
   for (let port = 1; port <= 2000; port++) log.connected(callerAt(`10.0.0.7:${port}`));
   for (let host = 0; host < LIMITS.statusEvents + 4; host++) log.connected(callerAt(`host${host}:1`));
   start();
-  await until('it is written', () => written.length === 1);
+  await until('the entry is written', () => written.length === 1);
   const [events = []] = written;
   assert.equal(events.length, LIMITS.statusEvents + 1);
   const { time: _, ...first } = events[0]?.data ?? {};
@@ -52,7 +52,7 @@ test('retries failed writes in order, and creates the stream if it is missing', 
   start();
   log.record('a', 'first', {});
   log.record('a', 'second', {});
-  await until('it is written', () => written.length === 1);
+  await until('the entry is written', () => written.length === 1);
   assert.deepEqual(
     written[0]?.map(({ type }) => type),
     ['first', 'second'],
@@ -66,7 +66,7 @@ test('does not retry a write whose outcome is unknown', async (context) => {
   start();
   log.record('a', 'first', {});
   log.record('a', 'second', {});
-  await until('it is written', () => written.length === 1);
+  await until('the entry is written', () => written.length === 1);
   assert.deepEqual(
     written[0]?.map(({ type }) => type),
     ['second'],

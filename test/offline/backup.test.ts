@@ -42,13 +42,13 @@ test('incremental backups add only new records and merge small files', async (t)
     assert.deepEqual(checksums(await recordsOf(path)), checksums(log.records), `run ${run}`);
   }
   assert.ok(files <= 10, `${files} files`);
-  assert.equal((await readdir(path)).length, files + 2, 'what others have taken the place of is gone');
+  assert.equal((await readdir(path)).length, files + 2, 'superseded files are deleted');
 });
 
 test('if retention overtakes a backup, the error suggests a rerun or a new backup directory', async (t) => {
   const directory = await scratchDirectory(t);
   const readLog = (): never => {
-    throw new FlotillaError('POSITION_REMOVED', 'record 3 was given up');
+    throw new FlotillaError('POSITION_REMOVED', 'record 3 was compacted');
   };
   const run = () => backUp({ client: { readLog }, stream: 'default', directory });
   await assert.rejects(run(), { code: 'POSITION_REMOVED', message: /first backup .*: run it again/ });
@@ -78,7 +78,7 @@ test('a backup interrupted at any point stays valid, and the next run resumes it
     await backUpRecords(path, log, log.records.slice(length));
     assert.deepEqual(checksums(await recordsOf(path)), checksums(log.records));
     const named = (await BackupFolder.open(path)).requireManifest().files.length;
-    assert.equal((await readdir(path)).length, named + 2, 'nothing is left over');
+    assert.equal((await readdir(path)).length, named + 2, 'no unlisted files remain');
     if (!ended) break;
   }
   assert.ok(found.has(before) && found.has(log.records.length) && found.size > 2, [...found].join());
@@ -122,7 +122,7 @@ test('verify detects a file that was replaced by one from another backup', async
   const [log, otherLog] = [new StreamLog(), new StreamLog()];
   const { files } = await backUpRecords(path, log, log.addMany(60, { bytes: 100 }));
   await backUpRecords(other, otherLog, otherLog.addMany(60, { bytes: 100, timestampMs: 7 }));
-  const name = files[1]?.name ?? assert.fail('there are several');
+  const name = files[1]?.name ?? assert.fail('expected several files');
   await writeFile(join(path, name), await readFile(join(other, name)));
   const { damages } = await verifyBackup(path);
   assert.equal(damages.length, 1);

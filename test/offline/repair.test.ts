@@ -128,7 +128,7 @@ test('repair keeps the events of a stream truncated by retention, even without c
   const client = node.client();
   for (const n of consecutive(1, 30)) await client.produce({ namespace: '/a', data: textOf(n).repeat(600) });
   await client.setStream({ maxEvents: 10 });
-  await until('the log is cut', async () => (await client.stream()).beginIndex > 0);
+  await until('the log is compacted', async () => (await client.stream()).beginIndex > 0);
   const lines = await linesOf(client);
   await node.stop();
   for (const [lostFiles, isStateLost] of [

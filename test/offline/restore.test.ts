@@ -44,7 +44,7 @@ async function restore(
   options: { point?: RestorePoint; disk?: Disk; segmentBytes?: number } = {},
 ): Promise<RestoredLog> {
   const { streams } = await restoreFrom({ ...options, backupDirectory: backup, dataDir, actor: 1 });
-  return streams[0] ?? assert.fail('there is one stream');
+  return streams[0] ?? assert.fail('expected one stream');
 }
 
 /**
@@ -57,7 +57,7 @@ async function heldBy(t: TestContext, dataDir: string): Promise<{ records: LogRe
   assert.equal(recovered.incarnation, incarnationOf(directory.identity.clusterId ?? '', 'default'));
   assert.equal(recovered.commitIndex, recovered.tail.index);
   const records = await readAll(storage);
-  const last = records.pop() ?? assert.fail('it ends with the members');
+  const last = records.pop() ?? assert.fail('expected a final membership record');
   assert.ok(
     last.kind === 'configuration' && last.term > (records.at(-1)?.term ?? 0) && recovered.hardState.term === last.term,
   );
@@ -130,7 +130,7 @@ test('an interrupted restore leaves no node or a complete one, and can be retrie
 
 test('a restore up to an event or a time ends at a batch boundary', async (t) => {
   const { log, backup } = await backedUp(t);
-  const mixed = log.records[21] ?? assert.fail('it has batches of three nodes');
+  const mixed = log.records[21] ?? assert.fail('expected a record with batches from three nodes');
   for (const [point, through, records] of [
     [{ kind: 'event', counter: 7 }, 9, 3],
     [{ kind: 'event', counter: 60 }, 60, 20],

@@ -178,7 +178,7 @@ test('verify reports any data file that has a flipped bit, is truncated or is mi
       );
       assert.ok(
         damages.every((damage) => !/flotilla-(?!storage)/.test(damage.what)),
-        'the place where it was opened is nobody’s business',
+        'reports must not name the temporary directory',
       );
     }
   }
@@ -207,7 +207,7 @@ test('verify reports the range of corrupt records and continues past them', asyn
   const lost = damages.map(({ records }) => (records === undefined ? 0 : records.to - records.from + 1));
   assert.ok(
     lost.every((count) => count > 0 && count * 400 <= 4096 + 400),
-    `${lost} records damaged`,
+    `${lost} records are corrupt`,
   );
   assert.equal(groups.at(-1)?.records, chain.records.length - (lost[0] ?? 0) - (lost[1] ?? 0));
 });

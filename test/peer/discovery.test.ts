@@ -52,10 +52,10 @@ function searching(
     introduce: async (address) => {
       asked.push(address);
       const said = answers[address];
-      if (said === undefined) throw new FlotillaError('UNREACHABLE', 'nobody there');
+      if (said === undefined) throw new FlotillaError('UNREACHABLE', 'connection refused');
       return said;
     },
-    join: () => Promise.reject(new Error('nobody joins')),
+    join: () => Promise.reject(new Error('no node joins')),
     keep: () => undefined,
   };
   const search = new PeerDiscovery({

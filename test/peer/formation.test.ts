@@ -55,7 +55,7 @@ async function start(context: TestContext, options: FounderOptions, logger = sil
   const missing = (): Promise<never> => Promise.reject(new FlotillaError('NOT_READY', 'not in this test'));
   server.add(proto.PeerServiceDefinition, {
     introduce: (request) => formation.introduce(request),
-    join: () => Promise.reject(new FlotillaError('FOREIGN_NODE', 'nobody joins in this test')),
+    join: () => Promise.reject(new FlotillaError('FOREIGN_NODE', 'no node joins in this test')),
     deliver: missing,
     forward: missing,
     relay: missing,
@@ -211,7 +211,7 @@ test('a joining node keeps waiting if the responder does not prove its identity'
   await until(
     () =>
       stranger.formation.waitingFor.some((reason) =>
-        /failed to prove that it is actor 1.*nobody joins in this test/.test(reason),
+        /failed to prove that it is actor 1.*no node joins in this test/.test(reason),
       ),
     'it reports why it is waiting',
   );

@@ -95,12 +95,12 @@ function lossyDiscovery(world: World): DiscoveryClient {
       const to = Number(/\d+/.exec(address)?.[0]);
       const isReached = world.reaches?.(request.self?.actorId ?? 0, to) !== false;
       const response = isReached ? await world.listening.get(address)?.introduce(request) : undefined;
-      if (response === undefined) throw new Error('nobody there');
+      if (response === undefined) throw new Error('connection refused');
       await delay(world);
       if (!world.healed && world.random() < 0.15) throw new Error('lost');
       return response;
     },
-    join: () => Promise.reject(new FlotillaError('FOREIGN_NODE', 'nobody joins in this test')),
+    join: () => Promise.reject(new FlotillaError('FOREIGN_NODE', 'no node joins in this test')),
     keep: () => undefined,
   };
 }
@@ -178,7 +178,7 @@ test(`${SCENARIOS} random histories never form two clusters that share a member`
       );
       assert.ok(
         outcomes.every((outcome) => outcome === nodes.length),
-        `seed ${seed}: lists that reach everybody ended as ${JSON.stringify(outcomes)}; promised ` +
+        `seed ${seed}: connected peer lists ended as ${JSON.stringify(outcomes)}; promised ` +
           `${JSON.stringify(nodes.map(({ promised }) => promised?.map(({ actor }) => actor)))}`,
       );
     }),

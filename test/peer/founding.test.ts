@@ -75,7 +75,7 @@ test('an optional address that responds counts as a normal founder', () => {
   const step = nextStep(
     round({ without: ['node3:1'], nodes: [node(TWO, [ONE, TWO]), node(THREE, [ONE, TWO, THREE])] }),
   );
-  assert.equal(step.kind, 'wait', 'node 2 has not met it');
+  assert.equal(step.kind, 'wait', 'node 2 has not contacted it');
 });
 
 test('a cluster never forms unless the reachable nodes outnumber the silent ones', () => {

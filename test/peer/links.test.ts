@@ -88,7 +88,7 @@ test('a killed peer is reported as refused, and is reconnected after a restart',
   const { a, b, members, two } = await pair(context);
   const killedAtMs = performance.now();
   await b.kill();
-  await until(() => a.links.states().get(two.actor) === 'refused', 'the refusal is noticed');
+  await until(() => a.links.states().get(two.actor) === 'refused', 'the rejection is noticed');
   const noticed = a.linkStates.find(({ state, atMs }) => state === 'refused' && atMs > killedAtMs);
   assert.ok(noticed !== undefined, 'the listener is notified');
   assert.equal(a.links.send(two.actor, GROUP, heartbeat(1), []), false);
@@ -104,7 +104,7 @@ test('a killed peer is reported as refused, and is reconnected after a restart',
 test('each link state change is reported once', async (context) => {
   const { a, b, two } = await pair(context);
   await b.kill();
-  await until(() => a.links.states().get(two.actor) === 'refused', 'the refusal is noticed');
+  await until(() => a.links.states().get(two.actor) === 'refused', 'the rejection is noticed');
   // Let a few more connection attempts fail.
   await new Promise((resolve) => setTimeout(resolve, 300));
   const told = a.linkStates.map(({ state }) => state);
@@ -180,7 +180,7 @@ for (const [name, options, words] of strangers) {
     const stranger = await startNode(context, options({ one, two, three }));
     await until(() => errors.some(({ message }) => words.test(message)), 'the rejection is logged');
     const seen = calls.length;
-    await until(() => calls.length >= seen + 2, 'the stranger retries');
+    await until(() => calls.length >= seen + 2, 'the foreign node retries');
     assert.equal(errors.filter(({ message }) => words.test(message)).length, 1);
     assert.ok(errors.every(({ code }) => code === (name === 'a former member' ? 'REMOVED' : 'FOREIGN_NODE')));
     assert.deepEqual(a.received, []);

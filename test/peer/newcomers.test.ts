@@ -80,12 +80,12 @@ test('rejects a newcomer with a missing or forged voucher', async (context) => {
   await isRefused(context, self, { words: /no known member vouches for it/, lines });
   const forged: readonly [string, Voucher][] = [
     ['by itself', voucherFor(three, 7, three)],
-    ['by a stranger', voucherFor(three, 7, four)],
+    ['by a non-member', voucherFor(three, 7, four)],
     ['for another actor id', { ...voucherFor({ ...three, actor: four.actor }, 7, two), actor: three.actor }],
     ['for another data directory', { ...voucherFor(four, 7, two), actor: three.actor, instance: three.instance }],
-    ['as of another index', { ...voucherFor(three, 7, two), index: 8 }],
+    ['for another index', { ...voucherFor(three, 7, two), index: 8 }],
     ['in another cluster', vouch(keyOf(two), 'd'.repeat(32), { ...three, index: 7 })],
-    ['with a signature that is none', { ...voucherFor(three, 7, two), signature: 'AAAA' }],
+    ['with a malformed signature', { ...voucherFor(three, 7, two), signature: 'AAAA' }],
   ];
   for (const [what, voucher] of forged) {
     let calls = 0;

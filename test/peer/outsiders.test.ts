@@ -81,26 +81,26 @@ test("a hello without the member's key is rejected and changes no state", async 
   ][] = [
     ["a member's instance and another key", two, own, (handshake) => proofBy(handshake, own)],
     [
-      "a member's instance and key, and the signature of another",
+      "a member's instance and key, but another node's signature",
       two,
       keyOf(two),
       (handshake) => proofBy(handshake, own),
     ],
     ['no proof', two, keyOf(two), () => () => undefined],
-    ['a signature that is none', two, keyOf(two), () => () => ({ signature: new Uint8Array(64), vouchers: [] })],
+    ['a malformed signature', two, keyOf(two), () => () => ({ signature: new Uint8Array(64), vouchers: [] })],
     ['an empty signature', two, keyOf(two), () => () => ({ signature: new Uint8Array(0), vouchers: [] })],
     [
-      "a member's actor id and an instance of its own",
+      "a member's actor id with another instance",
       { ...two, instance: own.instance },
       own,
       (handshake) => proofBy(handshake, own),
     ],
-    ["this node's own seat", { ...one, instance: own.instance }, own, (handshake) => proofBy(handshake, own)],
+    ["the receiver's own actor id", { ...one, instance: own.instance }, own, (handshake) => proofBy(handshake, own)],
   ];
   for (const [what, self, key, proof] of claims) {
     const handshake = new CallerHandshake(helloOf(self, one), key, 'Deliver');
     const ended = await intrude(outsider, handshake, proof(handshake));
-    assert.equal(ended?.code, 'FOREIGN_NODE', `${what}: ${ended?.message ?? 'let in'}`);
+    assert.equal(ended?.code, 'FOREIGN_NODE', `${what}: ${ended?.message ?? 'accepted'}`);
   }
   assert.deepEqual(node.received, []);
   assert.equal(memory.lastBoot(two.instance), undefined, 'no boot was recorded');
@@ -201,7 +201,7 @@ test("ignores rejections from an unauthenticated server at a member's address", 
   await stranger.listen('127.0.0.1', portOf(two));
   context.after(() => stranger.close(0));
   const node = await startNode(context, { members: [one, two], self: one });
-  await until(() => knocks >= 6, 'the node has dialled the stranger several times');
+  await until(() => knocks >= 6, 'the node has dialed the impostor several times');
   assert.deepEqual(node.fatal, [], 'it keeps its data');
   assert.ok(!node.linkStates.some(({ state }) => state === 'open'));
   await assert.rejects(

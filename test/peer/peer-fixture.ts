@@ -181,7 +181,7 @@ export async function startNode(context: TestContext, options: TestNodeOptions):
       links.server.join(
         stream,
         call,
-        options.takeIn ?? (() => Promise.reject(new FlotillaError('NOT_READY', 'nobody joins in this test'))),
+        options.takeIn ?? (() => Promise.reject(new FlotillaError('NOT_READY', 'no node joins in this test'))),
       ),
     deliver: (stream, call) => {
       options.onCall?.();

@@ -38,7 +38,7 @@ test('a server that cannot reach a quorum does not count as campaigning', () => 
   const cluster = new Cluster([1, 2, 3]);
   cluster.campaign(1);
   cluster.link(1, 2, 'closed');
-  assert.ok(campaignOf(cluster).isUnderWay, 'one other is enough');
+  assert.ok(campaignOf(cluster).isUnderWay, 'one other vote is enough');
   cluster.presence(1, 3, 'silent');
   assert.deepEqual(campaignOf(cluster), lost);
   cluster.campaign(1);

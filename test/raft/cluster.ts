@@ -162,7 +162,7 @@ export class Cluster {
       this.deliver();
       for (const { self } of writing) this.persist(self);
     }
-    throw new Error('a thousand turns, and messages are still sent');
+    throw new Error('messages are still being sent after 1,000 iterations');
   }
 
   /** Elects `actor` and settles the cluster. */

@@ -37,7 +37,7 @@ test('§4.2.1 a learner is not promoted until a catch-up round takes less than a
   }
   cluster.persist(4);
   cluster.deliver(4, 1);
-  assert.deepEqual(cluster.node(1).core.configuration.learners, [4], 'the round was over after more than a second');
+  assert.deepEqual(cluster.node(1).core.configuration.learners, [4], 'the catch-up round took more than a second');
   cluster.settle();
   assert.deepEqual(cluster.node(1).core.configuration, { voters: [1, 2, 3, 4], outgoing: [], learners: [] });
 });

@@ -16,7 +16,7 @@ test('the probe state sends one append and waits for its response', () => {
   assert.equal(progress.mayAppend(WINDOW), true);
   progress.sent(logIndex(9), 100, 0);
   assert.equal(progress.mayAppend(WINDOW), false);
-  assert.equal(progress.nextIndex, 5, 'what was sent in a probe may not match');
+  assert.equal(progress.nextIndex, 5, 'entries sent in a probe may not match');
   progress.acknowledged(logIndex(9), 1);
   assert.equal(progress.state, 'replicate');
   assert.equal(progress.matchIndex, 9);

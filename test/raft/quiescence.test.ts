@@ -46,9 +46,9 @@ test('no server quiesces if quiescence is disabled', () => {
 
 test('does not quiesce with unreplicated entries, an unreachable majority or a membership change', () => {
   const busy: readonly [string, (cluster: Cluster) => void][] = [
-    ['an entry is on its way', (cluster) => void cluster.propose(1, 'a')],
+    ['an entry is in flight', (cluster) => void cluster.propose(1, 'a')],
     [
-      'a member lacks what is committed',
+      'a member lacks committed entries',
       (cluster) => {
         cluster.cut(1, 3);
         cluster.propose(1, 'a');
@@ -64,7 +64,7 @@ test('does not quiesce with unreplicated entries, an unreachable majority or a m
         cluster.presence(1, 3, 'silent');
       },
     ],
-    ['the members change', (cluster) => void cluster.change(1, ['learner', 4])],
+    ['a membership change is in progress', (cluster) => void cluster.change(1, ['learner', 4])],
   ];
   for (const [why, begin] of busy) {
     const cluster = led([1, 2, 3], { spares: [4] });
@@ -80,14 +80,14 @@ test('does not quiesce with unreplicated entries, an unreachable majority or a m
 
 test('a follower does not quiesce if the commit index differs or it cannot monitor the leader', () => {
   const differing: readonly [string, (cluster: Cluster) => void][] = [
-    ['another commit index', () => undefined],
-    ['a link that is down', (cluster) => cluster.link(2, 1, 'closed')],
-    ['a node that is silent', (cluster) => cluster.presence(2, 1, 'silent')],
+    ['a different commit index', () => undefined],
+    ['a closed link', (cluster) => cluster.link(2, 1, 'closed')],
+    ['a silent node', (cluster) => cluster.presence(2, 1, 'silent')],
   ];
   for (const [why, begin] of differing) {
     const cluster = led();
     begin(cluster);
-    const commitIndex = logIndex(why === 'another commit index' ? 0 : 1);
+    const commitIndex = logIndex(why === 'a different commit index' ? 0 : 1);
     cluster.inject(1, 2, { type: 'heartbeat', term: term(1), commitIndex, round: 9, quiesce: true });
     assert.deepEqual(
       cluster.sentBy(2, 'heartbeat-result').map((result) => result.quiesced),

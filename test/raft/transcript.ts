@@ -143,11 +143,11 @@ const COMMANDS: Readonly<Record<string, Command>> = {
     if (!cluster.transfer(actor, to)) say(`${actor}: refused`);
   },
   link(cluster, [actor = 0, peer = 0], [, , state = '']) {
-    assert(state === 'open' || state === 'closed' || state === 'refused', `no such state of a link: ${state}`);
+    assert(state === 'open' || state === 'closed' || state === 'refused', `unknown link state: ${state}`);
     cluster.link(actor, peer, state);
   },
   presence(cluster, [actor = 0, peer = 0], [, , state = '']) {
-    assert(state === 'present' || state === 'silent', `no such state of a node: ${state}`);
+    assert(state === 'present' || state === 'silent', `unknown node state: ${state}`);
     cluster.presence(actor, peer, state);
   },
   drop: (cluster, [from, to]) => cluster.drop(from, to),

@@ -4,7 +4,7 @@ import { FlotillaError, LIMITS } from '../../src/base/index.js';
 import { WeightedSemaphore } from '../../src/rpc/index.js';
 
 const allowance = (amount: number): WeightedSemaphore =>
-  new WeightedSemaphore({ amount, refusal: 'all of it is taken' });
+  new WeightedSemaphore({ amount, refusal: 'the semaphore is exhausted' });
 
 /** Appends `name` to `order` when the request is granted, or `name` and the error code if it is rejected. */
 function noting(order: string[], name: string, taken: Promise<void> | undefined): void {

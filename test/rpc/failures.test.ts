@@ -44,11 +44,11 @@ test("a handler's FlotillaError reaches the caller with its code, message and le
 test('an unexpected handler error is reported and returned as INTERNAL without details', async (context) => {
   const { client, internalErrors } = await startFixture(context, {
     append: async () => {
-      throw new TypeError('secret of the inside');
+      throw new TypeError('internal secret');
     },
     read: async (_request, stream) => {
       await stream.send(readResponse(Buffer.alloc(1)));
-      throw new TypeError('secret of the inside');
+      throw new TypeError('internal secret');
     },
   });
   const expected = { code: 'INTERNAL', message: "internal error; see the node's log" };
@@ -87,11 +87,11 @@ test('rejects malformed protobuf with INVALID_ARGUMENT and a reason, and keeps s
     append: async () => appendResponse('fine'),
   });
   const bad: readonly [string, number[]][] = [
-    ['a cut field', [0x0a, 0x05, 0x61]],
-    ['text that is no UTF-8', [0x0a, 0x02, 0xc3, 0x28]],
+    ['a truncated field', [0x0a, 0x05, 0x61]],
+    ['invalid UTF-8', [0x0a, 0x02, 0xc3, 0x28]],
     ['a tag of zero', [0x00, 0x01, 0x02]],
     ['a nested message longer than its parent', [0x1a, 0x7f, 0x01]],
-    ['an endless varint', [0x18, ...Array.from({ length: 12 }, () => 0xff)]],
+    ['an unterminated varint', [0x18, ...Array.from({ length: 12 }, () => 0xff)]],
   ];
   for (const [what, bytes] of bad) {
     const error = await rawUnary(address, APPEND_PATH, Buffer.from(bytes));

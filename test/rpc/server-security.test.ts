@@ -75,14 +75,14 @@ test('a call ends when its token expires by the wall clock, even if the clock ju
   begin(1000);
   begin(1000)();
   pass(1000);
-  assert.equal(ended, 0, 'the clock was put back');
+  assert.equal(ended, 0, 'the clock was set back');
   nowMs = 1000;
   pass(1000);
   assert.equal(ended, 1);
   begin(2 ** 30);
   nowMs = 2 ** 30;
   pass(LIMITS.expiryCheckMs);
-  assert.equal(ended, 2, 'the clock was put forward');
+  assert.equal(ended, 2, 'the clock was set forward');
 });
 
 test('server and client certificates can be replaced without a restart', async (context) => {
@@ -118,7 +118,7 @@ test('stalled TLS handshakes are limited and do not block other callers', async 
   const silent = Array.from({ length: LIMITS.tlsHandshakes + surplus }, () => connectPlain(port, '127.0.0.1'));
   let closed = 0;
   for (const socket of silent) socket.once('close', () => closed++);
-  await until('the oldest of them are closed', () => closed === surplus);
+  await until('the oldest connections are closed', () => closed === surplus);
   assert.deepEqual(await believes(), [false, false]);
   for (const socket of silent) socket.destroy();
 });

@@ -35,7 +35,7 @@ test('sentAfterMs starts at the connection time and advances with acknowledged p
   await call();
   const [first = 0] = times;
   assert.ok(first > beforeMs && first < performance.now());
-  await until('a later call is known to be sent later', async () => {
+  await until('a later call reports a later send time', async () => {
     await call();
     return (times.at(-1) ?? 0) > first;
   });

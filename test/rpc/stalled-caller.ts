@@ -41,5 +41,5 @@ await turn();
 for (const stream of streams.slice(1)) resetStream(stream, constants.NGHTTP2_ENHANCE_YOUR_CALM);
 await turn();
 caller.resetAndDestroy();
-await until('the last call is over', () => streams.every(({ closed }) => closed));
+await until('the last call has ended', () => streams.every(({ closed }) => closed));
 process.exit();

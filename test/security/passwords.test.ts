@@ -19,5 +19,5 @@ test('rejecting an unknown user takes about as much CPU time as rejecting a wron
     return process.cpuUsage(before).user / 1000;
   };
   const [known, unknown] = [await timeOf(hash), await timeOf(undefined)];
-  assert.ok(unknown > known / 3, `${unknown} ms, and ${known} ms`);
+  assert.ok(unknown > known / 3, `an unknown user took ${unknown} ms, and a known one ${known} ms`);
 });

@@ -143,7 +143,7 @@ test('readLog of a compacted log starts with its checkpoint and rejects removed 
   await changed;
   await cluster.advance(1100);
   const { begin, commitIndex } = cluster.stream(1).group;
-  assert.ok(begin.index > second.index, 'the front was cut');
+  assert.ok(begin.index > second.index, 'the log was compacted');
   const kept = Array.from({ length: commitIndex - begin.index }, (_, at) => begin.index + 1 + at);
   const { checkpoint, indexes, started } = await readLog(cluster, 1);
   assert.equal(decodeCheckpoint(checkpoint).before.index, begin.index);

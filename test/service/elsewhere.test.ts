@@ -40,7 +40,7 @@ class Nodes {
   private readonly nodes = new Map([1, 2, 3, OUTSIDE].map((actor) => [actor, this.make(actor)]));
 
   at(actor: number): Node {
-    return present(this.nodes.get(actor), 'there are four');
+    return present(this.nodes.get(actor), 'unknown node');
   }
 
   private make(actor: number): Node {
@@ -50,7 +50,7 @@ class Nodes {
         if (this.without.has(actor)) throw ELSEWHERE;
         return cluster.stream(actor);
       },
-      seek: async () => assert.fail('it is known'),
+      seek: async () => assert.fail('a local stream needs no lookup'),
       leaderAddress: () => undefined,
       memberAddresses: () => [],
     };
@@ -86,7 +86,7 @@ class Nodes {
       hasGoneOut: () => true,
       cancel: () => undefined,
       receive: async (onAnswer) => {
-        if (this.silent.has(to)) await once(present(signal, 'only questions go to a silent node'), 'abort');
+        if (this.silent.has(to)) await once(present(signal, 'only abortable calls go to a silent node'), 'abort');
         const relay: InboundRelay = {
           from,
           call,
@@ -105,7 +105,7 @@ test('forwards calls to the leader and caches the leader lookup', async () => {
   const nodes = new Nodes();
   await nodes.cluster.elect(2);
   for (let call = 0; call < 3; call++) assert.equal(await nodes.at(OUTSIDE).who(CALLER, ORDERS), 2);
-  assert.equal(await nodes.at(3).who(CALLER, ORDERS), 3, 'a node that has the stream answers by itself');
+  assert.equal(await nodes.at(3).who(CALLER, ORDERS), 3, 'a node with a replica responds locally');
   assert.deepEqual(nodes.passedOn.toSorted(), [
     ...[1, 2, 3].map((holder) => `streams.leader to ${holder}`),
     ...['who to 2', 'who to 2', 'who to 2'],
@@ -128,18 +128,20 @@ test('trusts an unresponsive leader if the other replicas keep reporting it', as
   await nodes.cluster.elect(2);
   nodes.silent.add(2);
   const leader = trackPromise(nodes.at(OUTSIDE).calls.elsewhere.leaderOf(CALLER, ELSEWHERE));
-  await until('a leader is named', () => leader.state !== 'pending', { timeoutMs: 10_000 });
+  await until('the leader is found', () => leader.state !== 'pending', { timeoutMs: 10_000 });
   assert.equal(leader.value, 2);
 });
 
 test('without a known leader, any replica serves reads and leader calls are rejected', async () => {
   const nodes = new Nodes();
   assert.equal(await nodes.at(OUTSIDE).who(CALLER, ORDERS), 1);
-  const run = async (): Promise<never> => assert.fail('nobody leads');
+  const run = async (): Promise<never> => assert.fail('there is no leader to run the call');
   const changes = [1, 2, 3, OUTSIDE].map((actor) =>
     nodes.at(actor).calls.leader.define<typeof ORDERS, never>({ name: 'change', action: 'manage', run }),
   );
-  await assert.rejects(present(changes.at(-1), 'that of the fourth')(CALLER, ORDERS), { code: 'NOT_LEADER' });
+  await assert.rejects(present(changes.at(-1), 'the fourth node has no handler')(CALLER, ORDERS), {
+    code: 'NOT_LEADER',
+  });
 });
 
 test('does not forward a call again if its target no longer has a replica', async () => {

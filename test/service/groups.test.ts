@@ -68,7 +68,7 @@ class Node {
       .finally(() => {
         isOver = true;
       });
-    await this.cluster.advanceUntil('it is done', 5000, () => isOver);
+    await this.cluster.advanceUntil('the call has finished', 5000, () => isOver);
     return await running;
   }
 
@@ -138,7 +138,7 @@ test('a consumer group starts or resets at the same position as an equivalent re
   await assert.rejects(lagFrom(after(1, 2)), { code: 'POSITION_MISMATCH' });
   await assert.rejects(lagFrom(after(5)), { code: 'POSITION_MISMATCH' });
   await assert.rejects(lagFrom({ sinceMs: -1 }), { code: 'INVALID_ARGUMENT', message: /^start\.since_ms: / });
-  assert.equal((await node.does((groups) => groups.show(ANYBODY, NAMED))).lag, 0, 'what is refused changes nothing');
+  assert.equal((await node.does((groups) => groups.show(ANYBODY, NAMED))).lag, 0, 'a rejected request changes nothing');
 });
 
 test('creating an existing consumer group fails only if the given settings differ', async () => {
@@ -146,7 +146,7 @@ test('creating an existing consumer group fails only if the given settings diffe
   const create = (settings: object) =>
     node.does((groups) => groups.create(ANYBODY, { ...NAMED, settings, start: 'end' }));
   const made = await create({ filter: { globs: ['/orders/*'] }, order: 'all' });
-  assert.deepEqual((await create({})).settings, made.settings, 'nothing is asked for');
+  assert.deepEqual((await create({})).settings, made.settings, 'omitted settings match the existing ones');
   assert.deepEqual((await create({ order: 'all' })).settings, made.settings);
   await assert.rejects(create({ filter: { globs: ['/others'] } }), { code: 'ALREADY_EXISTS' });
   await assert.rejects(create({ order: 'none' }), {
@@ -176,7 +176,7 @@ test('lists, replays and drops parked events by glob and limit, each only once',
   // A replayed event that fails again is parked again.
   await node.park();
   assert.deepEqual(await node.parked(), ['/b/2', '/a/3', '/b/1']);
-  assert.deepEqual(await Promise.all([node.replay(), node.drop()]), [3, 0], 'whoever comes second finds none');
+  assert.deepEqual(await Promise.all([node.replay(), node.drop()]), [3, 0], 'the second call finds no parked events');
   assert.deepEqual(await node.parked(), []);
   assert.equal(await node.replay(), 0);
 });
@@ -193,7 +193,10 @@ test('listing parked events resumes after the given copy id', async () => {
       ids.push(...page.map(({ copyId }) => `${copyId.counter}.${copyId.actor}`));
     return ids;
   });
-  assert.deepEqual(await node.parked({ afterCopyId: present(copyIds[0], 'there are three') }), ['/2', '/3']);
+  assert.deepEqual(await node.parked({ afterCopyId: present(copyIds[0], 'expected three parked events') }), [
+    '/2',
+    '/3',
+  ]);
 });
 
 test('parks an event whose metadata looks like that of a parked copy', async () => {

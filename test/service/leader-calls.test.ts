@@ -30,7 +30,7 @@ class Nodes {
   private readonly nodes = new Map([1, 2, 3].map((actor) => [actor, this.make(actorId(actor))]));
 
   at(actor: number): Node {
-    return present(this.nodes.get(actor), 'there are three');
+    return present(this.nodes.get(actor), 'unknown node');
   }
 
   /** Advances time until the call settles, and returns its result or error. */
@@ -123,7 +123,7 @@ test('the leader authorizes a relayed call again for the original caller', async
   const reader: Caller = { principal: 'reader', permissions: [{ actions: ['read'], streams: [], namespaces: [] }] };
   const refused = { code: 'PERMISSION_DENIED', message: 'reader lacks the append permission in stream "default"' };
   await assert.rejects(nodes.at(2).open(reader, TILL), refused);
-  assert.equal(nodes.passedOn.length, 0, 'it is refused where it comes in');
+  assert.equal(nodes.passedOn.length, 0, 'the receiving node rejects the call');
   // Simulate a node that forwards a call that it should have denied.
   nodes.carry = (call) => ({
     ...call,
@@ -165,7 +165,7 @@ test('if the response is lost, a write has an unknown outcome and a read is retr
   const nodes = new Nodes();
   await nodes.cluster.elect(1);
   nodes.answered = () => {
-    throw new FlotillaError('OUTCOME_UNKNOWN', 'the call broke off before an answer came');
+    throw new FlotillaError('OUTCOME_UNKNOWN', 'the connection closed before the response');
   };
   const change = await nodes.outcome(nodes.at(2).open(CALLER, TILL));
   const question = await nodes.outcome(nodes.at(2).epochOf(CALLER, TILL));
@@ -174,7 +174,7 @@ test('if the response is lost, a write has an unknown outcome and a read is retr
     ['OUTCOME_UNKNOWN', 'NO_LEADER'],
   );
   await nodes.cluster.propagateCommit();
-  assert.equal(nodes.cluster.stream(2).state.producerNamed('till')?.epoch, FIRST_NAMED_EPOCH, 'it was done');
+  assert.equal(nodes.cluster.stream(2).state.producerNamed('till')?.epoch, FIRST_NAMED_EPOCH, 'the call took effect');
 });
 
 test('relays nothing without a leader, and limits concurrent relayed calls', async () => {
@@ -189,7 +189,11 @@ test('relays nothing without a leader, and limits concurrent relayed calls', asy
     refused.map(({ reason }) => [reason.code, reason.leader]),
     [['TOO_MANY_REQUESTS', 'node1:3000']],
   );
-  assert.deepEqual(await nodes.outcome(nodes.at(2).epochOf(CALLER, TILL)), { epoch: undefined }, 'then it does again');
+  assert.deepEqual(
+    await nodes.outcome(nodes.at(2).epochOf(CALLER, TILL)),
+    { epoch: undefined },
+    'later calls succeed again',
+  );
 });
 
 test('the leader returns the result of a call even if its replica is removed meanwhile', async () => {
@@ -205,7 +209,7 @@ test('the leader returns the result of a call even if its replica is removed mea
       },
     }),
   );
-  assert.equal(await nodes.outcome(present(atFollower, 'there are two')(CALLER, TILL)), 'done');
+  assert.equal(await nodes.outcome(present(atFollower, 'the follower has no handler')(CALLER, TILL)), 'done');
 });
 
 test('a follower that loses its replica still returns the result from the leader', async () => {

@@ -12,7 +12,7 @@ async function viewOf(
   const cluster = new TestCluster({ reconciles: true, quiescence: true });
   const stateOf = (actor: number) => cluster.node(actor).cluster;
   await cluster.advanceUntil(
-    'it is founded',
+    'the cluster is founded',
     10_000,
     () => cluster.allHaveLeaders && [1, 2, 3].every((actor) => stateOf(actor).state.clusterId !== ''),
   );

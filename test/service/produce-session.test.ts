@@ -217,7 +217,11 @@ test('a batch is not accepted locally after an earlier relayed batch was rejecte
     other.isAsked = false;
     ask(2);
     await cluster.settle();
-    other.say({ kind: 'failure', requestId: '1', failure: { code: 'NOT_LEADER', message: 'it has handed over' } });
+    other.say({
+      kind: 'failure',
+      requestId: '1',
+      failure: { code: 'NOT_LEADER', message: 'leadership was transferred' },
+    });
     await cluster.advance(100);
     other.end();
     assert.deepEqual(told(), ['leader', 'NOT_LEADER', 'NOT_LEADER']);

@@ -148,7 +148,7 @@ test('reads the last ten events without scanning the rest of the log', async () 
   const newest = events.slice(-10).map(({ counter }) => counter);
   assert.deepEqual((await readWith(stream, { last: 10 })).counters, newest);
   assert.deepEqual((await readWith(stream, { backwards: true, limit: 10 })).counters, newest.toReversed());
-  assert.ok(storage.readRequests - before < 20, `${storage.readRequests - before} reads of the storage`);
+  assert.ok(storage.readRequests - before < 20, `${storage.readRequests - before} storage reads`);
 });
 
 test('a backwards read over large records skips no event', async () => {
@@ -180,12 +180,12 @@ test('a read in either direction returns the events up to a corrupt record, then
   assert.ok(damaged !== undefined);
   const read = stream.group.read.bind(stream.group);
   stream.group.read = (from, to, maxBytes) => {
-    if (from === damaged) throw new FlotillaError('DATA_LOSS', 'record of 15 is damaged');
+    if (from === damaged) throw new FlotillaError('DATA_LOSS', 'record 15 is corrupt');
     return read(from, from < damaged && damaged <= to ? logIndex(damaged - 1) : to, maxBytes);
   };
   for (const backwards of [false, true]) {
     const sent: ReadResult['parts'] = [];
-    await assert.rejects(readWith(stream, { backwards }, sent), code('DATA_LOSS', /record of 15/));
+    await assert.rejects(readWith(stream, { backwards }, sent), code('DATA_LOSS', /record 15/));
     const counters = sent.flatMap((part) => eventsIn(part, backwards)).map((event) => event.counter);
     const whole = Array.from({ length: backwards ? 25 : 14 }, (_, at) => (backwards ? 40 - at : at + 1));
     assert.deepEqual(counters, whole);

@@ -52,7 +52,7 @@ async function requireWhole(t: TestContext, dataDir: string, log: StreamLog): Pr
   assert.deepEqual(
     memberships.map(({ membership }) => membership),
     [alone],
-    'no member of the stream that was copied may vote',
+    'no member of the source stream may vote',
   );
   const records = await group.read(logIndex(501), tail.index, 2 ** 30);
   assert.deepEqual(batchesIn(records), batchesIn(log.records));

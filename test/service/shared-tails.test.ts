@@ -108,12 +108,12 @@ test('all readers that wait for response memory resume when it is released', asy
   void hog.send('all of it');
   let waiting = 0;
   const whenOpen = (): Promise<void> | undefined => {
-    assert.ok(++waiting < 1000, 'the readers queue behind each other for ever');
+    assert.ok(++waiting < 1000, 'the readers are livelocked');
     return unsent.whenOpen(() => signal);
   };
   const readers = [1, 2, 3].map(() => tail({ whenOpen }));
   await append();
-  await until('all wait', () => waiting >= readers.length);
+  await until('all readers are waiting', () => waiting >= readers.length);
   hog.release();
   for (const { hasAll } of readers) await hasAll();
 });

@@ -30,7 +30,11 @@ test('limits failed logins per IPv4 address and per IPv6 network', async () => {
     for (let tries = 0; tries < LIMITS.failedLogIns; tries++)
       await assert.rejects(logIn(address, 'wrong'), { code: 'UNAUTHENTICATED' });
     for (const each of [address, same])
-      await assert.rejects(logIn(each, 'right'), { code: 'TOO_MANY_REQUESTS' }, 'the right one is not told apart');
+      await assert.rejects(
+        logIn(each, 'right'),
+        { code: 'TOO_MANY_REQUESTS' },
+        'the correct password is throttled too',
+      );
     await logIn(other, 'right');
   }
 });

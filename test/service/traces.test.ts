@@ -53,7 +53,7 @@ async function traceOf(
   let [parts, truncated] = [0, false];
   const asked = { stream: '', id: '1.1', ...request };
   for await (const part of traces.trace(caller, asked, new AbortController().signal)) {
-    assert.ok(!truncated, 'nothing comes behind the part that says that there is more');
+    assert.ok(!truncated, 'the part marked as truncated must be the last');
     events.push(...part.events.map(({ id, depth }) => `${id.counter}:${depth}`));
     truncated = part.truncated;
     parts++;
@@ -94,8 +94,8 @@ test('ignores a parent id that is the event itself, is later, has another actor 
     ['4.1', ['4:0'], ['4:0']],
     ['5.1', ['5:0'], ['5:0']],
   ] as const) {
-    assert.deepEqual((await traceOf(cluster, { id })).events, down, `what ${id} caused`);
-    assert.deepEqual((await traceOf(cluster, { id, up: true })).events, up, `what caused ${id}`);
+    assert.deepEqual((await traceOf(cluster, { id })).events, down, `the descendants of ${id}`);
+    assert.deepEqual((await traceOf(cluster, { id, up: true })).events, up, `the ancestors of ${id}`);
   }
 });
 

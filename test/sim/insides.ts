@@ -53,7 +53,7 @@ export function holdsLease(stream: Stream): boolean {
 
 export function queueOf(stream: Stream): AdmissionQueue<StreamCommand, StreamMachine> {
   const proposer: unknown = Reflect.get(stream.group, 'proposer');
-  assert(proposer instanceof Proposer, 'a group keeps what it proposes in `proposer`');
+  assert(proposer instanceof Proposer, 'a Raft group keeps its proposals in `proposer`');
   const queue: unknown = Reflect.get(proposer, 'queue');
   assert(queue instanceof AdmissionQueue, 'a proposer has an admission queue');
   return queue;

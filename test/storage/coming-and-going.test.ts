@@ -98,7 +98,7 @@ test('a crash while creating a Raft group leaves it complete or absent', async (
   assert.ok(found.length > 5, `${found.length} changes`);
   assert.equal(found.at(0), false);
   assert.equal(found.at(-1), true);
-  assert.deepEqual(found, found.toSorted(), 'once it is there it stays');
+  assert.deepEqual(found, found.toSorted(), 'a replica stays visible once it has appeared');
 });
 
 test('a crash while removing a Raft group leaves it complete or absent', async (t) => {

@@ -81,7 +81,7 @@ test('a full disk reports one failure and loses no acknowledged record', async (
   const lines: string[] = [];
   for await (const line of createInterface({ input: child.stdout })) lines.push(line);
   const last = lines.at(-1) ?? '';
-  assert.match(last, /^f 1 FlotillaError: a write failed/, 'onFailure came once');
+  assert.match(last, /^f 1 FlotillaError: a write failed/, 'onFailure was called once');
   const again = await openNode(t, dir, 1 << 20);
   const found = new Map((await readAll(again.storage)).map(({ index, checksum }) => [Number(index), checksum]));
   const acknowledged = new Map<number, number>();

@@ -65,7 +65,7 @@ for (const [when, detect] of Object.entries(DETECTIONS)) {
         assert.deepEqual(checksums(await node.until(node.readAll(group))), checksums(expected), `step ${steps}`);
       }
       if (!isReplaced) continue;
-      const { path } = node.storage.quarantine.notes.get(VICTIM) ?? assert.fail('the note is missing');
+      const { path } = node.storage.quarantine.notes.get(VICTIM) ?? assert.fail('the quarantine note is missing');
       const journaled = await node.until(readJournal(node.disk, path));
       assert.deepEqual(checksums(journaled.get(VICTIM) ?? []), checksums(RECORDS.slice(1)));
     }

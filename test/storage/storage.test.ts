@@ -65,7 +65,7 @@ test('segment numbers are never reused', async (t) => {
     await node.close();
     node = await openNode(t, dir, 8 * KiB);
   }
-  assert.ok(used.size >= 5, `only ${used.size} new segments: this showed nothing`);
+  assert.ok(used.size >= 5, `vacuous: only ${used.size} new segments`);
 });
 
 test('concurrent persist calls resolve in order, and each is durable', async (t) => {

@@ -123,7 +123,10 @@ test('all Raft groups elect a leader after a cluster start, even if slow disks d
   for (const { storage } of cluster.nodes.values()) storage.held = true;
   let passedMs = 0;
   for (; !cluster.allHaveLeaders; passedMs += 10) {
-    assert.ok(passedMs < 30_000, `${cluster.leaders().filter((leader) => leader !== undefined).length} groups are led`);
+    assert.ok(
+      passedMs < 30_000,
+      `${cluster.leaders().filter((leader) => leader !== undefined).length} groups have a leader`,
+    );
     await cluster.advance(10);
     // Each disk completes two writes every 10 ms.
     for (const { storage } of cluster.nodes.values())
@@ -210,7 +213,7 @@ test('a Raft group added at run time elects a leader and commits over the existi
     streams.some(({ group }) => group.role === 'leader'),
   );
   const leader = streams.find(({ group }) => group.role === 'leader');
-  const written = trackPromise(leader?.submit(batch()) ?? Promise.reject(new Error('nobody leads')));
+  const written = trackPromise(leader?.submit(batch()) ?? Promise.reject(new Error('no leader')));
   await cluster.settle();
   assert.equal(written.state, 'resolved');
   for (const { fatal } of cluster.nodes.values()) assert.deepEqual(fatal, []);

@@ -27,7 +27,7 @@ class Target implements WebhookTransport {
         signal,
         answer: (status, answer) => resolve({ status, error: '', answer: '', ...answer }),
       });
-      signal.addEventListener('abort', () => resolve({ status: 0, error: 'it was given up', answer: '' }));
+      signal.addEventListener('abort', () => resolve({ status: 0, error: 'the request was cancelled', answer: '' }));
     });
   }
 
@@ -116,7 +116,7 @@ test('a deleted webhook stops sending, and one with the same name waits for its 
 });
 
 test('a webhook of a restored stream sends nothing until it is resumed', async () => {
-  const { target, cluster } = await withWebhook({}, { incarnation: 'that of the stream in the backup' });
+  const { target, cluster } = await withWebhook({}, { incarnation: 'the incarnation of the backed-up stream' });
   await cluster.advance(60_000);
   assert.deepEqual(target.events, []);
   const { consumers, group } = cluster.stream(1);

@@ -69,11 +69,11 @@ describe('logging', () => {
     logging
       .logger('storage')
       .error(
-        { error: new FlotillaError('DATA_LOSS', 'record 5 is damaged', { cause: new Error('checksum') }) },
+        { error: new FlotillaError('DATA_LOSS', 'record 5 is corrupt', { cause: new Error('checksum') }) },
         'read failed',
       );
     const text = JSON.stringify(lines()[0]);
-    for (const part of ['record 5 is damaged', 'DATA_LOSS', 'checksum', 'stack']) assert.ok(text.includes(part), part);
+    for (const part of ['record 5 is corrupt', 'DATA_LOSS', 'checksum', 'stack']) assert.ok(text.includes(part), part);
   });
 
   it('writes a fatal line if the log level is error', () => {

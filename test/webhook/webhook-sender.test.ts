@@ -114,9 +114,9 @@ describe('webhook: concurrency', () => {
     const sender = new WebhookSender({ guard, userAgent: 'flotilla/test', connections: 8 });
     const atOnce = 6;
     const sendings = Array.from({ length: atOnce + 1 }, () => send(receiver.url, {}, guard, sender));
-    await until('all that may go have come', () => held.length === atOnce);
+    await until('the maximum number of concurrent requests has arrived', () => held.length === atOnce);
     for (const answer of held) answer();
-    await until('the last one has come', () => held.length === sendings.length);
+    await until('the last request has arrived', () => held.length === sendings.length);
     held.at(-1)?.();
     assert.ok((await Promise.all(sendings)).every(({ status }) => status === 204));
     assert.equal(receiver.mostAtOnce, atOnce);

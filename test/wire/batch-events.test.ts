@@ -125,7 +125,7 @@ test('interruptible selection gives the same result, and yields often for batche
   const places = [
     ...selectingEvents(storedBatch(packBody(many)), { namespaces: compileGlob('/*b') }, 0, Number.POSITIVE_INFINITY),
   ].length;
-  assert.ok(places >= 4000 / 16, `${places} places to interrupt it`);
+  assert.ok(places >= 4000 / 16, `only ${places} yield points`);
   const metadata = new Map(Array.from({ length: 500 }, (_, at) => [`key ${at}`, 'value']));
   const described = Array.from({ length: 100 }, () => ({ ...event('/a'), metadata }));
   assert.ok([...openingStoredBatch(storedBatch(packBody(described)))].length >= 100);

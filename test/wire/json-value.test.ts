@@ -89,7 +89,7 @@ test('yields periodically while scanning a large text', () => {
   let step = work.next();
   for (; step.done !== true; step = work.next()) interruptions++;
   assert.equal(step.value, '7');
-  assert.ok(interruptions >= 8, `${interruptions} interruptions in ${text.length} characters`);
+  assert.ok(interruptions >= 8, `${interruptions} yield points in ${text.length} characters`);
 });
 
 test('treats excessively nested JSON as invalid', () => {

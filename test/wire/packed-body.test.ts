@@ -70,7 +70,7 @@ describe('validation of an incoming packed body', () => {
       }),
       { numRuns: 1200 },
     );
-    assert.ok(passed > 120, `only ${passed} bodies passed: the property says little`);
+    assert.ok(passed > 120, `vacuous: only ${passed} bodies were accepted`);
   });
 
   const events = (parts: Partial<NewEvent>): PackedBody =>
@@ -80,15 +80,15 @@ describe('validation of an incoming packed body', () => {
     ]);
   const longText = 'a'.repeat(8193);
   const refused: readonly (readonly [what: string, packed: PackedBody, message: RegExp, code?: string])[] = [
-    ['another checksum', { ...twoEvents({}), checksum: 1 }, /^packed\.checksum: /],
-    ['another count', { ...twoEvents({}), count: 3 }, /^packed\.count: it is 3, but the body has 2 events/],
+    ['a wrong checksum', { ...twoEvents({}), checksum: 1 }, /^packed\.checksum: /],
+    ['a wrong count', { ...twoEvents({}), count: 3 }, /^packed\.count: it is 3, but the body has 2 events/],
     ['a system namespace', events({ namespace: '/$a' }), /^events\[1\]\.namespace: .*is reserved/],
     ['a namespace with a control character', events({ namespace: '/\n' }), /^events\[1\]\.namespace: .*control/],
     ['a blank namespace', events({ namespace: ' ' }), /^events\[1\]\.namespace: .*white space/],
     ['a long namespace', events({ namespace: 'a'.repeat(1025) }), /^events\[1\]\.namespace: .*1024/],
-    ['an event too large', events({ data: Buffer.alloc(1001) }), /^events\[1\]\.data: 1001 bytes/, 'MESSAGE_TOO_LARGE'],
+    ['an oversized event', events({ data: Buffer.alloc(1001) }), /^events\[1\]\.data: 1001 bytes/, 'MESSAGE_TOO_LARGE'],
     [
-      'events too large',
+      'an oversized batch',
       packBody([{ namespace: '/a', data: Buffer.alloc(1001) }]),
       /^events\[0\]\.data: 1001 bytes/,
       'MESSAGE_TOO_LARGE',
@@ -97,31 +97,31 @@ describe('validation of an incoming packed body', () => {
     ['a long content type', events({ contentType: longText }), /^events\[1\]: .*8193 bytes/],
     ['long metadata', events({ metadata: new Map([['k', 'a'.repeat(8192)]]) }), /^events\[1\]: .*8193 bytes/],
     [
-      'attributes that are long only together',
+      'attributes that exceed the limit only in total',
       events({ type: 'a'.repeat(5000), contentType: 'a'.repeat(5000) }),
       /^events\[1\]: .*10000 bytes/,
     ],
     ['NUL in a type', events({ type: '\0' }), /^events\[1\]\.type: .*NUL/],
     ['NUL in metadata', events({ metadata: new Map([['a', '\0']]) }), /^events\[1\]\.metadata: .*NUL/],
     ['namespaces out of order', twoEvents({ 3: Buffer.from([1, 0]) }), /order of their first appearance/],
-    ['a namespace that no event has', twoEvents({ 3: Buffer.from([0, 0]) }), /no event uses/],
-    ['a namespace twice', twoEvents({ 2: ['/a', '/a'] }), /same text twice/],
+    ['an unused namespace', twoEvents({ 3: Buffer.from([0, 0]) }), /no event uses/],
+    ['a duplicate namespace', twoEvents({ 2: ['/a', '/a'] }), /same text twice/],
     [
-      'equal lengths one by one',
+      'equal lengths listed individually',
       twoEvents({ 4: Buffer.from([2, 0, 0, 0, 2, 0, 0, 0]), 5: Buffer.from('wxyz') }),
       /not written as one number/,
     ],
-    ['parents without any', twoEvents({ 6: Buffer.alloc(20) }), /parents is present but empty/],
-    ['types without any', twoEvents({ 7: [[''], null] }), /types is present but empty/],
+    ['an empty parents column', twoEvents({ 6: Buffer.alloc(20) }), /parents is present but empty/],
+    ['an empty types column', twoEvents({ 7: [[''], null] }), /types is present but empty/],
     ['types out of order', twoEvents({ 7: [['a', 'b'], Buffer.from([1, 0])] }), /types are not in the order/],
     [
-      'content types that repeat',
+      'duplicate content types',
       twoEvents({ 8: [['a', 'a'], Buffer.from([0, 1])] }),
       /content types have the same text twice/,
     ],
-    ['metadata without any', twoEvents({ 9: [null, null] }), /metadata column is present but empty/],
-    ['metadata unsorted', twoEvents({ 9: [null, ['b', '', 'a', '']] }), /metadata of event 1 is not sorted/],
-    ['a key twice', twoEvents({ 9: [null, ['a', '1', 'a', '2']] }), /metadata of event 1 is not sorted/],
+    ['an empty metadata column', twoEvents({ 9: [null, null] }), /metadata column is present but empty/],
+    ['unsorted metadata', twoEvents({ 9: [null, ['b', '', 'a', '']] }), /metadata of event 1 is not sorted/],
+    ['a duplicate metadata key', twoEvents({ 9: [null, ['a', '1', 'a', '2']] }), /metadata of event 1 is not sorted/],
     ['a record instead of an array', packedOf(new Packr().pack({ version: 1 }), 1), /^packed\.body: /],
     ['nothing', packedOf(new Uint8Array(), 1), /^packed\.body: /],
   ];

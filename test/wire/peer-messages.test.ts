@@ -166,7 +166,7 @@ const refused: readonly [
   ['the same record twice', () => [...chain([1]), ...chain([1])]],
   ["a record of a later term than the sender's", () => chain([6])],
   ['a first record of an earlier term than the one before it', () => chain([1]), 0, 2],
-  ['records of two histories', () => [...chain([1]), ...chain([2, 2]).slice(1)]],
+  ['records from divergent logs', () => [...chain([1]), ...chain([2, 2]).slice(1)]],
 ];
 
 for (const [what, records, previousIndex, previousTerm, inTerm] of refused) {

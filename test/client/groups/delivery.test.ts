@@ -29,7 +29,7 @@ function delivered(sent: string[]): Delivery {
 const ANSWERS: Readonly<Record<string, (delivery: Delivery, options: CallOptions) => Promise<unknown>>> = {
   acknowledge: (delivery, options) => delivery.acknowledge(options),
   retry: (delivery, options) => delivery.retry(options),
-  park: (delivery, options) => delivery.park('it is no order', options),
+  park: (delivery, options) => delivery.park('invalid order', options),
   respond: (delivery, options) => delivery.respond([{ namespace: '/b' }], options),
   extend: (delivery, options) => delivery.extend(options),
 };

@@ -138,7 +138,7 @@ test('a rejoining consumer fails if its previous stream incarnation no longer ex
     call.sendHeaders();
     await stream.receive(async ({ request }) => {
       if (request?.$case !== 'join') return;
-      if (asked.push(request.value.incarnation) > 1) throw new FlotillaError('POSITION_MISMATCH', 'created anew');
+      if (asked.push(request.value.incarnation) > 1) throw new FlotillaError('POSITION_MISMATCH', 'recreated');
       await stream.send({ response: { $case: 'joined', value: GROUP }, incarnation: 'first', tracksLeases: false });
       throw new FlotillaError('SHUTTING_DOWN', 'the stream is deleted');
     });

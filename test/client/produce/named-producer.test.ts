@@ -36,7 +36,7 @@ async function startProducer(context: TestContext, timeoutMs = 2000): Promise<Fi
     checksums.push(packed?.checksum);
     const told = answers.shift();
     if (typeof told === 'string')
-      return { $case: 'failure', value: failureToProto(new FlotillaError(told, `the node said ${told}`)) };
+      return { $case: 'failure', value: failureToProto(new FlotillaError(told, `the node returned ${told}`)) };
     await told;
     const firstId = `${1000 + (producer?.sequence ?? 0)}.1`;
     const entry = { term: 1, logIndex: 2, replicas: 0, incarnation: INCARNATION };
@@ -190,7 +190,9 @@ test('the batch after a rejected one takes over its sequence number, whatever it
 test('openProducer fails with OUTCOME_UNKNOWN if a response was lost and the retry is rejected', async (context) => {
   let attempts = 0;
   const openProducer = (): Promise<never> =>
-    Promise.reject(new FlotillaError(attempts++ === 0 ? 'OUTCOME_UNKNOWN' : 'PERMISSION_DENIED', 'told to'));
+    Promise.reject(
+      new FlotillaError(attempts++ === 0 ? 'OUTCOME_UNKNOWN' : 'PERMISSION_DENIED', 'rejected by the test'),
+    );
   const client = new FlotillaClient({ hosts: (await startFixture(context, { openProducer })).address });
   context.after(() => client.close());
   await assert.rejects(client.openProducer('n'), { code: 'OUTCOME_UNKNOWN' });

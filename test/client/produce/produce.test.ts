@@ -185,7 +185,7 @@ test('isolates the call that a rejection names, and keeps the other calls batche
 
 test('calls fail with the code of an error that ends the produce stream', async () => {
   const { nodes } = await cluster(1);
-  only(nodes).onBatch = () => ({ end: new FlotillaError('NOT_FOUND', 'stream "x": there is none') });
+  only(nodes).onBatch = () => ({ end: new FlotillaError('NOT_FOUND', 'stream "x": not found') });
   await assert.rejects(clientOf(nodes).produce({ namespace: '/a' }), code('NOT_FOUND'));
 });
 

@@ -58,7 +58,7 @@ class Harness {
 
   /** Completes a connection attempt, by default the latest. */
   async completeDial(attempt = -1): Promise<FakeLink> {
-    const { address, stand } = present(this.dialled.at(attempt), 'something was dialled');
+    const { address, stand } = present(this.dialled.at(attempt), 'a connection was attempted');
     const link = new FakeLink(address);
     stand(link);
     for (let turn = 0; turn < 5; turn++) await Promise.resolve();
@@ -67,7 +67,7 @@ class Harness {
 
   /** Fails the latest connection attempt. */
   async failDial(): Promise<void> {
-    present(this.dialled.at(-1), 'something was dialled').fail(REFUSED);
+    present(this.dialled.at(-1), 'a connection was attempted').fail(REFUSED);
     for (let turn = 0; turn < 5; turn++) await Promise.resolve();
   }
 
@@ -153,7 +153,7 @@ test('tries a third node if its node is unresponsive and the leader is unreachab
   const link = await scene.opened();
   scene.keeper.leaderKnown(link, 'b:1');
   await scene.failDial();
-  scene.keeper.lost(link, new FlotillaError('OUTCOME_UNKNOWN', 'a:1 has not answered'));
+  scene.keeper.lost(link, new FlotillaError('OUTCOME_UNKNOWN', 'a:1 has not responded'));
   scene.tick(0);
   assert.deepEqual(scene.addresses, ['a:1', 'b:1', 'c:1']);
 });

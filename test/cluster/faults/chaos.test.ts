@@ -164,6 +164,6 @@ function report(
   for (const { acknowledged, refused, unknown } of producers)
     context.diagnostic(`${acknowledged.size} events acknowledged, ${refused.size} rejected, ${unknown.size} unknown`);
   context.diagnostic(
-    `reads answered ${readers.map(({ answered }) => answered).join(', ')}; not answered ${refusedReads.join(', ')}`,
+    `reads served ${readers.map(({ answered }) => answered).join(', ')}; rejected ${refusedReads.join(', ')}`,
   );
 }

@@ -55,7 +55,7 @@ test(
     await five.kill('SIGKILL');
     await replaceFour(cluster);
     await leads(client, four);
-    await produce('led by the one that five has never met');
+    await produce('under a leader that node 5 does not know');
     five.start();
     await cluster.ready([five]);
     await until('node 5 has caught up', async () => (await five.dump()).length === produced.length);
@@ -63,13 +63,13 @@ test(
     await five.kill('SIGKILL');
     await replaceFour(cluster);
     await three.kill('SIGKILL');
-    await produce('on one, two and four alone');
+    await produce('stored only on nodes 1, 2 and 4');
     await Promise.all([one, two].map((node) => node.kill('SIGKILL')));
     three.start();
     five.start();
     await cluster.ready([three, four, five]);
     assert.equal((await cluster.leader()).actor, 4, 'only node 4 has the whole log');
-    await produce('by a majority of three and five, which were away, and four');
+    await produce('committed by nodes 3, 4 and 5 after 3 and 5 returned');
     await Promise.all([one, two].map((node) => node.start()));
     await cluster.ready();
     assert.deepEqual(

@@ -145,7 +145,10 @@ const CALLS: readonly (readonly [name: string, (node: ClusterNode) => Promise<un
   ['plain events', (node) => times(READERS, () => read(node, {}))],
   ['plain events backwards', (node) => times(READERS, () => read(node, { backwards: true }))],
   ['packed batches', (node) => times(READERS, () => read(node, { packed: true }))],
-  ['the last of what matches nothing', (node) => times(READERS, () => read(node, { glob: '/none*/x', last: 5 }))],
+  [
+    'the last events of a glob without matches',
+    (node) => times(READERS, () => read(node, { glob: '/none*/x', last: 5 })),
+  ],
   ['a hostile glob', (node) => times(3, () => read(node, { glob: HOSTILE_GLOB }))],
   ['a hostile glob backwards', (node) => times(2, () => read(node, { glob: HOSTILE_GLOB, backwards: true }))],
   ['appends with a hostile condition', (node) => times(3, () => appendUnless(node))],
@@ -154,7 +157,7 @@ const CALLS: readonly (readonly [name: string, (node: ClusterNode) => Promise<un
   ['a list by a hostile glob', (node) => list(node, HOSTILE_GLOB)],
   ['traces', (node) => times(READERS, () => trace(node))],
   ['backups', (node) => times(3, () => backUp(node))],
-  ['single answers', (node) => times(READERS, () => unaryCalls(node))],
+  ['unary calls', (node) => times(READERS, () => unaryCalls(node))],
 ];
 
 async function leadership(cluster: Cluster): Promise<{ actor: number; term: number | undefined }> {

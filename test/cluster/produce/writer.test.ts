@@ -26,7 +26,7 @@ test(
     for await (const delivery of client.group('readers')) {
       if (delivery.event.namespace === '/b') break;
       await assert.rejects(delivery.respond([{ namespace: '/c' }]), DENIED);
-      await delivery.park('it can not be answered');
+      await delivery.park('the handler failed');
     }
     const found = async (): Promise<string[]> => {
       const namespaces: string[] = [];

@@ -140,7 +140,7 @@ test("a leaving member's replicas move to others, or stay until another member i
   );
   assert.deepEqual(placesIn(machine.state), [[2, 3, 4], [4]]);
   for (const actor of [2, 3, 4]) apply(machine, clusterCommand('member-leaving', LEADER, member(actor)));
-  assert.deepEqual(placesIn(machine.state), [[4], [4]], 'the last one stays');
+  assert.deepEqual(placesIn(machine.state), [[4], [4]], 'the last replica is kept');
   apply(machine, takeIn(member(5), 9));
   assert.deepEqual(placesIn(machine.state), [[5], [5]]);
 });

@@ -42,7 +42,7 @@ test('an added node replaces the member with the same actor id, and its voucher 
 
 test('a member leaves in two steps, and records about non-members are ignored', () => {
   const machine = applied(FOUNDING, clusterCommand('member-left', LEADER, member(2)));
-  assert.deepEqual(actorsOf(machine), [1, 2], 'it was not leaving');
+  assert.deepEqual(actorsOf(machine), [1, 2], 'the member was not leaving');
   apply(machine, clusterCommand('member-leaving', LEADER, member(2)));
   assert.deepEqual(machine.state.members[1], { ...member(2), isLeaving: true });
   apply(machine, clusterCommand('member-address', LEADER, { ...member(2), address: 'elsewhere:1' }));

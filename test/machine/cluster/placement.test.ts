@@ -237,7 +237,7 @@ test('a drained member keeps its replicas but leads only streams that no other m
   assert.deepEqual(loadsOf(machine.state).leaders, [1, 5, 4]);
   assert.deepEqual(successorsOf(machine.state, groupId(1), actorId(1)), [2, 3], 'default');
   assert.deepEqual(successorsOf(machine.state, groupId(11), actorId(1)), [], 'the single-replica stream');
-  assert.deepEqual(successorsOf(machine.state, groupId(0), actorId(2)), [], 'it may lead');
+  assert.deepEqual(successorsOf(machine.state, groupId(0), actorId(2)), [], 'the member is eligible to lead');
   apply(machine, create('new', 1));
   assert.equal(streamNamed(machine.state, 'new')?.placement?.leader, 2);
   apply(machine, drained(1, false));

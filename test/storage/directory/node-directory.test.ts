@@ -141,7 +141,7 @@ test('a second process cannot open the directory until the first is killed', asy
   child.kill('SIGKILL');
   await once(child, 'exit');
   const directory = await open(dir);
-  assert.equal(directory.identity.bootCounter, 2, 'the refused start was not counted');
+  assert.equal(directory.identity.bootCounter, 2, 'the rejected start was not counted');
   await directory.close();
 });
 
@@ -224,7 +224,7 @@ test('rejects a new node without peers if the directory holds only other actors'
     code: 'INVALID_ARGUMENT',
     message: /holds the data of actors 2, 3 but not of actor 1: .*--actor-id 2/,
   });
-  await assert.rejects(stat(join(dir, 'node-1')), 'nothing was made');
+  await assert.rejects(stat(join(dir, 'node-1')), 'no directory was created');
   await (await open(dir, 2)).close();
   await (await open(dir, 1, true)).close();
 });

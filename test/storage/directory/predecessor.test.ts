@@ -58,7 +58,7 @@ test('a resync keeps previously quarantined data', async (t) => {
   await directory.resync(new FlotillaError('DATA_LOSS', 'once'));
   await directory.close();
   const node = await newNode(t, dir);
-  assert.equal(node.directory.identity.predecessor, undefined, 'it has joined');
+  assert.equal(node.directory.identity.predecessor, undefined, 'joining clears the predecessor');
   const self = { actor: actorId(1), instance: node.directory.identity.instance, address: '127.0.0.1:3001' };
   await node.directory.updateMembers(CLUSTER, self, { members: [self, ...others], vouchers: [] });
   await node.close();
@@ -97,7 +97,7 @@ test('a node without peers refuses to resync, changes nothing and suggests recov
 test('a node with known peers resyncs if it loses its identity or its Raft groups', async (t) => {
   const damages: Readonly<Record<string, (path: string) => Promise<void>>> = {
     'identity removed': (path) => rm(join(path, 'identity')),
-    'identity damaged': (path) => writeFile(join(path, 'identity'), 'x'),
+    'identity corrupted': (path) => writeFile(join(path, 'identity'), 'x'),
     'groups removed': (path) => rm(join(path, 'groups'), { recursive: true }),
     'group removed': (path) => rm(join(path, 'groups', '1'), { recursive: true }),
   };
@@ -106,7 +106,7 @@ test('a node with known peers resyncs if it loses its identity or its Raft group
     await damage(path);
     const { identity, close } = await opened(dir);
     assert.equal(identity.predecessor?.instance, instance, name);
-    assert.equal(identity.predecessor?.secret, secret, `${name}: it can prove who it was`);
+    assert.equal(identity.predecessor?.secret, secret, `${name}: the predecessor's key is kept`);
     assert.equal(identity.predecessor?.clusterId, CLUSTER, name);
     await close();
   }

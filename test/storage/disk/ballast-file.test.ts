@@ -46,7 +46,7 @@ test('the ballast grows ahead of the largest write-ahead log and never shrinks a
   assert.ok(grown >= bytesToOpen(4 * MiB) + LIMITS.runningSpareBytes);
   assert.equal(ballast.missingBytes, 0);
   await ballast.cover(5 * MiB);
-  assert.equal(size(), grown, 'a log that grows steadily finds it large enough');
+  assert.equal(size(), grown, 'the ballast has headroom for a growing log');
   assert.equal((await find()).bytes, grown);
   assert.equal((await find()).missingBytes, 0);
 });
@@ -56,7 +56,7 @@ test('the ballast leaves the spare space that a running node needs', async (t) =
   disk.others = 9 * MiB;
   await ballast.cover(4 * MiB);
   assert.equal(free(), LIMITS.runningSpareBytes);
-  assert.ok(ballast.missingBytes > 4 * MiB, 'what it lacks is known');
+  assert.ok(ballast.missingBytes > 4 * MiB, 'the shortfall is reported');
 });
 
 test('the ballast lends space to open a database on a full disk, then reclaims it', async (t) => {
@@ -72,7 +72,7 @@ test('the ballast lends space to open a database on a full disk, then reclaims i
       `${place.size()} of ${whole} after start ${start}`,
     );
   }
-  assert.equal(place.disk.used, 3, 'told once a start');
+  assert.equal(place.disk.used, 3, 'each start reports the use of the ballast once');
 });
 
 test('ballast loans run one at a time, so their total may exceed the ballast', async (t) => {
@@ -100,7 +100,7 @@ test('if a loan is too small, it is doubled, or the error states how much space 
     assert.match(error.message, /free 1\.0 MiB/);
     return true;
   });
-  assert.ok(place.size() > 4 * MiB, 'what was of no use is there for the next one');
+  assert.ok(place.size() > 4 * MiB, 'unused ballast is restored for the next start');
 });
 
 test('the ballast also helps with an exceeded quota that free space does not reflect', async (t) => {
@@ -153,7 +153,7 @@ test('the ballast also covers the journal, and leaves that space free during rep
   assert.ok(place.free() >= 8 * MiB, `${place.free()} bytes are free for the replay`);
   ballast.journalClosed();
   await ballast.refill();
-  assert.ok(place.free() < MiB, 'the ballast takes back what is left');
+  assert.ok(place.free() < MiB, 'the ballast reclaims the remaining space');
 });
 
 test('a rewound journal needs space only for the bytes written since the rewind', async (t) => {

@@ -51,7 +51,7 @@ test('pressure is low below the threshold and full below half of it, with 25% hy
   }
   assert.deepEqual(pressures, ['ok', 'low', 'low', 'low', 'full', 'full', 'low', 'low', 'ok']);
   assert.deepEqual(changes, ['low', 'full', 'low', 'ok']);
-  assert.equal(told.length, 4, 'only what has changed is told');
+  assert.equal(told.length, 4, 'only changes are reported');
 });
 
 test('accepted bytes count as used immediately, and are not counted twice once written', async (t) => {
@@ -63,12 +63,12 @@ test('accepted bytes count as used immediately, and are not counted twice once w
   disk.bytesWritten = MiB;
   disk.freeBytes = before - MiB;
   await look();
-  assert.equal(guard.freeBytes, before - MiB, 'it is written, and seen');
+  assert.equal(guard.freeBytes, before - MiB, 'a completed write is not counted twice');
   guard.take(MiB);
   disk.isIdle = true;
   disk.freeBytes = before - MiB;
   await look();
-  assert.equal(guard.freeBytes, before - MiB, 'it was truncated before it was written');
+  assert.equal(guard.freeBytes, before - MiB, 'a write that was truncated first reserves no space');
 });
 
 test('reports low space while the journaled records still fit into their segments', async (t) => {
@@ -104,10 +104,10 @@ test('space borrowed from the ballast is not available for events, and is reclai
   disk.freeBytes = LIMITS.runningSpareBytes;
   await ballast.cover(8 * MiB);
   disk.freeBytes = 12 * MiB;
-  assert.equal(guard.pressure, 'full', 'the ballast that the next start needs is not there');
+  assert.equal(guard.pressure, 'full', 'the ballast for the next start is incomplete');
   disk.freeBytes = 40 * MiB;
   await look();
-  await until('the ballast is whole', () => ballast.missingBytes === 0);
+  await until('the ballast is complete', () => ballast.missingBytes === 0);
   assert.equal(guard.pressure, 'ok');
 });
 

@@ -181,7 +181,7 @@ test('a lowered marker is written to both slots', async (t) => {
     await writeFile(path, sound);
     await flip(path, slot + 20);
     const again = await TwoSlotFile.open<Marker>(nodeDisk, path);
-    assert.deepEqual(again.current, at(5), 'with either slot damaged, nothing vouches for what was truncated');
+    assert.deepEqual(again.current, at(5), 'with either slot corrupt, the marker must not cover truncated records');
     await again.close();
   }
 });

@@ -90,23 +90,23 @@ function dataLoss(error: unknown): never[] {
 }
 
 const KINDS: Readonly<Record<string, Values>> = {
-  'small ones that are alike': Array.from({ length: 400 }, (_, at) =>
+  'small similar values': Array.from({ length: 400 }, (_, at) =>
     Buffer.from(JSON.stringify({ order: at, state: 'placed' })),
   ),
   'long runs of one byte': Array.from({ length: 30 }, (_, at) => Buffer.alloc(8192, 97 + (at % 26))),
-  'noise, larger than a block': Array.from({ length: 8 }, () => randomBytes(6000)),
-  'noise, of a few bytes': Array.from({ length: 400 }, () => randomBytes(30)),
+  'random values larger than a block': Array.from({ length: 8 }, () => randomBytes(6000)),
+  'small random values': Array.from({ length: 400 }, () => randomBytes(30)),
 };
 
 const DAMAGES: Readonly<Record<string, (content: Buffer, at: number) => Buffer>> = {
-  'a bit flipped': (content, at) => {
+  'one bit flipped': (content, at) => {
     content[at] = (content[at] ?? 0) ^ (1 << (at % 8));
     return content;
   },
-  'zeros for 64 bytes': (content, at) => content.fill(0, at, Math.min(at + 64, content.byteLength)),
-  'noise for 64 bytes': (content, at) =>
+  '64 bytes zeroed': (content, at) => content.fill(0, at, Math.min(at + 64, content.byteLength)),
+  '64 bytes randomized': (content, at) =>
     Buffer.concat([content.subarray(0, at), randomBytes(64), content.subarray(at + 64)]),
-  'the rest cut off': (content, at) => content.subarray(0, at),
+  truncated: (content, at) => content.subarray(0, at),
 };
 
 /** The last bytes of a table, which no checksum covers; LevelDB does not use all of them. */
@@ -128,15 +128,15 @@ for (const [kind, values] of Object.entries(KINDS)) {
         await cp(sound, path, { recursive: true });
       }
       // Truncating a table also removes its block index.
-      if (name === 'the rest cut off') assert.equal(fewest, values.length);
-      else assert.ok(fewest > 0 && fewest < values.length / 2, `at least ${fewest} refused`);
+      if (name === 'truncated') assert.equal(fewest, values.length);
+      else assert.ok(fewest > 0 && fewest < values.length / 2, `at least ${fewest} reads failed`);
     });
   }
 }
 
 test('ignores a table that the manifest does not list, as a crash may leave one', async (t) => {
   const path = join(await scratchDirectory(t), 'db');
-  const values = KINDS['noise, of a few bytes'] ?? [];
+  const values = KINDS['small random values'] ?? [];
   const { content } = await settled(path, values);
   content[content.byteLength >> 1] = (content[content.byteLength >> 1] ?? 0) ^ 1;
   await writeFile(join(path, '000099.ldb'), content);
@@ -231,7 +231,7 @@ test('wouldMerge predicts compaction for four level-0 tables or an oversized, ov
 
 test('opening fails with DATA_LOSS unless CURRENT names an existing manifest', async (t) => {
   const path = join(await scratchDirectory(t), 'db');
-  await settled(path, KINDS['noise, of a few bytes'] ?? []);
+  await settled(path, KINDS['small random values'] ?? []);
   const current = join(path, 'CURRENT');
   const sound = await readFile(current, 'latin1');
   for (const content of [

@@ -42,7 +42,7 @@ test('a truncation lowers the marker first, then removes segments from newest to
   assert.deepEqual(
     (await readdir(segmentsPath(dir))).filter((name) => name < '0000000005').sort(),
     ['0000000001', '0000000002'],
-    'the younger ones went before it',
+    'newer segments were deleted first',
   );
   assert.equal(await markerIn(dir), 5);
   await node.close();

@@ -111,7 +111,7 @@ test('the journal is emptied when it is old, when it is full, and when the node 
     sizes.push(journalBytes(node));
   }
   assert.ok(Math.max(...sizes) < LIMITS.journalBytes + 20 * 16_000);
-  assert.equal(journalBytes(node), Math.max(...sizes), 'its file is used again');
+  assert.equal(journalBytes(node), Math.max(...sizes), 'the journal file is reused');
 
   await node.until(node.storage.close());
   assert.equal(journalBytes(node), 0);
@@ -164,9 +164,9 @@ test('a journal that is always busy eventually gets a new file', async (context)
   await appendToAll();
   const first = node.disk.find(RECORDS);
   await keepBusy(LIMITS.journalFileAgeMs - 10_000);
-  assert.ok(node.disk.find(RECORDS) === first, 'the file is used again');
+  assert.ok(node.disk.find(RECORDS) === first, 'the file is reused');
   await keepBusy(20_000);
-  assert.ok(node.disk.find(RECORDS) !== first, 'the file has gone');
+  assert.ok(node.disk.find(RECORDS) !== first, 'the file was replaced');
 });
 
 test('truncated records are not replayed from the journal, whether or not it was drained', async () => {
@@ -289,9 +289,9 @@ class BusyGroup {
     const records = await node.readAll(id);
     const [found, after] = [checksums(records), checksums(this.chain.records)];
     const { before = after, kept = after.length } = change ?? {};
-    assert.ok(found.length >= kept, `group ${id} has ${found.length} records, and had acknowledged ${kept}`);
+    assert.ok(found.length >= kept, `group ${id} has ${found.length} records, but had acknowledged ${kept}`);
     const isBeginOf = (log: readonly string[]): boolean => found.every((each, at) => each === log[at]);
-    assert.ok(isBeginOf(before) || isBeginOf(after), `group ${id} has records that it had lost for good`);
+    assert.ok(isBeginOf(before) || isBeginOf(after), `truncated records of group ${id} have reappeared`);
     this.chain.records.splice(0, Number.POSITIVE_INFINITY, ...records);
     this.change = undefined;
   }
@@ -351,5 +351,5 @@ async function crashAtRandom(): Promise<void> {
       );
     }
   }
-  assert.ok(journaled > SEEDS, `${journaled} crashes met a journal`);
+  assert.ok(journaled > SEEDS, `only ${journaled} crashes left a journal`);
 }

@@ -87,7 +87,7 @@ test('deleting a prefix removes whole segments, and the log survives a restart',
   const log = node.storage.group(GROUP);
   await assert.rejects(log.read(logIndex(cutPoint), logIndex(cutPoint), 1), { code: 'POSITION_REMOVED' });
   assert.equal((await log.read(logIndex(cutPoint + 1), logIndex(cutPoint + 1), 1))[0]?.index, cutPoint + 1);
-  await until('the segments are gone from the disk', async () => (await readdir(segmentsPath(dir))).length < before);
+  await until('the segments are deleted', async () => (await readdir(segmentsPath(dir))).length < before);
   const { membership, before: stands } = await log.checkpointAt(logIndex(cutPoint));
   assert.deepEqual(stands, tailAfter(chain.records[cutPoint - 1] ?? assert.fail('the record was written')));
   assert.deepEqual(membership.voters, [1, 2, 3]);

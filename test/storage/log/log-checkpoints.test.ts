@@ -50,18 +50,14 @@ async function checkpointFiles(dir: string): Promise<string[]> {
 
 test('startup recovers the committed state and creates missing checkpoints', async (t) => {
   const { dir, chain } = await filledNode(t);
-  assert.deepEqual(await checkpointFiles(dir), [], 'nobody has handed a state over');
+  assert.deepEqual(await checkpointFiles(dir), [], 'no checkpoint has been written yet');
   const node = await openNode(t, dir, SEGMENT_BYTES);
   const { recovered } = node.storage.group(GROUP);
   assert.equal(recovered.commitIndex, 100);
   assert.deepEqual(recovered.state, stateAt(chain, 100));
   const points = cutPoints(node.storage);
   assert.ok(points.length >= 4, `${points}`);
-  assert.equal(
-    (await checkpointFiles(dir)).length,
-    points.length - 1,
-    'the first needs none: before it there is nothing',
-  );
+  assert.equal((await checkpointFiles(dir)).length, points.length - 1, 'the first segment needs no checkpoint');
   for (const point of points) {
     assert.deepEqual(
       (await node.storage.group(GROUP).checkpointAt(logIndex(point))).state,
@@ -94,7 +90,7 @@ test('checkpointDue returns each segment start, which becomes a cut point once s
     await node.storage.persist(append(chain.addMany(2, { bytes: 400 })));
     const index = log.checkpointDue(logIndex(0));
     if (index === undefined) continue;
-    assert.equal(log.cutPoint(logIndex(1000)), due.at(-1) ?? 0, 'not before its checkpoint is there');
+    assert.equal(log.cutPoint(logIndex(1000)), due.at(-1) ?? 0, 'a compaction point requires its checkpoint');
     log.noteCommitted(index);
     assert.equal(log.checkpointDue(logIndex(index + 1)), undefined);
     await node.storage.persist([{ group: GROUP, records: [], checkpoint: { index, state: stateAt(chain, index) } }]);
@@ -107,7 +103,7 @@ test('checkpointDue returns each segment start, which becomes a cut point once s
 
 for (const [damage, inflict] of Object.entries({
   'a flipped bit in the state': (path: string) => flip(path, -3),
-  'a flipped bit in its line': (path: string) => flip(path, 12),
+  'a flipped bit in its header line': (path: string) => flip(path, 12),
   'a missing end': async (path: string) => writeFile(path, (await readFile(path)).subarray(0, -5)),
   'a missing file': (path: string) => rm(path),
 })) {
@@ -122,7 +118,7 @@ for (const [damage, inflict] of Object.entries({
     assert.deepEqual(node.storage.group(GROUP).recovered.state, stateAt(chain, 100));
     assert.deepEqual(await Promise.all(files.map((path) => readFile(path))), whole);
     // Corrupt an older checkpoint while the node runs. It is rebuilt on demand.
-    await inflict(files[0] ?? assert.fail('there are checkpoints'));
+    await inflict(files[0] ?? assert.fail('expected checkpoints'));
     const [, first = 0] = cutPoints(node.storage);
     assert.deepEqual((await node.storage.group(GROUP).checkpointAt(logIndex(first))).state, stateAt(chain, first));
     assert.deepEqual(await readFile(files[0] ?? ''), whole[0]);

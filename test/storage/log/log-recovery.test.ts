@@ -112,14 +112,14 @@ test('detects a record from a different log in the open segment', async (t) => {
   other.addMany(8, { bytes: 390 });
   const [segment = ''] = await segmentsOf(dir);
   await editDatabase(segment, (level) => level.put(keyOf(5), Buffer.from(other.records[4]?.bytes ?? [])));
-  await refuses(t, dir, /record 5 .* does not continue/, 'another history');
+  await refuses(t, dir, /record 5 .* does not continue/, 'a record from a divergent log');
 });
 
 test('detects a value in the open segment that is not a record', async (t) => {
   const { dir, chain } = await written(t, 3);
   const [segment = ''] = await segmentsOf(dir);
   await editDatabase(segment, (level) => level.put(keyOf(chain.tail.index + 1), Buffer.from('noise')));
-  await refuses(t, dir, /record 7 .* corrupt/, 'LevelDB writes whole batches or none: this is no torn write');
+  await refuses(t, dir, /record 7 .* corrupt/, 'LevelDB batches are atomic, so this is not a torn write');
 });
 
 test('a write-ahead log that is truncated, deleted or corrupt before the marker is DATA_LOSS', async (t) => {
@@ -137,7 +137,7 @@ test('a write-ahead log that is truncated, deleted or corrupt before the marker 
     await refuses(t, flipped, undefined, `byte ${offset} flipped`);
     const cut = await copyOf(t, dir);
     await truncate(join(cut, relative), offset);
-    await refuses(t, cut, /ends with record|marker|log is corrupt/, `cut at ${offset}`);
+    await refuses(t, cut, /ends with record|marker|log is corrupt/, `truncated at ${offset}`);
   }
   const deleted = await copyOf(t, dir);
   await rm(join(deleted, relative));
@@ -205,7 +205,7 @@ test('rebuilds a missing or corrupt footer', async (t) => {
     const copied = new RecordChain();
     copied.records.push(...chain.records);
     await opensWhole(t, copy, copied);
-    assert.equal(await readFile(join(second, 'footer'), 'utf8'), before, 'the same as the one that was lost');
+    assert.equal(await readFile(join(second, 'footer'), 'utf8'), before, 'the rebuilt footer equals the lost one');
   }
 });
 
@@ -224,7 +224,7 @@ test('corruption in a sealed segment fails reads but not startup', async (t) => 
   assert.equal(
     (await log.read(logIndex(1), logIndex(victim + 3), 1 << 20)).length,
     victim - 1,
-    'what stands before the damage is served',
+    'records before the corruption are served',
   );
   assert.equal((await log.read(logIndex(1), logIndex(3), 1 << 20)).length, 3);
   assert.equal(node.failures.length, 0);

@@ -94,11 +94,7 @@ async function filledNode(t: TestContext): Promise<Node> {
   storage.group(GROUP).noteCommitted(logIndex(COMMITTED));
   await storage.close();
   const node = await openNode(t, disk);
-  assert.equal(
-    node.storage.group(GROUP).cutPoint(logIndex(COMMITTED)),
-    2 * PER_SEGMENT,
-    'a segment is full with each write',
-  );
+  assert.equal(node.storage.group(GROUP).cutPoint(logIndex(COMMITTED)), 2 * PER_SEGMENT, 'each write fills a segment');
   return node;
 }
 
@@ -142,7 +138,7 @@ function snapshot(): PersistRequest {
 }
 
 function truncation(after: number): PersistRequest[] {
-  const tail = tailAfter(RECORDS[after - 1] ?? assert.fail('there is such a record'));
+  const tail = tailAfter(RECORDS[after - 1] ?? assert.fail('the record is missing'));
   const other = new RecordChain(tail);
   return append([other.add({ term: 2 })], after);
 }
@@ -166,7 +162,7 @@ const WRITES: Readonly<Record<string, Action>> = {
     records: [],
     checkpoint: { index: logIndex(10), state: stateAfter(RECORDS.slice(0, 10)) },
   }),
-  'a cut': write({ group: GROUP, records: [], cutThrough: logIndex(10) }),
+  'a compaction': write({ group: GROUP, records: [], cutThrough: logIndex(10) }),
   'a truncation': write(...truncation(12)),
   'a truncation of whole segments': write(...truncation(15)),
   'a snapshot': write(snapshot()),
@@ -188,7 +184,7 @@ const STEP = Number(process.env['OVERLAP_STEP'] ?? 20);
 for (const [position, { first, second }] of PAIRS.entries()) {
   test(`${second} can start at any point during ${first}`, async (t) => {
     let heldCall = position % Math.min(STEP, 3);
-    assert.ok(await overlap(t, { first, second, heldCall }), 'it makes calls');
+    assert.ok(await overlap(t, { first, second, heldCall }), 'the first operation accesses the disk');
     do heldCall += STEP;
     while (await overlap(t, { first, second, heldCall }));
   });
@@ -223,7 +219,7 @@ async function overlap(t: TestContext, { first, second, heldCall }: Overlap): Pr
     { failures, violations: disk.violations, outcomes: outcomes.filter((outcome) => !FITTING.has(outcome)) },
     NOTHING_WRONG,
   );
-  const wasCut = first === 'a cut' || second === 'a cut';
+  const wasCut = first === 'a compaction' || second === 'a compaction';
   if (first in BACKGROUND && second in BACKGROUND)
     assert.deepEqual(checksums(await readAll(storage)), checksums(RECORDS));
   await storage.close();
@@ -254,7 +250,7 @@ async function assertCheckpointed(disk: HoldingDisk, records: readonly LogRecord
   const file = await disk.readFile(join(segmentsPath, segmentName(sequence), 'checkpoint'));
   assert.ok(
     file !== undefined && Buffer.from(file).includes(Buffer.from(stateAfter(records))),
-    'the checkpoint is there',
+    'the checkpoint exists',
   );
 }
 
@@ -265,7 +261,7 @@ test('a repair, truncation or snapshot waits until a segment is converted to a t
     disk.holds = (method) => method === 'settle';
     await storage.persist(append(RECORDS.slice(0, PER_SEGMENT)));
     await disk.quiet();
-    assert.ok(disk.isHolding, 'the full segment is settled in the background');
+    assert.ok(disk.isHolding, 'the full segment is sealed in the background');
     const end = outcomeOf(action(node));
     await disk.quiet();
     disk.holds = () => false;
@@ -326,7 +322,7 @@ test('a repair does not reinstall a deleted segment while the previous one is be
   await disk.quiet();
   const isThrownAway = disk.damaged.has(databaseOf(2));
   disk.release();
-  assert.ok(isThrownAway, 'what was built anew is not put in the place of what is given up');
+  assert.ok(isThrownAway, 'a rebuilt segment must not replace a compacted one');
   assert.deepEqual([await read, await mended], ['done', 'POSITION_REMOVED']);
   await disk.quiet();
   assert.deepEqual({ failures, violations: disk.violations }, { failures: [], violations: [] });

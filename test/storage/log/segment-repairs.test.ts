@@ -74,17 +74,17 @@ async function flip(file: string, share: number): Promise<void> {
 const HOLDS_RECORDS = /\.(log|ldb)$/;
 
 const DAMAGES: Readonly<Record<string, (path: string) => Promise<void>>> = {
-  'a segment with a flipped byte at its begin': (path) => onFiles(path, HOLDS_RECORDS, (file) => flip(file, 0.02)),
+  'a segment with a flipped byte at its start': (path) => onFiles(path, HOLDS_RECORDS, (file) => flip(file, 0.02)),
   'a segment with a flipped byte in the middle': (path) => onFiles(path, HOLDS_RECORDS, (file) => flip(file, 0.5)),
-  'a segment with records cut in half': (path) =>
+  'a segment with truncated record files': (path) =>
     onFiles(path, HOLDS_RECORDS, async (file) => truncate(file, Math.floor((await readFile(file)).length / 2))),
-  'a segment with zeros for records': (path) =>
+  'a segment with zeroed record files': (path) =>
     onFiles(path, HOLDS_RECORDS, async (file) => writeFile(file, Buffer.alloc((await readFile(file)).length))),
   'a segment without record files': (path) => onFiles(path, HOLDS_RECORDS, (file) => rm(file)),
   'a segment without CURRENT': (path) => rm(join(path, 'CURRENT')),
-  'a segment with a damaged CURRENT': (path) => flip(join(path, 'CURRENT'), 0.5),
-  'a segment with a damaged manifest': (path) => onFiles(path, /^MANIFEST/, (file) => flip(file, 0.5)),
-  'a segment without manifest': (path) => onFiles(path, /^MANIFEST/, (file) => rm(file)),
+  'a segment with a corrupt CURRENT': (path) => flip(join(path, 'CURRENT'), 0.5),
+  'a segment with a corrupt manifest': (path) => onFiles(path, /^MANIFEST/, (file) => flip(file, 0.5)),
+  'a segment without a manifest': (path) => onFiles(path, /^MANIFEST/, (file) => rm(file)),
   'a segment without its database': (path) => rm(path, { recursive: true }),
 };
 
@@ -99,7 +99,10 @@ for (const [name, damage] of Object.entries(DAMAGES)) {
     if (held.records.length < chain.records.length) assert.match(held.refusals.join(), /flotilla verify/);
     const log = alone.storage.group(GROUP);
     const before = await log.read(logIndex(1), logIndex(chain.records.length), 2 ** 20);
-    assert.ok(before.length >= log.cutPoint(logIndex(25)), 'one read reaches from the segment before to the damage');
+    assert.ok(
+      before.length >= log.cutPoint(logIndex(25)),
+      'one read spans the previous segment and stops at the corruption',
+    );
     await alone.close();
 
     const node = await openNode(t, dir, SEGMENT_BYTES);
@@ -134,7 +137,7 @@ test('a repair fetches only the lost records', async (t) => {
   const source = sourceOf(chain.records);
   node.storage.heal(source);
   const before = node.storage.group(GROUP).cutPoint(logIndex(25));
-  assert.ok(before > 0, 'the second segment begins there');
+  assert.ok(before > 0, 'the log has a second segment');
   await readAll(node.storage);
   // Records before the corruption are intact. How many after it are lost depends on whether LevelDB had written a
   // table.
@@ -145,7 +148,7 @@ test('repairing the first segment keeps its checkpoint, which cannot be rebuilt'
   const { dir, chain } = await filledNode(t);
   const cut = await openNode(t, dir, SEGMENT_BYTES);
   const begin = cut.storage.group(GROUP).cutPoint(logIndex(25));
-  assert.ok(begin > 0, 'the second segment begins there');
+  assert.ok(begin > 0, 'the log has a second segment');
   await cut.storage.persist([{ group: GROUP, records: [], cutThrough: begin }]);
   await cut.close();
   await DAMAGES['a segment without record files']?.(database(dir, 2));
@@ -180,7 +183,7 @@ test('a repair waits for disk space', async (t) => {
   const answers = [false, false];
   const source = sourceOf(chain.records);
   const hasSpaceFor = (): boolean => {
-    assert.ok(answers.length === 0 || source.asked.length === 0, 'it has begun without space');
+    assert.ok(answers.length === 0 || source.asked.length === 0, 'the repair started without enough space');
     return answers.pop() ?? true;
   };
   const node = await openNode(t, dir, SEGMENT_BYTES, undefined, { hasSpaceFor });
@@ -191,14 +194,14 @@ test('a repair waits for disk space', async (t) => {
 
 test('the scrub finds and repairs corruption that no read has hit', async (t) => {
   const { dir, chain } = await filledNode(t);
-  await DAMAGES['a segment with zeros for records']?.(database(dir, 2));
+  await DAMAGES['a segment with zeroed record files']?.(database(dir, 2));
   const node = await openNode(t, dir, SEGMENT_BYTES);
   const source = sourceOf(chain.records);
   node.storage.heal(source);
-  await until('the scrub has come by', () => source.asked.length > 0);
+  await until('the scrub has reached the segment', () => source.asked.length > 0);
   // Stopping the node would abort a repair in progress.
   await until(
-    'what it has put together is in its place',
+    'the rebuilt segment is installed',
     async () => !(await readdir(groupPath(dir))).some((name) => name.startsWith('segments-')),
   );
   await node.close();

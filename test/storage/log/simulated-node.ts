@@ -48,7 +48,7 @@ export class SimulatedNode {
   }
 
   get storage(): LevelStorage {
-    return this.running ?? assert.fail('the node runs');
+    return this.running ?? assert.fail('the node is not running');
   }
 
   async start(segmentBytes = 1024 * 1024): Promise<void> {
@@ -125,7 +125,7 @@ export class SimulatedNode {
     operation.then(end, end);
     await setImmediate();
     while (!isOver) {
-      assert.ok(this.queue.nextMs < Number.POSITIVE_INFINITY, 'it waits for something that is to come');
+      assert.ok(this.queue.nextMs < Number.POSITIVE_INFINITY, 'deadlock: no timer is pending');
       this.queue.runNext();
       await setImmediate();
     }

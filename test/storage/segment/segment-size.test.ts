@@ -27,7 +27,7 @@ test('Raft groups that fill at the same rate seal segments at different times, w
     for (const [group, chain] of chains.entries())
       await node.until(node.write(group, [chain.add({ bytes: RECORD_BYTES })]));
     const begun = segmentsWithRecords(node.disk.root) - segments;
-    assert.ok(begun <= GROUPS / 4, `${begun} segments began in round ${round}`);
+    assert.ok(begun <= GROUPS / 4, `${begun} segments were started in round ${round}`);
     segments += begun;
   }
   assert.equal(segments, 2 * GROUPS);

@@ -49,7 +49,11 @@ test('unsealing removes the footer before anything is written', async (t) => {
   await segment.seal();
   assert.deepEqual((await readFooter(nodeDisk, segment.directory))?.tail, chain.tail);
   await segment.unseal();
-  assert.equal(await readFooter(nodeDisk, segment.directory), undefined, 'it would call the truncated segment damaged');
+  assert.equal(
+    await readFooter(nodeDisk, segment.directory),
+    undefined,
+    'a stale footer would make the truncated segment look corrupt',
+  );
   chain.truncate(2);
   const after = chain.tail;
   await segment.write(after, chain.addMany(2, { term: 2 }));

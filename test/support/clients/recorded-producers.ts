@@ -57,7 +57,7 @@ export class RecordedProducers {
     };
     await until(`${events} more events are acknowledged`, isReached, {
       state: () =>
-        `${this.acknowledged.size} of ${goal} acknowledged, ${this.refused.size} refused, ${this.unknown.size} unknown`,
+        `${this.acknowledged.size}/${goal} acknowledged, ${this.refused.size} rejected, ${this.unknown.size} unknown`,
     });
   }
 

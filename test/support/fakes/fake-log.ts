@@ -36,7 +36,7 @@ export class FakeLog {
     if (sequence > known.length + 1)
       throw new FlotillaError(
         known.length === 0 ? 'PRODUCER_EXPIRED' : 'SEQUENCE_GAP',
-        `batch ${sequence} is out of turn`,
+        `batch ${sequence} is out of order`,
       );
     const receipt = known[sequence - 1] ?? this.append(packed, actor);
     known[sequence - 1] = receipt;

@@ -97,13 +97,13 @@ export class FakeNode {
       );
     server.add(proto.EventServiceDefinition, {
       append: () => Promise.reject(new FlotillaError('INTERNAL', 'the fake has no append')),
-      publish: () => Promise.reject(new FlotillaError('INTERNAL', 'nobody listens to the fake')),
+      publish: () => Promise.reject(new FlotillaError('INTERNAL', 'the fake does not support listeners')),
       produce: (stream, call) => this.produce(stream, call),
       ...reads,
       openProducer: () => Promise.reject(new FlotillaError('INTERNAL', 'the fake remembers no producers')),
     });
     server.add(proto.ClusterServiceDefinition, {
-      formCluster: () => Promise.reject(new FlotillaError('INVALID_ARGUMENT', 'the fake has formed')),
+      formCluster: () => Promise.reject(new FlotillaError('INVALID_ARGUMENT', 'the fake cluster has already formed')),
       removeMember: (request) => this.onRemove(request.actorId),
       transferLeadership: (request) => this.onTransfer(request.actorId),
       drainMember: () => Promise.reject(new FlotillaError('INTERNAL', 'the fake has no drain')),
@@ -163,7 +163,7 @@ export class FakeNode {
       await stream.receive((request) => {
         const { packed, producer: stamp } = request;
         if (packed === undefined || stamp === undefined)
-          throw new FlotillaError('INVALID_ARGUMENT', 'the fake takes packed bodies with stamps only');
+          throw new FlotillaError('INVALID_ARGUMENT', 'the fake accepts only packed bodies with stamps');
         checkPackedBody(packed, { eventDataBytes: 32 * 1024 * 1024 });
         const position = this.received.length;
         this.received.push({ count: packed.count, bytes: packed.body.byteLength, stamp });
@@ -194,7 +194,7 @@ export class FakeNode {
     const fail = (failure: Partial<proto.Failure>): Promise<void> | undefined => {
       const value = {
         code: 'INTERNAL',
-        message: 'told to',
+        message: 'rejected by the test',
         leader: '',
         retryAfterMs: 0,
         hadNoEffect: false,

@@ -178,7 +178,7 @@ class MemoryLog implements GroupLog {
     const found: LogRecord[] = [];
     let bytes = 0;
     const { before } = this.disk.checkpoint;
-    if (from <= before.index) throw new FlotillaError('POSITION_REMOVED', `record ${from} was given up`);
+    if (from <= before.index) throw new FlotillaError('POSITION_REMOVED', `record ${from} was compacted`);
     for (const record of this.disk.records.slice(from - 1 - before.index, to - before.index)) {
       bytes += record.bytes.byteLength;
       if (found.length > 0 && bytes > maxBytes) break;

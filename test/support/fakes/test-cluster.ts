@@ -112,7 +112,7 @@ export class TestCluster {
   // Nodes
 
   node(actor: number): TestNode {
-    return present(this.nodes.get(actorId(actor)), `node ${actor} does not run`);
+    return present(this.nodes.get(actorId(actor)), `node ${actor} is not running`);
   }
 
   stream(actor: number, group: number = GROUP): Stream {
@@ -206,7 +206,7 @@ export class TestCluster {
   /** Runs all due work and its follow-up work until the cluster is idle. Time does not advance. */
   async settle(): Promise<void> {
     for (let quiet = 0, turns = 0; quiet < 3; turns++) {
-      if (turns > 5000) throw new Error('five thousand turns, and something still moves');
+      if (turns > 5000) throw new Error('the cluster is still active after 5,000 iterations');
       quiet = (await this.turn()) ? 0 : quiet + 1;
     }
   }
@@ -294,7 +294,7 @@ export class TestCluster {
     const records: LogRecord[] = [];
     for (let next = group.begin.index + 1; next <= through; ) {
       const part = await group.read(logIndex(next), logIndex(through), 4096);
-      if (part.length === 0) throw new Error(`node ${actor} gives out nothing at ${next}`);
+      if (part.length === 0) throw new Error(`node ${actor} returns no records at ${next}`);
       records.push(...part);
       next += part.length;
     }
@@ -351,7 +351,7 @@ export class TestNode extends Host {
   }
 
   get running(): Process {
-    return present(this.process, `node ${this.actor} does not run`);
+    return present(this.process, `node ${this.actor} is not running`);
   }
 }
 

@@ -5,10 +5,10 @@ import { ReadResources, Service, type ServiceOptions } from '../../../src/servic
 function untouchable<Type extends object>(name: string): Type {
   const proxy = new Proxy(() => undefined, {
     get: (_, key) => {
-      throw new Error(`${name}.${String(key)} was looked at before the caller was known to be allowed`);
+      throw new Error(`${name}.${String(key)} was accessed before the caller was authorized`);
     },
     apply: () => {
-      throw new Error(`${name} was called before the caller was known to be allowed`);
+      throw new Error(`${name} was called before the caller was authorized`);
     },
   });
   UNTOUCHABLE.add(proxy);

@@ -3,7 +3,7 @@ const { setTimeout: sleep } = require('node:timers/promises');
 const binding = require('classic-level/binding');
 
 const heldMs = Number(process.env.HELD_SYNCS_MS);
-if (!(heldMs > 0)) throw new Error('HELD_SYNCS_MS: is no number of milliseconds');
+if (!(heldMs > 0)) throw new Error('HELD_SYNCS_MS must be a number of milliseconds');
 
 for (const name of ['db_put', 'batch_write']) {
   const write = binding[name];

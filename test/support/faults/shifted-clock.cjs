@@ -2,7 +2,7 @@
  * Preloaded into a node with `node --require`. Shifts its wall clock by SHIFTED_CLOCK_MS, but not its monotonic clock.
  */
 const shiftMs = Number(process.env.SHIFTED_CLOCK_MS);
-if (!Number.isSafeInteger(shiftMs)) throw new Error('SHIFTED_CLOCK_MS: is no number of milliseconds');
+if (!Number.isSafeInteger(shiftMs)) throw new Error('SHIFTED_CLOCK_MS must be a number of milliseconds');
 
 const RealDate = Date;
 const now = () => RealDate.now() + shiftMs;

@@ -75,6 +75,6 @@ const config: ServerConfig = {
   logLevels: { default: 'info', modules: {} },
   logDestination: logFile === undefined ? { kind: 'stdout' } : { kind: 'file', path: logFile },
   statusLog: undefined,
-  warnings: ['a warning of the configuration'],
+  warnings: ['a configuration warning'],
 };
 process.exit(await runServer(config, start));
