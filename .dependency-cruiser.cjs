@@ -1,9 +1,8 @@
 /**
- * The house's floors, top to bottom. A module imports from floors below its own,
- * never from above or beside it: where two folders of one floor need each other,
- * the interface belongs further down.
+ * The layers, from highest to lowest. A module imports only from lower layers. If two folders in the same layer need
+ * each other, define an interface in a lower one.
  */
-const FLOORS = [
+const LAYERS = [
   'cli',
   'src/testing',
   'src/node',
@@ -32,17 +31,17 @@ const FLOORS = [
   'src/base',
 ];
 
-/** Folders on the same floor: neither imports the other. */
-const NEIGHBOURS = [
+/** Folders in the same layer, which must not import each other. */
+const SIBLINGS = [
   ['src/grpc', 'src/http'],
   ['src/service', 'src/client'],
   ['src/peer', 'src/storage', 'src/telemetry', 'src/webhook'],
 ];
 
-/** Below this line code decides and never waits; above it code waits and never decides. */
+/** Deterministic folders, which use no I/O, clock or async code. */
 const PURE = '^src/(base|event|raft|machine)/';
 
-/** Each third-party package, and the one folder that may name it. */
+/** Maps each third-party package to the folders that may import it. */
 const OWNERS = {
   '@grpc/grpc-js': 'src/rpc',
   '@grpc/proto-loader': 'src/rpc',
@@ -74,30 +73,30 @@ const OWNERS = {
 
 const PRODUCTION = '^(src|cli)/';
 
-const upward = FLOORS.slice(1).map((floor, position) => {
-  const above = FLOORS.slice(0, position + 1).join('|');
+const upward = LAYERS.slice(1).map((layer, position) => {
+  const above = LAYERS.slice(0, position + 1).join('|');
   return {
-    name: `no-upward-import-from-${floor.replace('/', '-')}`,
-    comment: `${floor} imports only floors below it`,
+    name: `no-upward-import-from-${layer.replace('/', '-')}`,
+    comment: `${layer} may import only from lower layers`,
     severity: 'error',
-    from: { path: `^${floor}/` },
+    from: { path: `^${layer}/` },
     to: { path: `^(${above})/` },
   };
 });
 
-const sideways = NEIGHBOURS.flatMap((floor) =>
-  floor.map((folder) => ({
+const sideways = SIBLINGS.flatMap((layer) =>
+  layer.map((folder) => ({
     name: `no-sideways-import-from-${folder.replace('/', '-')}`,
-    comment: 'folders of one floor do not know each other; they meet in src/node',
+    comment: 'folders in the same layer must not import each other; src/node wires them together',
     severity: 'error',
     from: { path: `^${folder}/` },
-    to: { path: `^(${floor.filter((other) => other !== folder).join('|')})/` },
+    to: { path: `^(${layer.filter((other) => other !== folder).join('|')})/` },
   })),
 );
 
 const owners = Object.entries(OWNERS).map(([name, folder]) => ({
-  name: `only-${folder.replace('/', '-')}-names-${name.replace(/[^a-z-]/g, '-')}`,
-  comment: `${name} is named in ${folder} and nowhere else`,
+  name: `only-${folder.replace('/', '-')}-imports-${name.replace(/[^a-z-]/g, '-')}`,
+  comment: `only ${folder} may import ${name}`,
   severity: 'error',
   from: { path: PRODUCTION, pathNot: `^${folder}/` },
   to: { path: `(^|/)node_modules/${name}/` },
@@ -110,14 +109,14 @@ module.exports = {
     ...owners,
     {
       name: 'owned-packages-only',
-      comment: 'a third-party package needs an owner in OWNERS before it is imported',
+      comment: 'add a third-party package to OWNERS before importing it',
       severity: 'error',
       from: { path: PRODUCTION },
       to: { path: 'node_modules/', pathNot: `node_modules/(${Object.keys(OWNERS).join('|')}|@types/node)/` },
     },
     {
       name: 'only-tools-load-offline',
-      comment: 'tools on stopped nodes are loaded by the commands that need them, never by a server',
+      comment: 'the server must not load the offline tools; only the commands that use them do',
       severity: 'error',
       // The package root re-exports them under their deprecated names, so the server does not import it.
       from: { path: '^(src/(?!offline/)|cli/server/serve)', pathNot: '^src/node/(index|compat/offline-tools)\\.ts$' },
@@ -126,8 +125,8 @@ module.exports = {
     {
       name: 'enter-through-index',
       comment:
-        'a folder of src is entered through its index.ts, or one that has an index.ts of its own; the ' +
-        'generated code, the gRPC server, the batch decoder and the node supervisor by file',
+        'import a folder of src through its index.ts or that of a subfolder; only the ' +
+        'generated code, the gRPC server, the batch decoder and the node supervisor are imported directly',
       severity: 'error',
       from: { path: '^(?:src/([^/]+)|cli)/' },
       to: {
@@ -144,42 +143,42 @@ module.exports = {
     },
     {
       name: 'storage-knows-no-machine',
-      comment: 'the storage is given the kinds of state machine that its groups run, and knows none',
+      comment: 'storage must not import state machines; they are passed to it',
       severity: 'error',
       from: { path: '^src/storage/' },
       to: { path: '^src/machine/' },
     },
     {
       name: 'enter-storage-folders-through-index',
-      comment: 'a folder of src/storage is entered through its index.ts by the others',
+      comment: 'subfolders of src/storage import each other through their index.ts',
       severity: 'error',
       from: { path: '^src/storage/([^/]+)' },
       to: { path: '^src/storage/[^/]+/.+', pathNot: ['^src/storage/$1/', '/index\\.ts$'] },
     },
     {
       name: 'pure-imports-pure',
-      comment: 'base, event, raft and machine import nothing but each other: no node: module, no package',
+      comment: 'base, event, raft and machine may import only each other, not Node.js modules or packages',
       severity: 'error',
       from: { path: PURE },
       to: { pathNot: PURE },
     },
     {
       name: 'client-imports',
-      comment: 'src/client is what users bundle: rpc, wire, event and base only',
+      comment: 'users bundle src/client, so it may import only rpc, wire, event and base',
       severity: 'error',
       from: { path: '^src/client/' },
       to: { path: '^src/', pathNot: '^src/(client|rpc|wire|event|base)/' },
     },
     {
       name: 'client-loads-no-server',
-      comment: 'the server brings health and reflection along, which take longer to load than all of the client',
+      comment: 'the server imports health and reflection, which take longer to load than the whole client',
       severity: 'error',
       from: { path: '^src/client/' },
       to: { path: '^src/rpc/server\\.ts$', reachable: true },
     },
     {
       name: 'service-without-transport',
-      comment: 'use cases know neither gRPC nor HTTP: doors bring them in',
+      comment: 'the service layer must not depend on gRPC or HTTP; src/grpc and src/http adapt it',
       severity: 'error',
       from: { path: '^src/service/' },
       to: { path: ['^src/rpc/', '^src/wire/gen/', '^(node:)?(http|http2|net)$'] },
@@ -205,7 +204,7 @@ module.exports = {
     },
     {
       name: 'no-undeclared-package',
-      comment: 'what is imported stands in package.json: another package bringing it along is luck',
+      comment: 'declare every imported package in package.json instead of relying on a transitive dependency',
       severity: 'error',
       from: { path: PRODUCTION },
       // dependency-cruiser also labels an entry in peerDependenciesMeta as npm-no-pkg.
@@ -213,14 +212,14 @@ module.exports = {
     },
     {
       name: 'no-circular-import',
-      comment: 'modules that need each other are one module, or need a third that holds what they share; types too',
+      comment: 'break a cycle, even of types, by merging the modules or extracting their shared part',
       severity: 'error',
       from: {},
       to: { circular: true },
     },
     {
       name: 'group-stands-alone',
-      comment: 'src/raft-group drives whatever runs on a Raft group: neither it nor its tests know what a stream is',
+      comment: 'src/raft-group is generic: neither it nor its tests may depend on streams or cluster metadata',
       severity: 'error',
       from: { path: '^(src|test)/raft-group/' },
       to: { path: '^src/(stream|cluster|machine/stream|machine/cluster)/', reachable: true },

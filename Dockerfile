@@ -1,4 +1,4 @@
-# Flotilla as a container. Node 20.19 is the floor of the package; the image takes the long-term release.
+# The Flotilla container image. The package supports Node.js 20.19 and later; the image uses the LTS release.
 #
 #   docker build -t flotilla .
 #   docker run -p 127.0.0.1:3000:3000 -v flotilla:/data flotilla --host 0.0.0.0 --advertise localhost:3000 --insecure
@@ -20,7 +20,7 @@ COPY package.json package-lock.json .npmrc ./
 RUN npm ci --omit=dev --ignore-scripts
 
 FROM node:24-bookworm-slim
-# An allocator that gives back what was freed: see docs/operations/deployment.md, "Memory".
+# jemalloc returns freed memory to the operating system. See docs/operations/deployment.md, "Memory".
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends libjemalloc2 tini \
     && rm -rf /var/lib/apt/lists/* \
@@ -36,7 +36,7 @@ COPY package.json LICENSE ./
 COPY cli/flotilla.cjs cli/
 COPY proto proto
 COPY docs/protocol.html docs/
-# A new volume takes its owner from the folder that it covers.
+# A new volume inherits the owner of its mount point.
 RUN ln -s "/opt/flotilla/$(node -p 'require("./package.json").bin.flotilla')" /usr/local/bin/flotilla \
     && mkdir -m 0700 /data \
     && chown node:node /data
@@ -44,9 +44,9 @@ USER node
 VOLUME /data
 EXPOSE 3000 4000
 STOPSIGNAL SIGTERM
-# Alive, not ready: a node that waits for its peers must not be restarted for it.
+# Checks liveness, not readiness, so that a node is not restarted while it waits for its peers.
 # It tries HTTPS and then HTTP, because it cannot see the node's flags. It sends no secret, so any certificate will do.
 HEALTHCHECK --interval=10s --timeout=3s --start-period=15s \
     CMD ["node", "-e", "const { env, exit } = process; const port = env.FLOTILLA_SERVER_HTTP_PORT || Number(env.FLOTILLA_SERVER_PORT || 3000) + 1000; const probe = (scheme, failed) => require(scheme).get({ host: '127.0.0.1', port, path: '/livez', rejectUnauthorized: false }, ({ statusCode }) => exit(statusCode === 200 ? 0 : 1)).on('error', failed); probe('https', () => probe('http', () => exit(1)));"]
-# Process 1 ignores every signal that it has no handler for, so the node runs under an init process.
+# PID 1 ignores signals for which it has no handler, so the node runs under an init process.
 ENTRYPOINT ["tini", "--", "flotilla"]

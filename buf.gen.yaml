@@ -20,7 +20,7 @@ plugins:
       - stringEnums=false
       - useOptionals=none
       - comments=false
-      # Utility types stay inside each file, so that all of them can be exported together.
+      # Keeps the utility types private to each file, so that re-exporting all files causes no name conflicts.
       - exportCommonSymbols=false
 inputs:
   - directory: proto

@@ -1,14 +1,14 @@
 # Three nodes on a private network, with Prometheus and Grafana. From this folder: docker compose up --build
 #
-# --insecure says aloud that the nodes speak without encryption or credentials: nothing but this network reaches them,
-# and the host reaches them on 127.0.0.1 only.
+# --insecure disables encryption and authentication. The nodes are reachable only from this network, and from the host
+# on 127.0.0.1.
 name: flotilla
 
 x-node: &node
   image: flotilla
   build: ../..
   restart: unless-stopped
-  # A node hands its leadership over and finishes what is under way first.
+  # Allows a node to transfer leadership and finish requests in flight before it is killed.
   stop_grace_period: 15s
   networks: [fleet]
 

@@ -57,7 +57,7 @@ const IMPORTS: Readonly<Record<string, readonly [content: string, rule: string]>
     "import type { load } from '../node/index.js';\nexport type Load = typeof load;\n",
     'no-upward-import-from-src-storage',
   ],
-  'src/storage/dials.ts': ["export { Server } from '@grpc/grpc-js';\n", 'only-src-rpc-names--grpc-grpc-js'],
+  'src/storage/dials.ts': ["export { Server } from '@grpc/grpc-js';\n", 'only-src-rpc-imports--grpc-grpc-js'],
   'src/storage/log/by-the-side-door.ts': [
     "export { sealed } from '../segment/sealed.js';\n",
     'enter-storage-folders-through-index',
@@ -65,7 +65,7 @@ const IMPORTS: Readonly<Record<string, readonly [content: string, rule: string]>
   'src/storage/knows-machine.ts': ["export { applied } from '../machine/index.js';\n", 'storage-knows-no-machine'],
   'src/node/loads-tools.ts': ["export { inspect } from '../offline/index.js';\n", 'only-tools-load-offline'],
   'cli/server/serve-with-tools.ts': ["export { inspect } from '../inspect.js';\n", 'only-tools-load-offline'],
-  'src/rpc/packs.ts': ["export { pack } from 'msgpackr';\n", 'only-src-wire-names-msgpackr'],
+  'src/rpc/packs.ts': ["export { pack } from 'msgpackr';\n", 'only-src-wire-imports-msgpackr'],
   'src/node/tests-itself.ts': ["export { check } from 'fast-check';\n", 'no-development-dependency-in-production'],
   'src/rpc/by-luck.ts': ["export { Root } from 'protobufjs';\n", 'no-undeclared-package'],
   'src/node/through-the-window.ts': ["export { LIMITS } from '../base/limits.js';\n", 'enter-through-index'],
@@ -152,7 +152,7 @@ test('every upward or sideways import between layers is detected', async () => {
 });
 
 test('importing a package outside the folder that owns it is detected', async () => {
-  const owners = RULES.filter(({ name }) => /^only-.*-names-/.test(name)).map(({ name, to }) => ({
+  const owners = RULES.filter(({ name }) => /^only-.*-imports-/.test(name)).map(({ name, to }) => ({
     name,
     path: `src/machine/${name}.ts`,
     package: /node_modules\/(.*)\/$/.exec(String(to.path))?.[1] ?? '',

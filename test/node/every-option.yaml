@@ -1,4 +1,4 @@
-# Every setting that is supported, once.
+# Uses every supported setting once.
 port: 3000
 host: 0.0.0.0
 advertise: node1:3000
