@@ -39,7 +39,7 @@ export const LIMITS = {
   streamNameLength: 50,
   /** Streams per cluster. */
   streams: 10_000,
-  /** After a revocation, a node asks this many streams at a time for the account's webhooks, for at most this long. */
+  /** The concurrency and the timeout of the search for a revoked account's webhooks across streams. */
   revocationSearchStreams: 64,
   revocationSearchMs: 5000,
   /** Maximum and default number of replicas per stream. */

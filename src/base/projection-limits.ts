@@ -6,7 +6,7 @@ export const PROJECTION_LIMITS = {
   projectionLeaseMs: 10_000,
   projectionLeaseMsMin: 300,
   projectionLeaseMsMax: 3_600_000,
-  /** The longest silence in a lease whose account is unknown, because that account may have been revoked. */
+  /** The maximum time without a renewal for a lease whose owner is unknown, and so may have been revoked. */
   projectionUnownedLeaseMs: 5000,
   /** Active and standby instances contact the leader at least this often. */
   projectionPollMs: 1000,

@@ -68,7 +68,7 @@ export interface WebhookInfo extends Omit<GroupInfo, 'ackTimeoutMs' | 'members' 
   /** The reason for the pause, or empty if the webhook is running. */
   readonly pausedFor: string;
   /**
-   * Who created it, such as `API key shop` or `user ann (deleted)`. Absent if that is unknown, or if the caller is
+   * The creator, such as `API key shop` or `user ann (deleted)`. Absent if it is unknown, or if the caller is
    * neither that account nor an administrator.
    */
   readonly createdBy?: string;

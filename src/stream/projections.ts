@@ -5,7 +5,7 @@ import type { StreamOptions } from './stream-group.js';
 interface Renewal {
   readonly holder: string;
   readonly atMs: number;
-  /** The account that renewed the lease, if any has in this term. */
+  /** The account that renewed the lease in this term, if any. */
   readonly owner: string | undefined;
 }
 
@@ -36,7 +36,7 @@ export class Projections {
     return true;
   }
 
-  /** The account that holds the lease. If it is not stored, only the leader that saw it renew knows it. */
+  /** The account that holds the lease. If it is not stored, only the leader that handled a renewal knows it. */
   ownerOf(projection: Projection): string | undefined {
     return projection.owner ?? this.renewalOf(projection)?.owner;
   }

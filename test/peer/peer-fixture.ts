@@ -122,7 +122,7 @@ export function keyOf({ instance }: Pick<Member, 'instance'>): NodeKey {
   return key;
 }
 
-/** An in-memory `BootMemory`. */
+/** An in-memory `BootRegistry`. */
 export class RememberedBoots implements BootRegistry {
   private readonly boots = new Map<string, ReturnType<BootRegistry['lastBoot']>>();
 

@@ -10,9 +10,9 @@ export interface StoredFilter {
   readonly ignoreCase: boolean;
 }
 
-/** Who chose the filter of a consumer group or projection. */
+/** Describes the caller that set the filter of a consumer group or projection. */
 export interface FilterOrigin {
-  /** The namespaces to which that caller was limited. Absent if it was not. Requires cluster version 5. */
+  /** The namespaces to which that caller was restricted, if any. Requires cluster version 5. */
   readonly limitedTo?: readonly string[];
 }
 

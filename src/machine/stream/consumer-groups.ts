@@ -119,7 +119,7 @@ export type GroupChange =
       readonly action: 'set';
       readonly name: string;
       readonly settings?: GroupSettings;
-      /** Belongs to `settings`: if those are present, its absence removes the stored value. */
+      /** Applies only with `settings`. If they are set and this is absent, the stored value is removed. */
       readonly limitedTo?: readonly string[];
       readonly webhook?: Partial<Webhook>;
       readonly isPaused?: boolean;

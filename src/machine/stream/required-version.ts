@@ -52,7 +52,7 @@ function versionRequiredByWebhook({ headers, uniqueIds, createdBy, urlChangedBy 
   return headers !== undefined || uniqueIds !== undefined ? VERSION_4 : FIRST_VERSION;
 }
 
-/** Whether a projection, a consumer group or a change of one names the owner of a lease or the origin of a filter. */
+/** Whether a projection, a consumer group or an update to either records a lease owner or a filter origin. */
 function hasAccountFields(content: object): boolean {
   return 'owner' in content || 'limitedTo' in content;
 }

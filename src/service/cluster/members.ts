@@ -48,7 +48,7 @@ export interface MembersView {
  * A node that resyncs after corruption replaces its previous instance, which is removed because it can never return.
  * `predecessor` is that instance, if the joiner has proved to be its successor.
  *
- * Rejects with the errors of `Cluster.takeIn`, and with FOREIGN_NODE if the actor id belongs to another data directory.
+ * Rejects like `Cluster.addMember`, and with FOREIGN_NODE if the actor id belongs to another data directory.
  */
 export async function addMember(view: MembersView, joiner: Member, predecessor?: string): Promise<ClusterState> {
   const cluster = leading(view.cluster, view);

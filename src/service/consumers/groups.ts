@@ -204,7 +204,7 @@ export class GroupUseCases {
   }
 }
 
-/** Returns a function that defines a leader call about the one consumer group that its request names. */
+/** Returns a function that defines a leader call on the consumer group named in the request. */
 function groupCallsOn(leader: Calls['leader']) {
   return <Request extends GroupName, Answer>(
     name: string,

@@ -30,7 +30,7 @@ export class Leases {
     this.account = accountRefOf(caller, requireCluster(options.view()).state);
   }
 
-  /** Finds out which owners of these projections are no longer valid. The other methods rely on the result. */
+  /** Checks which lease owners of these projections were revoked. Must be called before the other methods. */
   async checkOwners(projections: readonly Projection[]): Promise<void> {
     const cluster = requireCluster(this.options.view());
     const isInvalid = (account: AccountRef): boolean => !isValidAccount(account, cluster.state);

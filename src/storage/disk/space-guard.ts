@@ -46,7 +46,7 @@ const LONGEST_PAUSE_MS = 5000;
 export class SpaceGuard {
   private readonly options: SpaceGuardOptions;
   private measuredFree = Number.POSITIVE_INFINITY;
-  /** The total bytes of accepted records. `seen` is the part that the last measurement already reflects. */
+  /** The total bytes of accepted records. `measuredBytes` is the part that the last measurement already reflects. */
   private acceptedBytes = 0;
   private measuredBytes = 0;
   private threshold = 0;

@@ -26,7 +26,7 @@ async function setUp(context: TestContext, replicas = 1) {
   const admin = connect({ identity });
   await admin.createStream(stream, { replicas });
   await admin.projections();
-  /** The calls through each node, one of which relays them. */
+  /** Lease calls through each node, so that both local and relayed calls are covered. */
   const callsWith = async (secret: string) => {
     const [first, second] = await Promise.all(
       [1, 2].map((actor) => leaseCalls(context, cluster, actor, stream, secret)),
