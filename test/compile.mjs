@@ -26,11 +26,6 @@ export function compiledPath(source) {
   return join(OUTPUT, source.replace(/\.ts$/, '.js'));
 }
 
-/** The source file, relative to the root, for the absolute path of an output or source file. */
-export function sourcePath(path) {
-  return path.startsWith(OUTPUT) ? relative(OUTPUT, path).replace(/\.js$/, '.ts') : relative(ROOT, path);
-}
-
 /** Compiles the files that changed since the last call, and deletes outputs whose source is gone. */
 export async function compile() {
   const sources = filesIn(ROOT).filter((path) => /\.(ts|[cm]js|json)$/.test(path));

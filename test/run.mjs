@@ -2,34 +2,27 @@
  * Runs the tests: `node test/run.mjs [--list] [all | fast | long | unit | soak | PATH …]`. A path is a test file or a
  * directory; sets.mjs defines the sets. `--list` prints the files instead of running them.
  *
- * Files run in one pool of processes, longest first, followed by the few that need the machine to themselves. In a set,
- * the short files of a directory share a process, because loading the code takes longer than running most of them.
- * Exits with 1 if a test fails, if a file contains no test, or if there is nothing to run.
+ * Prints one line per file, then the failures, then a summary. Exits with 1 if a test fails or times out, if a file
+ * contains no test, or if there is nothing to run.
  */
 
 import { setMaxListeners } from 'node:events';
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { availableParallelism, tmpdir } from 'node:os';
+import { readdirSync, statSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
 import { join, relative, resolve } from 'node:path';
-import { Readable } from 'node:stream';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { fileURLToPath } from 'node:url';
 import { onParentGone } from '../scripts/parent.mjs';
+import { runBatch } from './batch-process.mjs';
 import { bundleCommand } from './bundle-command.mjs';
-import { compile, compiledPath, sourcePath } from './compile.mjs';
-import { ALONE, FIRST, LONG, SLOW } from './sets.mjs';
+import { compile, compiledPath } from './compile.mjs';
+import { batchesOf, isLong, runsAlone, SETS } from './sets.mjs';
 
 const ROOT = resolve(fileURLToPath(new URL('..', import.meta.url)));
-const FILE_TIMEOUT_MS = 20 * 60_000;
+/** Longer than the deadline of `until`, whose message says more than a timeout does. */
+const TIMEOUT_SECONDS = 180;
+const LONG_TIMEOUT_SECONDS = 20 * 60;
 /** The number of cores plus one, because some test is always waiting. More jobs cause timeouts on slow machines. */
 const JOBS = Number(process.env['TEST_JOBS'] ?? Math.min(availableParallelism() + 1, 8));
-const SLOWEST_SHOWN = Number(process.env['TEST_SLOWEST'] ?? 10);
-const SETS = {
-  all: () => true,
-  fast: (file) => !isLong(file),
-  long: isLong,
-  unit: isQuick,
-  soak: (file) => /^import .*\/(scale|fast-check)\.js';$/m.test(readFileSync(file, 'utf8')),
-};
 const SIGNAL_NUMBERS = { SIGHUP: 1, SIGINT: 2, SIGTERM: 15 };
 
 const invokedFrom = process.cwd();
@@ -40,15 +33,9 @@ for (const name of Object.keys(process.env)) {
 }
 process.env['XDG_CONFIG_HOME'] = join(ROOT, '.setup/no-configuration');
 process.env['COMPILED_TESTS'] = compiledPath('');
-const { run } = await import('node:test');
-const { spec: Spec } = await import('node:test/reporters');
-
-// Node 20 passes process.execArgv to the test files. Later versions use the `execArgv` option.
-const execArgv = ['--enable-source-maps', '--require', join(ROOT, 'test/untracked-promises.cjs')];
-process.execArgv.push(...execArgv);
 
 const stop = new AbortController();
-// Every running test file adds a listener.
+// Every running process adds a listener.
 setMaxListeners(0, stop.signal);
 stopWithParent();
 await main(process.argv.slice(2));
@@ -62,102 +49,74 @@ async function main([first, ...rest]) {
   if (args[0] === 'soak') process.env['SOAK'] = '1';
   const [bundle = ''] = await Promise.all([process.env['SOAK'] ? undefined : bundleCommand(ROOT), compile()]);
   process.env['COMMAND_BUNDLE'] = bundle;
-  const folder = mkdtempSync(join(tmpdir(), 'flotilla-tests-'));
-  try {
-    await runAll(files, isSelection(args), folder);
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
-}
 
-/** If `gathered` is true, short files share processes, whose entry points are written to `folder`. */
-async function runAll(files, gathered, folder) {
-  const first = FIRST.filter((file) => files.includes(file));
-  const alone = ALONE.filter((file) => files.includes(file));
-  const rest = files.filter((file) => !first.includes(file) && !alone.includes(file));
-  const shared = gathered ? rest.filter((file) => !file.startsWith('test/cluster/') && !isLong(file)) : [];
-  const pool = [
-    ...[...first, ...rest.filter((file) => !shared.includes(file))].map(compiledPath),
-    ...gather(
-      folder,
-      'slow',
-      shared.filter((file) => !isQuick(file)),
-    ),
-    ...gather(folder, 'quick', shared.filter(isQuick)),
-  ];
-  const phases = [
-    { files: pool, concurrency: JOBS },
-    { files: alone.map(compiledPath), concurrency: 1 },
-  ];
-  const outcome = { passed: 0, failures: [], empty: [], durationsMs: new Map() };
-  const shown = Readable.from(events(phases, outcome)).compose(new Spec());
-  for await (const chunk of shown) process.stdout.write(chunk);
-  // List the failures last, because some CI systems keep only the end of the output.
-  for (const failure of outcome.failures) fail(failure);
-  const silent = shared.filter((file) => !outcome.durationsMs.has(file));
-  const empty = [...outcome.empty, ...silent];
-  if (empty.length > 0 && !stop.signal.aborted) return fail(`no test ran in ${empty.join(', ')}`);
-  if (stop.signal.aborted) process.exitCode ||= 1;
-  if (outcome.passed + outcome.failures.length === 0) fail('no test ran');
-}
-
-/** Yields the events of all phases as a single run, followed by one combined summary. */
-async function* events(phases, outcome) {
-  const summary = new Map();
-  for (const { files, concurrency } of phases) {
-    if (files.length === 0 || stop.signal.aborted) continue;
-    const options = {
-      files,
-      concurrency,
-      timeout: FILE_TIMEOUT_MS,
-      signal: stop.signal,
-      execArgv,
-    };
-    for await (const event of run(options)) {
-      count(event, outcome);
-      const figure = summaryFigure(event);
-      // Drop the per-phase summary event that newer Node versions emit.
-      if (event.type === 'test:summary' && event.data.file === undefined) continue;
-      if (figure === undefined) yield event;
-      else summary.set(figure.name, (summary.get(figure.name) ?? 0) + figure.value);
+  const results = [];
+  const onResult = (result) => {
+    if (result.passed + result.skipped + result.failures.length === 0) {
+      const message = 'the file contains no test';
+      result.failures.push({ name: 'no test ran', message, details: message });
     }
+    results.push(result);
+    console.log(lineOf(result));
+  };
+  const together = files.filter((file) => !runsAlone(file));
+  const alone = files.filter(runsAlone).map((file) => [file]);
+  await runAll(process.env['SOAK'] ? together.map((file) => [file]) : batchesOf(together), JOBS, onResult);
+  await runAll(alone, 1, onResult);
+  summarize(results, files.length);
+}
+
+async function runAll(batches, jobs, onResult) {
+  const work = async () => {
+    while (batches.length > 0 && !stop.signal.aborted) {
+      const files = batches.shift();
+      const remaining = await runBatch(files, { timeoutMs: timeoutMsOf(files), signal: stop.signal, onResult });
+      if (remaining.length > 0) batches.unshift(remaining);
+    }
+  };
+  await Promise.all(Array.from({ length: jobs }, work));
+}
+
+function timeoutMsOf(files) {
+  const standard = process.env['SOAK'] || files.some(isLong) ? LONG_TIMEOUT_SECONDS : TIMEOUT_SECONDS;
+  return 1000 * Number(process.env['TEST_TIMEOUT_SECONDS'] ?? standard);
+}
+
+function lineOf(result) {
+  const status = result.failures.length > 0 ? 'FAIL' : 'ok  ';
+  return `${status} ${(result.durationMs / 1000).toFixed(1).padStart(6)} s  ${result.file}  (${countsOf([result])})`;
+}
+
+function countsOf(results) {
+  const sum = (countOf) => results.reduce((total, result) => total + countOf(result), 0);
+  const counts = [
+    [sum(({ passed }) => passed), 'passed'],
+    [sum(({ failures }) => failures.length), 'failed'],
+    [sum(({ skipped }) => skipped), 'skipped'],
+  ];
+  return counts.flatMap(([count, word], at) => (count > 0 || at === 0 ? `${count} ${word}` : [])).join(', ');
+}
+
+function summarize(results, fileCount) {
+  const failed = results.filter(({ failures }) => failures.length > 0);
+  for (const { file, failures, output } of failed) {
+    for (const { name, details } of failures) console.log(`\n--- ${file}: ${name}\n${details}`);
+    if (output !== '') console.log(`\n--- Output of ${file}\n${output.trimEnd()}`);
   }
-  for (const message of [...slowest(outcome), ...[...summary].map((figure) => figure.join(' '))]) {
-    yield { type: 'test:diagnostic', data: { nesting: 0, message, level: 'info' } };
+  console.log();
+  // Repeat the failures in short, because some CI systems keep only the end of the output.
+  for (const { file, failures } of failed) {
+    for (const { name, message } of failures) console.log(`failed: ${file}: ${name}: ${abbreviate(message)}`);
   }
+  const seconds = Math.round(performance.now() / 1000);
+  console.log(`${countsOf(results)} in ${results.length} of ${fileCount} files, ${seconds} s`);
+  if (failed.length > 0 || results.length !== fileCount) process.exitCode ||= 1;
 }
 
-function slowest({ durationsMs }) {
-  if (durationsMs.size < 2) return [];
-  const files = [...durationsMs].sort(([, a], [, b]) => b - a).slice(0, SLOWEST_SHOWN);
-  return ['slowest files:', ...files.map(([file, ms]) => `${(ms / 1000).toFixed(1).padStart(7)} s  ${file}`)];
-}
-
-function count(event, outcome) {
-  if (event.type !== 'test:pass' && event.type !== 'test:fail') return;
-  // Node reports a file without tests as a passed test named after the file.
-  const { name, nesting, file, details } = event.data;
-  const isFile = nesting === 0 && existsSync(resolve(name)) && /\.test\.m?[jt]s$/.test(name);
-  if (!isFile && file !== undefined) {
-    const source = sourcePath(file.startsWith('file:') ? fileURLToPath(file) : file);
-    outcome.durationsMs.set(source, (outcome.durationsMs.get(source) ?? 0) + (nesting === 0 ? details.duration_ms : 0));
-  }
-  if (event.type === 'test:fail') outcome.failures.push(failureIn(event.data));
-  else if (!isFile) outcome.passed++;
-  else if (name.endsWith('.js')) outcome.empty.push(sourcePath(resolve(name)));
-}
-
-/** Formats a failure as one line: the test name and the first and last lines of the error message. */
-function failureIn({ name, details: { error } }) {
-  const lines = String(error?.message).trim().split('\n');
-  const ends = [...new Set([lines[0], lines.at(-1)])].map((line) => line.slice(0, 200));
-  return `failed: ${name}: ${ends.join(' … ')}${error?.signal ? ` (${error.signal})` : ''}`;
-}
-
-function summaryFigure(event) {
-  if (event.type !== 'test:diagnostic' || event.data.nesting !== 0) return undefined;
-  const found = /^(tests|suites|pass|fail|cancelled|skipped|todo|duration_ms) ([\d.]+)$/.exec(event.data.message);
-  return found === null ? undefined : { name: found[1], value: Number(found[2]) };
+/** Returns the first and last lines of a message. */
+function abbreviate(message) {
+  const lines = message.trim().split('\n');
+  return [...new Set([lines[0], lines.at(-1)])].map((line) => line.slice(0, 200)).join(' … ');
 }
 
 /** Returns the selected test files, relative to the root, in a fixed order. */
@@ -174,32 +133,6 @@ function chosen(args) {
 
 function isSelection(args) {
   return args.length === 0 || (args.length === 1 && Object.hasOwn(SETS, args[0]));
-}
-
-function isLong(file) {
-  return LONG.some((path) => file.startsWith(path));
-}
-
-function isQuick(file) {
-  return !isLong(file) && !SLOW.some((slow) => file.startsWith(slow));
-}
-
-/**
- * Writes one entry point per test directory, which imports its files. The largest directory comes first, so that it
- * does not end up running alone at the end.
- */
-function gather(folder, speed, files) {
-  const byFolder = new Map();
-  for (const file of files) {
-    const name = file.split('/').slice(1, -1).join('-');
-    byFolder.set(name, [...(byFolder.get(name) ?? []), file]);
-  }
-  const byLength = [...byFolder].sort(([, a], [, b]) => b.length - a.length);
-  return byLength.map(([name, members]) => {
-    const path = join(folder, `${speed}-${name}.test.mjs`);
-    writeFileSync(path, members.map((file) => `import '${pathToFileURL(compiledPath(file)).href}';\n`).join(''));
-    return path;
-  });
 }
 
 function testFiles(folder) {

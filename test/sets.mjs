@@ -1,195 +1,57 @@
-/** The test sets, as paths from the root. A path that ends in a slash is a directory. */
+/** Assigns test files to sets and to processes, by their folder and suffix. Paths are relative to the root. */
+import { readFileSync } from 'node:fs';
+import { dirname } from 'node:path';
 
-/** `npm run test:long`: fault injection, simulation, upgrades and packaging. `npm test` runs all other files. */
-export const LONG = [
-  'test/cli/unreachable.test.ts',
-  'test/client/outages.test.ts',
-  'test/client/leaks.test.ts',
-  'test/cluster/membership/absence.test.ts',
-  'test/cluster/membership/addresses.test.ts',
-  'test/cluster/api/any-node.test.ts',
-  'test/cluster/operations/backup.test.ts',
-  'test/cluster/operations/bad-commands.test.ts',
-  'test/cluster/operations/budgets.test.ts',
-  'test/cluster/produce/overload.test.ts',
-  'test/cluster/api/browser.test.ts',
-  'test/cluster/console/',
-  'test/cluster/dev/terminal.test.ts',
-  'test/cluster/deployment/',
-  'test/cluster/operations/bench.test.ts',
-  'test/cluster/operations/doctor.test.ts',
-  'test/cluster/consume/channels.test.ts',
-  'test/cluster/faults/chaos.test.ts',
-  'test/cluster/faults/clocks.test.ts',
-  'test/cluster/docs/coming-from.test.ts',
-  'test/cluster/faults/corruption.test.ts',
-  'test/cluster/api/round-trips.test.ts',
-  'test/cluster/operations/event-loop.test.ts',
-  'test/cluster/membership/formation.test.ts',
-  'test/cluster/consume/group-loops.test.ts',
-  'test/cluster/faults/histories.test.ts',
-  'test/cluster/api/hostile.test.ts',
-  'test/cluster/api/http.test.ts',
-  'test/cluster/api/http-properties.test.ts',
-  'test/cluster/api/reverse-proxy.test.ts',
-  'test/cluster/auth/key-rotation.test.ts',
-  'test/cluster/faults/long-pause.test.ts',
-  'test/cluster/streams/many-groups.test.ts',
-  'test/cluster/membership/membership.test.ts',
-  'test/cluster/faults/minority.test.ts',
-  'test/cluster/streams/deletion.test.ts',
-  'test/cluster/streams/moves.test.ts',
-  'test/cluster/streams/shared-pool.test.ts',
-  'test/cluster/produce/one-shot-producers.test.ts',
-  'test/cluster/auth/outsiders.test.ts',
-  'test/cluster/auth/custom-certificate.test.ts',
-  'test/cluster/consume/parked.test.ts',
-  'test/cluster/workers/faults.test.ts',
-  'test/cluster/workers/model.test.ts',
-  'test/cluster/workers/releases.test.ts',
-  'test/cluster/workers/transports.test.ts',
-  'test/cluster/faults/partition.test.ts',
-  'test/cluster/auth/permissions.test.ts',
-  'test/cluster/faults/power-cut.test.ts',
-  'test/cluster/faults/quarantine.test.ts',
-  'test/cluster/produce/producers.test.ts',
-  'test/cluster/operations/lost-majority.test.ts',
-  'test/cluster/operations/recover.test.ts',
-  'test/cluster/membership/removed-node.test.ts',
-  'test/cluster/membership/replaced-member.test.ts',
-  'test/cluster/operations/restore-into.test.ts',
-  'test/cluster/streams/retention.test.ts',
-  'test/cluster/produce/schemas.test.ts',
-  'test/cluster/faults/silent-leader.test.ts',
-  'test/cluster/faults/stale-journal.test.ts',
-  'test/cluster/consume/slow-consumer.test.ts',
-  'test/cluster/operations/status-log.test.ts',
-  'test/cluster/streams/no-local-replica.test.ts',
-  'test/cluster/auth/tokens.test.ts',
-  'test/cluster/consume/traces.test.ts',
-  'test/cluster/membership/upgrade.test.ts',
-  'test/cluster/operations/watchdog.test.ts',
-  'test/cluster/consume/webhooks.test.ts',
-  'test/cluster/migrate/members.test.ts',
-  'test/cluster/migrate/producer-rules.test.ts',
-  'test/cluster/migrate/rollback.test.ts',
-  'test/migrate/backups.test.ts',
-  'test/migrate/directory.test.ts',
-  'test/cluster/compat/boot-stamps.test.ts',
-  'test/cluster/compat/node-surface.test.ts',
-  'test/cluster/compat/old-node.test.ts',
-  'test/cluster/compat/released-clients.test.ts',
-  'test/cluster/compat/rolling-upgrade.test.ts',
-  'test/group-zero/random.test.ts',
-  'test/group-zero/stream-histories.test.ts',
-  'test/migrate/fixtures.test.ts',
-  'test/offline/force-new-cluster.test.ts',
-  'test/offline/repair.test.ts',
-  'test/package/anywhere.test.ts',
-  'test/package/client.test.ts',
-  'test/package/development.test.ts',
-  'test/package/guides.test.ts',
-  'test/package/http-tools.test.ts',
-  'test/package/newest-node.test.ts',
-  'test/package/install.test.ts',
-  'test/package/python.test.ts',
-  'test/package/postgres-projection.test.ts',
-  'test/cluster/derived/lease-owners.test.ts',
-  'test/cluster/derived/replicas.test.ts',
-  'test/package/test-runners.test.ts',
-  'test/sim/coverage.test.ts',
-  'test/sim/planted-bugs.test.ts',
-  'test/storage/crash.test.ts',
-  'test/storage/level/damaged-tables.test.ts',
-  'test/storage/log/log-begin.test.ts',
-  'test/storage/log/segment-repairs.test.ts',
-];
+const LONG = /^test\/(cluster|house|package)\/|\.(long|alone)\.test\.ts$/;
+/** The layers whose tests need no build. */
+const UNIT = /^test\/(base|event|grpc|machine|raft|raft-group|service|stream|testing|web|wire)\//;
+const SCALABLE = /^import .*\/(scale|fast-check)\.js';$/m;
+/** Top-level hooks and setup would last for the whole process, and the rest reads or changes process-wide state. */
+const PROCESS_WIDE =
+  /^(before|after)(Each)?\(|^\w.*\b(await|sharedCluster)\b|process\.(env|memoryUsage|on)\b|open-resources|mock/m;
+/** Small enough that no long process is left running alone at the end. */
+const CLUSTER_FILES_PER_PROCESS = 3;
 
-/** Excluded from `npm run test:unit`: files that start processes or servers, fsync often or are randomized. */
-export const SLOW = [
-  'test/cli/',
-  'test/client/aggregate.test.ts',
-  'test/client/connection/pool.test.ts',
-  'test/client/group-permissions.test.ts',
-  'test/client/other-cluster.test.ts',
-  'test/client/outages.test.ts',
-  'test/client/produce/named-producer.test.ts',
-  'test/client/produce/produce.test.ts',
-  'test/client/produce/node-selection.test.ts',
-  'test/client/read/log-read.test.ts',
-  'test/client/read/long-outage.test.ts',
-  'test/client/read/read.test.ts',
-  'test/client/leaks.test.ts',
-  'test/client/silent-hosts.test.ts',
-  'test/client/slow-hosts.test.ts',
-  'test/cluster/',
-  'test/compat/',
-  'test/contract/',
-  'test/group-zero/absence.test.ts',
-  'test/group-zero/random.test.ts',
-  'test/group-zero/stream-histories.test.ts',
-  'test/group-zero/streams.test.ts',
-  'test/house/',
-  'test/http/',
-  'test/machine/cluster/placement.test.ts',
-  'test/node/directory-ownership.test.ts',
-  'test/node/embedded.test.ts',
-  'test/node/store.test.ts',
-  'test/migrate/',
-  'test/offline/',
-  'test/package/',
-  'test/peer/formation.test.ts',
-  'test/peer/founding-random.test.ts',
-  'test/peer/links.test.ts',
-  'test/peer/newcomers.test.ts',
-  'test/peer/outbound-streams.test.ts',
-  'test/peer/outsiders.test.ts',
-  'test/peer/rolled-back.test.ts',
-  'test/rpc/',
-  'test/security/passwords.test.ts',
-  'test/service/elsewhere.test.ts',
-  'test/service/restored-log.test.ts',
-  'test/sim/',
-  'test/storage/coming-and-going.test.ts',
-  'test/storage/crash.test.ts',
-  'test/storage/directory/',
-  'test/storage/index-files/',
-  'test/storage/level/',
-  'test/storage/log/group-store.test.ts',
-  'test/storage/log/journal.test.ts',
-  'test/storage/log/log-begin.test.ts',
-  'test/storage/log/log-checkpoints.test.ts',
-  'test/storage/log/log-recovery.test.ts',
-  'test/storage/log/overlap.test.ts',
-  'test/storage/log/segment-repairs.test.ts',
-  'test/storage/machine-kinds.test.ts',
-  'test/storage/model.test.ts',
-  'test/storage/storage.test.ts',
-  'test/stream/event-index/',
-  'test/stream/webhooks.test.ts',
-  'test/stream/wrong-clocks.test.ts',
-  'test/support/faults/link-proxy.test.ts',
-  'test/wire/cloud-events.test.ts',
-  'test/wire/scan-message.test.ts',
-];
+export const SETS = {
+  all: () => true,
+  fast: (file) => !isLong(file),
+  long: isLong,
+  unit: (file) => UNIT.test(file) && !isLong(file),
+  soak: (file) => SCALABLE.test(readFileSync(file, 'utf8')),
+};
 
-/** The slowest files. Each gets its own process and starts early, so that no core is idle at the end of a run. */
-export const FIRST = [
-  'test/cluster/compat/rolling-upgrade.test.ts',
-  'test/package/install.test.ts',
-  'test/sim/coverage.test.ts',
-  'test/package/anywhere.test.ts',
-  'test/sim/planted-bugs.test.ts',
-  'test/cluster/membership/membership.test.ts',
-  'test/cluster/streams/streams.test.ts',
-  'test/cluster/consume/groups.test.ts',
-  'test/cli/commands.test.ts',
-];
+export function isLong(file) {
+  return LONG.test(file);
+}
 
-/** Files that saturate the machine or fail if a node is starved of CPU time. They run last, one at a time. */
-export const ALONE = [
-  'test/cluster/api/hostile.test.ts',
-  'test/cluster/faults/partition.test.ts',
-  'test/cluster/operations/event-loop.test.ts',
-  'test/cluster/produce/one-shot-producers.test.ts',
-];
+/** Whether the file saturates the machine, or fails if a node is starved of CPU time. */
+export function runsAlone(file) {
+  return file.endsWith('.alone.test.ts');
+}
+
+/**
+ * Divides files into batches that each share a process, because loading and optimizing the code takes longer than
+ * running most files. The batches that probably take longest come first.
+ */
+export function batchesOf(files) {
+  const cluster = files.filter((file) => file.startsWith('test/cluster/'));
+  const otherLong = files.filter((file) => isLong(file) && !cluster.includes(file));
+  const separate = cluster.filter((file) => PROCESS_WIDE.test(readFileSync(file, 'utf8')));
+  const shared = cluster.filter((file) => !separate.includes(file));
+  const fast = groupBy(files.filter(SETS.fast), (file) => file.split('/')[1]);
+  const isUnit = ([file]) => UNIT.test(file);
+  return [
+    ...[...otherLong, ...separate].map((file) => [file]),
+    ...groupBy(shared, dirname).flatMap((batch) => chunks(batch, CLUSTER_FILES_PER_PROCESS)),
+    ...fast.filter((batch) => !isUnit(batch)),
+    ...fast.filter(isUnit),
+  ];
+}
+
+function groupBy(files, keyOf) {
+  return [...new Set(files.map(keyOf))].map((key) => files.filter((file) => keyOf(file) === key));
+}
+
+function chunks(files, size) {
+  return Array.from({ length: Math.ceil(files.length / size) }, (_, at) => files.slice(at * size, (at + 1) * size));
+}

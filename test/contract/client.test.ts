@@ -14,7 +14,7 @@ const flags = { 'webhook-allow': '127.0.0.1' };
 
 const TARGETS: Record<string, () => Promise<Target>> = {
   'a network cluster': async () => {
-    const cluster = await Cluster.plan({ nodes: 3, args: ['--webhook-allow', '127.0.0.1'] });
+    const cluster = await Cluster.plan({ isEmbedded: true, nodes: 3, args: ['--webhook-allow', '127.0.0.1'] });
     await cluster.start();
     return { connect: (options) => cluster.client(options), close: () => cluster.close() };
   },

@@ -27,11 +27,12 @@ test('one failing test fails the run, and the output ends with a combined summar
   const house = plant(context, { 'test/base/good.test.ts': PASSES, 'test/cluster/bad.test.ts': FAILS });
   const { code, output } = await run(house);
   assert.equal(code, 1);
-  assert.match(output, /tests 2\n.*suites 0\n.*pass 1\n.*fail 1\n/);
-  assert.match(output, /test: failed: fails: on purpose\n/);
-  assert.match(output, /slowest files:\n(.* s {2}test\/(base\/good|cluster\/bad)\.test\.ts.*\n){2}/);
+  assert.match(
+    output,
+    /\nfailed: test\/cluster\/bad\.test\.ts: fails: on purpose\n1 passed, 1 failed in 2 of 2 files, \d+ s\n$/,
+  );
+  assert.match(output, /^ok .* s {2}test\/base\/good\.test\.ts {2}\(1 passed\)$/m);
   assert.match(output, /test\/cluster\/bad\.test\.ts:3:/, 'stack traces point to the source');
-  assert.equal(output.match(/duration_ms/g)?.length, 1, output);
 });
 
 test('a passing run exits with 0, and the unit set excludes slow directories', async (context) => {
@@ -43,7 +44,7 @@ test('a passing run exits with 0, and the unit set excludes slow directories', a
   for (const args of [['unit'], ['test/base'], ['test/base/good.test.ts']]) {
     const { code, output } = await run(house, ...args);
     assert.equal(code, 0, output);
-    assert.match(output, /pass 1\n.*fail 0\n/);
+    assert.match(output, /^1 passed in 1 of 1 files/m);
   }
 });
 
@@ -53,13 +54,13 @@ test('fails on no test files, an unknown path or a file without tests', async (c
   writeFileSync(join(house, 'test/base/empty.test.ts'), 'export const forgotten = 1;\n');
   const empty = await run(house);
   assert.equal(empty.code, 1);
-  assert.match(empty.output, /no test ran in test\/base\/empty\.test\.ts/);
+  assert.match(empty.output, /test\/base\/empty\.test\.ts: no test ran/);
   const unknown = await run(house, 'test/bass');
   assert.equal(unknown.code, 1);
   assert.match(unknown.output, /test\/bass matches no test file/);
 });
 
-test('files listed in ALONE run one at a time, after the others', async (context) => {
+test('files named *.alone.test.ts run one at a time, after the others', async (context) => {
   const noted = testFile(
     "import { appendFileSync } from 'node:fs';",
     "import { setTimeout as sleep } from 'node:timers/promises';",
@@ -72,16 +73,14 @@ test('files listed in ALONE run one at a time, after the others', async (context
   );
   const house = plant(context, {
     'test/wire/c.test.ts': noted,
-    'test/cluster/a.test.ts': noted,
-    'test/cluster/b.test.ts': noted,
-    'test/sets.mjs': `export const LONG = [], SLOW = [], FIRST = [];
-      export const ALONE = ['test/cluster/a.test.ts', 'test/cluster/b.test.ts'];`,
+    'test/cluster/a.alone.test.ts': noted,
+    'test/cluster/b.alone.test.ts': noted,
   });
   assert.equal((await run(house)).code, 0);
   const order = readFileSync(join(house, 'order.log'), 'utf8').trimEnd().split('\n');
   assert.deepEqual(
     order,
-    ['c', 'a', 'b'].flatMap((file) => [`begin ${file}.test.ts`, `end ${file}.test.ts`]),
+    ['c', 'a.alone', 'b.alone'].flatMap((file) => [`begin ${file}.test.ts`, `end ${file}.test.ts`]),
   );
 });
 
@@ -89,7 +88,7 @@ test('a changed or deleted source file never runs from stale compiler output', a
   const house = plant(context, { 'test/base/a.test.ts': `import './part.js';\n${PASSES}`, 'test/base/part.ts': '' });
   assert.equal((await run(house)).code, 0);
   writeFileSync(join(house, 'test/base/part.ts'), FAILS);
-  assert.match((await run(house)).output, /failed: fails: on purpose/);
+  assert.match((await run(house)).output, /: fails: on purpose/);
   rmSync(join(house, 'test/base/part.ts'));
   assert.match((await run(house)).output, /ERR_MODULE_NOT_FOUND/);
 });
@@ -99,26 +98,54 @@ test('the soak set runs only scalable tests, at their large size', async (contex
     'test/support/scale.ts': readFileSync(join(ROOT, 'test/support/scale.ts'), 'utf8'),
     'test/base/random.test.ts': testFile(
       "import { scaled } from '../support/scale.js';",
-      "test(scaled('small', 'large'), () => {});",
+      "test('is large', () => { if (scaled(true, false)) throw new Error('small'); });",
     ),
     'test/base/bad.test.ts': FAILS,
   });
   const { code, output } = await run(house, 'soak');
   assert.equal(code, 0, output);
-  assert.match(output, /✔ large/);
+  assert.match(output, /^1 passed in 1 of 1 files/m);
 });
 
 test('without promise tracking, suites nest and an unhandled rejection fails the run', async (context) => {
   const house = plant(context, {
     'test/sim/a.test.ts': testFile(
-      "test.describe('outer', () => void test('inner', () => {}));",
+      "test.describe('outer', () => void test('inner', () => Promise.reject(new Error('nested'))));",
       "test('rejects', () => new Promise((end) => { Promise.reject(new Error('lost')); setTimeout(end, 10); }));",
     ),
   });
   const { code, output } = await run(house);
   assert.equal(code, 1, output);
-  assert.match(output, /^ {2}\S*✔ inner/m);
+  assert.match(output, /outer > inner: nested/);
   assert.match(output, /Error: lost/);
+});
+
+for (const [fault, statement, reason] of [
+  ['waits forever', 'await new Promise(() => setInterval(() => {}, 1000));', 'timed out after 5 s'],
+  ['blocks the thread', 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);', 'timed out after 5 s'],
+  ['exits with 0', 'process.exit(0);', 'the process exited with code 0'],
+]) {
+  test(`a test that ${fault} fails by name, and the other files of its process still run`, async (context) => {
+    const house = plant(context, {
+      'test/base/a.test.ts': PASSES,
+      'test/base/b.test.ts': testFile(`test('culprit', async () => { ${statement} });`),
+      'test/base/c.test.ts': PASSES,
+    });
+    process.env['TEST_TIMEOUT_SECONDS'] = '5';
+    context.after(() => Reflect.deleteProperty(process.env, 'TEST_TIMEOUT_SECONDS'));
+    const { code, output } = await run(house);
+    assert.equal(code, 1);
+    assert.ok(output.includes(`failed: test/base/b.test.ts: culprit: ${reason}\n2 passed, 1 failed in 3 of 3`), output);
+  });
+}
+
+test('a failing top-level hook fails the run', async (context) => {
+  for (const hook of ['before', 'after']) {
+    const source = `${PASSES}test.${hook}(() => { throw new Error('in the hook'); });`;
+    const { code, output } = await run(plant(context, { 'test/base/a.test.ts': source }));
+    assert.equal(code, 1, output);
+    assert.match(output, /in the hook/);
+  }
 });
 
 test('a signal stops the running test files and fails the run', async (context) => {
@@ -149,6 +176,9 @@ function plant(context: TestContext, files: Readonly<Record<string, string>>): s
   mkdirSync(join(house, 'scripts'));
   for (const script of [
     'test/run.mjs',
+    'test/batch.mjs',
+    'test/batch-process.mjs',
+    'test/batch-reporter.mjs',
     'test/bundle-command.mjs',
     'test/compile.mjs',
     'test/untracked-promises.cjs',

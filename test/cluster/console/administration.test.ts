@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { FlotillaClient } from '../../../src/client/index.js';
+import { load } from '../../features/derived/fixture.js';
 import { consoleFixture } from '../../support/browser/console-fixture.js';
 import { consoleUrl, MARKUP, PHONE, type Tab } from '../../support/browser/tab.js';
 import { Receiver, verified } from '../../support/clients/receiver.js';
 import { getOverTls } from '../../support/processes/secure-cluster.js';
 import { until } from '../../support/until.js';
-import { load } from '../derived/fixture.js';
 
 const PASSWORD = `long ${MARKUP}`;
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { after, before, type TestContext, test } from 'node:test';
 import type { ClientOptions, FlotillaClient, Grant } from '../../../src/client/index.js';
+import { fill, start } from '../../features/derived/fixture.js';
 import { Cluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
-import { fill, start } from './fixture.js';
 import { leaseCalls } from './lease-calls.js';
 
 const CONSUMER: Grant[] = [{ actions: ['consumer'] }];

@@ -4,9 +4,9 @@ import { once } from 'node:events';
 import { test } from 'node:test';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { proto } from '../../../src/wire/index.js';
+import { Database, fill, load } from '../../features/derived/fixture.js';
 import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
-import { Database, fill, load } from './fixture.js';
 
 /** A snapshot that is too large to be copied into the index. */
 const LARGE = {

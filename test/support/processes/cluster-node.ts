@@ -22,7 +22,7 @@ const LOOP_MONITOR = fileURLToPath(new URL('./loop-monitor.cjs', import.meta.url
  * runs and the fault scripts keep the production setting.
  */
 const OPTIMISE_LATE =
-  process.versions.node.startsWith('20.') && 'NODE_TEST_CONTEXT' in process.env && !IS_SOAK
+  process.versions.node.startsWith('20.') && 'COMPILED_TESTS' in process.env && !IS_SOAK
     ? ['--interrupt-budget=1000000']
     : [];
 
@@ -167,6 +167,11 @@ export class ClusterNode {
   async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<Exit> {
     this.child?.kill(signal);
     return await this.ended;
+  }
+
+  /** Ends the node at the end of a test. */
+  async close(): Promise<void> {
+    await this.kill('SIGKILL');
   }
 
   /** Waits for the process to exit, without signalling it. */

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
@@ -10,6 +10,7 @@ import { scaled } from '../scale.js';
 import { until } from '../until.js';
 import { ClusterNode, type DumpedEvent } from './cluster-node.js';
 import { type CommandOptions, type CommandResult, flotilla, killCommands } from './command-process.js';
+import { EmbeddedNode } from './embedded-node.js';
 import { freePorts } from './free-ports.js';
 import { TestKey } from './secure-cluster.js';
 
@@ -24,9 +25,11 @@ export interface ClusterOptions {
   readonly proxies?: boolean;
   /** Whether the nodes use a cluster key. See {@link Cluster.key}. */
   readonly isSecure?: boolean;
+  /** Whether the nodes run in the test's own process, which costs far less CPU time. See {@link EmbeddedNode}. */
+  readonly isEmbedded?: boolean;
 }
 
-/** A cluster of real processes on loopback that share one temporary data directory. */
+/** A cluster of real nodes on loopback that share one temporary data directory. */
 export class Cluster {
   private static readonly open = new Set<Cluster>();
   readonly nodes: readonly ClusterNode[];
@@ -55,7 +58,7 @@ export class Cluster {
     const keys = options.isSecure === true ? [new TestKey(folder, 'cluster.key')] : [];
     const nodes = ports.map((port, from) => {
       const peers = ports.flatMap((other, to) => (to === from ? [] : [spell(other, from, to)]));
-      return new ClusterNode({
+      return new (options.isEmbedded === true ? EmbeddedNode : ClusterNode)({
         actor: from + 1,
         port,
         dataDir: join(folder, 'data'),
@@ -168,7 +171,7 @@ export class Cluster {
 
   logs(): string {
     return this.nodes
-      .filter(({ pid }) => pid !== 0)
+      .filter(({ logPath }) => existsSync(logPath))
       .map((node) => node.lastLogLines())
       .join('\n\n');
   }
@@ -178,7 +181,7 @@ export class Cluster {
     Cluster.open.delete(this);
     // Do not kill the commands of a concurrent test.
     if (Cluster.open.size === 0) await killCommands();
-    await Promise.all(this.nodes.map((node) => node.kill('SIGKILL')));
+    await Promise.all(this.nodes.map((node) => node.close()));
     await Promise.all(this.clients.map((client) => client.close()));
     await this.proxies?.close();
     rmSync(this.folder, { recursive: true, force: true });
@@ -212,4 +215,9 @@ export function withReadyCluster(options: ClusterOptions, body: Body): (context:
     await cluster.start();
     await body(cluster, context);
   });
+}
+
+/** Like {@link withReadyCluster}, but the nodes run in the test's own process. */
+export function withEmbeddedCluster(options: ClusterOptions, body: Body): (context: TestContext) => Promise<void> {
+  return withReadyCluster({ isEmbedded: true, ...options }, body);
 }

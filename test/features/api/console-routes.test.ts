@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { withReadyCluster } from '../../support/processes/cluster.js';
+import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
 
 test(
   'a node serves the console with a strict policy and logs its URL',
-  withReadyCluster({ nodes: 1 }, async (cluster) => {
+  withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
     const { port, logPath } = cluster.node(1);
     const url = `http://127.0.0.1:${port + 1000}/`;
     await until('the URL is logged', () => readFileSync(logPath, 'utf8').includes(url));
@@ -29,7 +29,7 @@ test(
 
 test(
   '--no-console removes the pages and keeps the API',
-  withReadyCluster({ nodes: 1, args: ['--no-console'] }, async (cluster) => {
+  withEmbeddedCluster({ nodes: 1, args: ['--no-console'] }, async (cluster) => {
     const node = cluster.node(1);
     for (const path of ['/', '/console/main.js']) assert.equal((await node.http(path))?.status, 404);
     const get = async (path: string) => JSON.parse((await node.http(path))?.text ?? '');

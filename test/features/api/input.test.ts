@@ -16,7 +16,7 @@ let cluster: Cluster;
 let client: FlotillaClient;
 
 before(async () => {
-  cluster = await Cluster.plan({ nodes: 1 });
+  cluster = await Cluster.plan({ isEmbedded: true, nodes: 1 });
   await cluster.start();
   client = cluster.client();
 });

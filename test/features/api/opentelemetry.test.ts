@@ -16,7 +16,7 @@ import { Receiver } from '../../support/clients/receiver.js';
 import { sharedCluster } from '../../support/processes/shared-cluster.js';
 import { until } from '../../support/until.js';
 
-const withClient = sharedCluster({ nodes: 1, args: ['--webhook-allow', '127.0.0.1'] });
+const withClient = sharedCluster({ isEmbedded: true, nodes: 1, args: ['--webhook-allow', '127.0.0.1'] });
 const exporter = new InMemorySpanExporter();
 const REMOTE = { traceparent: `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`, tracestate: 'shop=7' };
 

@@ -8,7 +8,7 @@ import { test } from 'node:test';
 import { type ConnectionOptions, connect } from 'node:tls';
 import { NODE_NAME, RpcClient } from '../../../src/rpc/index.js';
 import { proto } from '../../../src/wire/index.js';
-import { withReadyCluster } from '../../support/processes/cluster.js';
+import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { append, newEvent } from '../../support/processes/cluster-node.js';
 import { CommandProcess, ROOT } from '../../support/processes/command-process.js';
 import { channelWith } from '../../support/processes/secure-cluster.js';
@@ -20,7 +20,7 @@ async function handshake(options: ConnectionOptions): Promise<void> {
 
 test(
   'the ports of a secured node',
-  withReadyCluster({ nodes: 1, isSecure: true }, async (cluster, context) => {
+  withEmbeddedCluster({ nodes: 1, isSecure: true }, async (cluster, context) => {
     const node = cluster.node(1);
     const { ca, identity } = cluster.key;
 

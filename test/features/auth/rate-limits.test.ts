@@ -15,7 +15,7 @@ const EVENTS = '/v1/streams/default/events';
 test('node and API key rate limits', async (context) => {
   const limits = ['append=20/s,200/h:global', 'read=3/h', 'admin=12/h'];
   const args = limits.flatMap((limit) => ['--rate-limit', limit]);
-  const cluster = await Cluster.plan({ nodes: 1, isSecure: true, args });
+  const cluster = await Cluster.plan({ isEmbedded: true, nodes: 1, isSecure: true, args });
   context.after(() => cluster.close());
   await cluster.start();
   const { ca, identity } = cluster.key;

@@ -8,7 +8,7 @@ import { getOverTls } from '../../support/processes/secure-cluster.js';
 const TARGET = 'http://127.0.0.1:9/hook';
 const MANAGER = [{ actions: ['manage'] }] as const;
 
-const cluster = await Cluster.plan({ nodes: 1, isSecure: true });
+const cluster = await Cluster.plan({ isEmbedded: true, nodes: 1, isSecure: true });
 const { ca, identity } = cluster.key;
 const connect = (options: ClientOptions): FlotillaClient => cluster.client({ ca, ...options });
 let admin: FlotillaClient;

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Delivery } from '../../../src/client/index.js';
+import { aborted, appendJobs, gate, parkedReasons, reaches, startWorker } from '../../cluster/workers/jobs.js';
 import { sharedCluster } from '../../support/processes/shared-cluster.js';
 import { until } from '../../support/until.js';
-import { aborted, appendJobs, gate, parkedReasons, reaches, startWorker } from './jobs.js';
 
-const withStream = sharedCluster({ nodes: 1 });
+const withStream = sharedCluster({ isEmbedded: true, nodes: 1 });
 
 test(
   'a prefetched event uses up neither its timeout nor an attempt',

@@ -9,7 +9,7 @@ import { WebSocket } from 'ws';
 import { Cluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
 
-const cluster = await Cluster.plan({ nodes: 1, args: ['--cors-origin', 'https://shop.example'] });
+const cluster = await Cluster.plan({ isEmbedded: true, nodes: 1, args: ['--cors-origin', 'https://shop.example'] });
 before(() => cluster.start());
 after(() => cluster.close());
 

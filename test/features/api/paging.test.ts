@@ -4,7 +4,7 @@ import { LOOPBACK_WEBHOOKS } from '../../../scripts/compat/node-surface.js';
 import type { PageOptions } from '../../../src/client/index.js';
 import { RpcClient } from '../../../src/rpc/index.js';
 import { proto } from '../../../src/wire/index.js';
-import { withReadyCluster } from '../../support/processes/cluster.js';
+import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 
 type Named = readonly { readonly name: string }[];
 
@@ -19,7 +19,7 @@ const PAGES = [
 
 test(
   'gRPC, HTTP, the client and the CLI return the same pages',
-  withReadyCluster({ nodes: 1, args: [...LOOPBACK_WEBHOOKS] }, async (cluster, context) => {
+  withEmbeddedCluster({ nodes: 1, args: [...LOOPBACK_WEBHOOKS] }, async (cluster, context) => {
     const [node, client] = [cluster.node(1), cluster.client()];
     for (const name of ['default', 'Z', 'a']) {
       if (name !== 'default') await client.createStream(name);

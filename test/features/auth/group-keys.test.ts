@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import type { FlotillaClient, Grant } from '../../../src/client/index.js';
 import { NODE_NAME } from '../../../src/rpc/index.js';
+import { toArray } from '../../cluster/compat/to-array.js';
 import { Cluster } from '../../support/processes/cluster.js';
 import { getOverTls } from '../../support/processes/secure-cluster.js';
 import { until } from '../../support/until.js';
-import { toArray } from '../compat/to-array.js';
 
 const DENIED = { code: 'PERMISSION_DENIED' };
 const namesOf = (items: readonly { name: string }[]): string[] => items.map(({ name }) => name);
@@ -33,7 +33,7 @@ async function keyWith(...grants: Grant[]) {
 
 describe('a permission that names consumer groups', () => {
   before(async () => {
-    cluster = await Cluster.plan({ nodes: 2, isSecure: true });
+    cluster = await Cluster.plan({ isEmbedded: true, nodes: 2, isSecure: true });
     await cluster.start();
     admin = cluster.client({ ca: cluster.key.ca, identity: cluster.key.identity, stream: 'jobs' });
     // The other node relays every call.

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ClientOptions, FlotillaClient, Grant } from '../../../src/client/index.js';
-import { withReadyCluster } from '../../support/processes/cluster.js';
+import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
 
 type Connect = (options: ClientOptions) => FlotillaClient;
@@ -93,7 +93,7 @@ const CASES: Record<string, (connect: Connect, admin: FlotillaClient, issuer: Fl
 test(
   'a token function',
   { concurrency: true },
-  withReadyCluster({ nodes: 1, isSecure: true }, async (cluster, context) => {
+  withEmbeddedCluster({ nodes: 1, isSecure: true }, async (cluster, context) => {
     const { ca, identity } = cluster.key;
     const connect: Connect = (options) => cluster.client({ ca, ...options });
     const admin = connect({ identity });

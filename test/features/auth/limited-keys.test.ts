@@ -8,7 +8,7 @@ import { Cluster } from '../../support/processes/cluster.js';
 import { newEvent } from '../../support/processes/cluster-node.js';
 
 test('a restricted API key', async (context) => {
-  const cluster = await Cluster.plan({ nodes: 1, isSecure: true });
+  const cluster = await Cluster.plan({ isEmbedded: true, nodes: 1, isSecure: true });
   context.after(() => cluster.close());
   await cluster.start();
   const node = cluster.node(1);

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { EventInput, FlotillaClient } from '../../../src/client/index.js';
-import { withReadyCluster } from '../../support/processes/cluster.js';
+import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { getOverTls } from '../../support/processes/secure-cluster.js';
 
 const LIMITED = { actions: ['read', 'consume', 'append'], streams: [], namespaces: ['/a/**'] } as const;
@@ -43,7 +43,7 @@ async function park(client: FlotillaClient, group: string, count: number): Promi
 
 test(
   'a caller that is limited to some namespaces',
-  withReadyCluster({ nodes: 1, isSecure: true }, async (cluster, context) => {
+  withEmbeddedCluster({ nodes: 1, isSecure: true }, async (cluster, context) => {
     const { ca, identity } = cluster.key;
     const { secret: apiKey } = await cluster.client({ ca, identity }).access.createKey('limited', [LIMITED]);
     for (const [stream, hidden] of Object.entries(HIDDEN)) {

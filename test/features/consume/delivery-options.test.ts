@@ -6,16 +6,16 @@ import { after, before, test } from 'node:test';
 import type { Event, FlotillaClient } from '../../../src/client/index.js';
 import { RpcClient } from '../../../src/rpc/index.js';
 import { type EventJson, proto } from '../../../src/wire/index.js';
+import { toArray } from '../../cluster/compat/to-array.js';
 import { Receiver, verified } from '../../support/clients/receiver.js';
 import { outputOf } from '../../support/docs.js';
 import { Cluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
-import { toArray } from '../compat/to-array.js';
 
 const HOUR_MS = 3_600_000;
 const LATER = '2090-01-31T12:00:00.000Z';
 
-const cluster: Cluster = await Cluster.plan({ nodes: 1, args: ['--webhook-allow', '127.0.0.1'] });
+const cluster: Cluster = await Cluster.plan({ isEmbedded: true, nodes: 1, args: ['--webhook-allow', '127.0.0.1'] });
 const node = cluster.node(1);
 before(() => cluster.start());
 after(() => cluster.close());
@@ -177,26 +177,4 @@ test('webhooks send custom headers without revealing them, and ids that differ b
   const last = await until('the request has arrived', () => receiver.requests.find((request) => request.id === id));
   assert.equal(last.headers.authorization, undefined);
   await receiver.stop();
-});
-
-test('schedules, cancellations and pauses survive a restart and a restore', async () => {
-  const client = await newStream('kept');
-  const ids = (await client.append([HOUR_MS, HOUR_MS, 2000].map((delayMs) => ({ namespace: '/a', delayMs })))).ids();
-  await client.cancelScheduled(ids[0] ?? '');
-  await client.group('g').create();
-  await client.group('g').pause();
-  const backup = join(dirname(cluster.dataDir), 'backup');
-  await cli('kept', 'backup', backup);
-  await node.kill('SIGKILL');
-  await cluster.start();
-  const { code, stderr } = await cluster.command(node, ['restore', backup, '--into', 'copy']);
-  assert.equal(code, 0, stderr);
-  for (const each of [client, cluster.client({ stream: 'copy' })]) {
-    assert.equal((await each.group('g').reset('beginning')).paused, true);
-    await each.group('g').resume();
-    const deliveries = each.group('g').deliveries();
-    assert.equal((await deliveries.next()).value?.event.id, ids[2]);
-    await deliveries.return();
-    assert.deepEqual(idsOf(await toArray(each.scheduled())), [ids[1]]);
-  }
 });

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { FlotillaClient } from '../../../src/client/index.js';
+import { toArray } from '../../cluster/compat/to-array.js';
 import { captureWarnings } from '../../support/warnings.js';
-import { toArray } from '../compat/to-array.js';
 import { fill, load, restoredCopy, retain, SNAPSHOT, securedNode } from './fixture.js';
 
 const withStream = await securedNode();

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { type TestContext, test } from 'node:test';
-import { ACTIONS, type Action, type FlotillaError, type Permission } from '../../../src/base/index.js';
-import type { ClientOptions, FlotillaClient, ReadOptions } from '../../../src/client/index.js';
-import { channelSecurity, RpcClient } from '../../../src/rpc/index.js';
-import { proto } from '../../../src/wire/index.js';
-import { Cluster } from '../../support/processes/cluster.js';
-import { getOverTls } from '../../support/processes/secure-cluster.js';
-import { until } from '../../support/until.js';
+import { ACTIONS, type Action, type FlotillaError, type Permission } from '../../src/base/index.js';
+import type { ClientOptions, FlotillaClient, ReadOptions } from '../../src/client/index.js';
+import { channelSecurity, RpcClient } from '../../src/rpc/index.js';
+import { proto } from '../../src/wire/index.js';
+import { Cluster } from '../support/processes/cluster.js';
+import { getOverTls } from '../support/processes/secure-cluster.js';
+import { until } from '../support/until.js';
 
 async function securedCluster(context: TestContext, nodes = 3): Promise<Cluster> {
   const cluster = await Cluster.plan({ nodes, isSecure: true });

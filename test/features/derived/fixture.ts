@@ -11,9 +11,9 @@ import type {
   ProjectionRunOptions,
   SnapshotOptions,
 } from '../../../src/client/index.js';
+import { toArray } from '../../cluster/compat/to-array.js';
 import { Cluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
-import { toArray } from '../compat/to-array.js';
 
 export interface Fixture {
   readonly context: TestContext;
@@ -27,7 +27,7 @@ export interface Fixture {
 export async function securedNode(): Promise<
   (body: (fixture: Fixture) => Promise<void>) => (context: TestContext) => Promise<void>
 > {
-  const cluster = await Cluster.plan({ nodes: 1, isSecure: true });
+  const cluster = await Cluster.plan({ isEmbedded: true, nodes: 1, isSecure: true });
   const { ca, identity } = cluster.key;
   let names = 0;
   before(() => cluster.start());
