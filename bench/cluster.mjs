@@ -11,6 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 
 const COMMAND = fileURLToPath(new URL('../cli/flotilla.cjs', import.meta.url));
+const READY_TIMEOUT_MS = 120_000;
 
 /** `ca` is the cluster's CA certificate, which is needed if `serverArguments` include a cluster key. */
 export async function startCluster({ portBase = 7200, size = 3, serverArguments = [], ca } = {}) {
@@ -36,20 +37,27 @@ export async function startCluster({ portBase = 7200, size = 3, serverArguments 
       { stdio: ['ignore', log, log] },
     );
   };
+  const ready = (position) => untilReady(ports[position] + 1000, ca);
   const children = ports.map((_, position) => start(position));
   // Fail if a node exits. Otherwise another cluster that is listening on its port would be measured.
   const failed = children.map((child, position) =>
     once(child, 'exit').then(() => Promise.reject(new Error(`node ${position + 1} did not start; see ${directory}`))),
   );
-  await Promise.race([Promise.all(ports.map((port) => untilReady(port + 1000, undefined, ca))), ...failed]);
+  await Promise.race([Promise.all(ports.map((_, position) => ready(position))), ...failed]);
   for (const failure of failed) failure.catch(() => undefined);
   return {
     hosts,
     children,
     directory,
+    /** Sends a signal to a node, and waits until it has exited. */
+    async kill(position, signal) {
+      const child = children[position];
+      if (child.kill(signal)) await once(child, 'exit');
+    },
     restart(position) {
       children[position] = start(position);
     },
+    ready,
     async stop() {
       for (const child of children) child.kill('SIGKILL');
       await rm(directory, { recursive: true, force: true, maxRetries: 5 });
@@ -57,8 +65,8 @@ export async function startCluster({ portBase = 7200, size = 3, serverArguments 
   };
 }
 
-export async function untilReady(httpPort, timeoutMs = 120_000, ca = undefined) {
-  const deadline = Date.now() + timeoutMs;
+async function untilReady(httpPort, ca) {
+  const deadline = Date.now() + READY_TIMEOUT_MS;
   while (Date.now() < deadline) {
     const request = (ca === undefined ? http : https).get({ host: '127.0.0.1', port: httpPort, path: '/readyz', ca });
     const [response] = await once(request, 'response').catch(() => []);

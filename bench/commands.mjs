@@ -4,13 +4,12 @@
 // default, and --help lists them.
 import assert from 'node:assert/strict';
 import { createHash, randomInt } from 'node:crypto';
-import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { FlotillaClient } from '../dist/src/client/index.js';
 import { AGGREGATE_EVENTS, balanceOf, deposit, depositEvent, runLoad } from '../dist/src/load-test/index.js';
-import { processorTimeUs, startCluster, untilReady } from './cluster.mjs';
+import { processorTimeUs, startCluster } from './cluster.mjs';
 import { print } from './slices.mjs';
 
 const IN_FLIGHT = [1, 64];
@@ -134,7 +133,7 @@ async function run(variant, { events, seconds, pause, port }) {
     }
     if (stopWriter !== undefined) report('write', { perSecond: await stopWriter() });
     report('memory', { peakMiB: Math.max(...cluster.children.map(peakMemoryMiB)) });
-    report('restart', { readyMs: await restartMs(cluster, port) });
+    report('restart', { readyMs: await restartMs(cluster) });
   } finally {
     await client.close();
     await cluster.stop();
@@ -146,12 +145,11 @@ function peakMemoryMiB({ pid }) {
 }
 
 /** Kills the first node and returns the time from its start until it is ready. */
-async function restartMs(cluster, port) {
-  cluster.children[0].kill('SIGKILL');
-  await once(cluster.children[0], 'exit');
+async function restartMs(cluster) {
+  await cluster.kill(0, 'SIGKILL');
   const startMs = performance.now();
   cluster.restart(0);
-  await untilReady(port + 1000);
+  await cluster.ready(0);
   return Math.round(performance.now() - startMs);
 }
 

@@ -9,7 +9,7 @@ import { once } from 'node:events';
 import { loadavg } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaClient } from '../dist/src/client/index.js';
-import { startCluster, untilReady } from './cluster.mjs';
+import { startCluster } from './cluster.mjs';
 import { print } from './slices.mjs';
 
 const ROUNDS = Number(process.argv[2] ?? process.env.BENCH_ROUNDS ?? 20);
@@ -92,7 +92,7 @@ async function round(cluster, client, writers, signal) {
     beforeMs: round1(beforeMs),
   };
   cluster.restart(position);
-  await untilReady(PORT_BASE + position + 1000);
+  await cluster.ready(position);
   while ((await client.status()).some(({ reachable, role, lag }) => !reachable || role === undefined || lag > 1000))
     await sleep(POLL_MS);
   return figures;

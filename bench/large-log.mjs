@@ -6,21 +6,17 @@
 // - the time to delete half of the log, compared with `rm` on a copy, because file systems differ widely
 // - the peak memory of each step
 // Prints JSON lines, and removes the data directory afterwards.
-import { execFile, spawn } from 'node:child_process';
+import { execFile } from 'node:child_process';
 import { randomInt, randomUUID } from 'node:crypto';
-import { once } from 'node:events';
-import { openSync, readFileSync } from 'node:fs';
-import { mkdir, mkdtemp, readdir, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
+import { mkdir, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { FlotillaClient } from '../dist/src/client/index.js';
-import { untilReady } from './cluster.mjs';
+import { startCluster } from './cluster.mjs';
 import { print } from './slices.mjs';
 
-const COMMAND = fileURLToPath(new URL('../cli/flotilla.cjs', import.meta.url));
 const PORT = 7300;
 const MILLION = 1_000_000;
 const BATCH_EVENTS = 480;
@@ -30,15 +26,15 @@ const separator = process.argv.indexOf('--');
 const millions = Number(process.argv[2] ?? 10);
 const serverArguments = separator < 0 ? [] : process.argv.slice(separator + 1);
 
-const directory = await mkdtemp(join(tmpdir(), 'flotilla-large-log-'));
+const cluster = await startCluster({ portBase: PORT, size: 1, serverArguments });
+const { directory } = cluster;
 const SEGMENTS = join(directory, 'node-1', 'groups', '1', 'segments');
 const ORDERS = Array.from({ length: 100_000 }, order);
 const NAMESPACES = Array.from({ length: 100 }, (_, n) => `/s/a/${n}`);
 const run = promisify(execFile);
 const secondsSince = (start) => Number(((performance.now() - start) / 1000).toFixed(2));
-const client = new FlotillaClient({ hosts: `127.0.0.1:${PORT}` });
+const client = new FlotillaClient({ hosts: cluster.hosts });
 
-let child;
 /** The peak memory since it was last printed. */
 let peak = {};
 const sampling = setInterval(() => sample(), 25);
@@ -47,7 +43,6 @@ let produced = 0;
 const atMillions = [Date.now()];
 
 try {
-  await start();
   const speeds = [];
   for (let million = 1; million <= millions; million++) {
     speeds.push(await produceMillion());
@@ -61,8 +56,11 @@ try {
     ratio: Number((speeds.at(-1) / speeds[0]).toFixed(2)),
   });
   for (const signal of ['SIGTERM', 'SIGKILL']) {
-    await stop(signal);
-    const readySeconds = await start();
+    await cluster.kill(0, signal);
+    const begun = performance.now();
+    cluster.restart(0);
+    await cluster.ready(0);
+    const readySeconds = secondsSince(begun);
     print({ event: `restarted after ${signal}`, readySeconds, ...peakMemory() });
   }
   await timed('newest ten, backwards', () => take(10, { backwards: true }));
@@ -77,25 +75,7 @@ try {
 } finally {
   clearInterval(sampling);
   await client.close();
-  child.kill('SIGKILL');
-  await rm(directory, { recursive: true, force: true, maxRetries: 5 });
-}
-
-/** Starts the node and returns the seconds until it is ready. */
-async function start() {
-  const log = openSync(join(directory, 'node.log'), 'a');
-  const begun = performance.now();
-  child = spawn(process.execPath, [COMMAND, '-d', directory, '-p', String(PORT), ...serverArguments], {
-    stdio: ['ignore', log, log],
-  });
-  await untilReady(PORT + 1000, 120_000);
-  return secondsSince(begun);
-}
-
-async function stop(signal) {
-  const ended = once(child, 'exit');
-  child.kill(signal);
-  await ended;
+  await cluster.stop();
 }
 
 async function produceMillion() {
@@ -214,7 +194,7 @@ function peakMemory() {
  */
 function memory() {
   try {
-    const status = readFileSync(`/proc/${child.pid}/status`, 'utf8');
+    const status = readFileSync(`/proc/${cluster.children[0].pid}/status`, 'utf8');
     const of = (name) => Math.round(Number(new RegExp(`^${name}:\\s+(\\d+)`, 'm').exec(status)?.[1]) / 1024);
     return { residentMiB: of('VmRSS'), anonymousMiB: of('RssAnon'), mappedMiB: of('RssFile') };
   } catch {

@@ -3,18 +3,14 @@
 // namespace per batch, and all namespaces in each batch. It then alternates between reading the whole stream and one
 // namespace, with decoding in the client. The first round is printed separately, because it reads cold data. Prints
 // JSON lines, in which `ratio` compares the median times and `cpuRatio` the CPU time of node and client.
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { openSync, readFileSync } from 'node:fs';
-import { mkdtemp, readdir, rm, stat } from 'node:fs/promises';
-import { loadavg, tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
+import { readdir, stat } from 'node:fs/promises';
+import { loadavg } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { FlotillaClient } from '../dist/src/client/index.js';
-import { untilReady } from './cluster.mjs';
+import { processorTimeUs, startCluster } from './cluster.mjs';
 import { print } from './slices.mjs';
 
-const COMMAND = fileURLToPath(new URL('../cli/flotilla.cjs', import.meta.url));
 const EVENTS = Number(process.argv[2] ?? process.env.BENCH_EVENTS ?? 10_000_000);
 const PORT = Number(process.env.BENCH_PORT ?? 7500);
 const ROUNDS = Number(process.env.BENCH_ROUNDS ?? 5);
@@ -31,20 +27,6 @@ const SHAPES = {
   'all namespaces in each batch': (batch) => (position) =>
     NAMESPACES[(batch * BATCH_EVENTS + position) % NAMESPACES.length],
 };
-
-async function startNode(directory) {
-  const log = openSync(join(directory, 'node.log'), 'a');
-  const child = spawn(process.execPath, [COMMAND, '-d', directory, '-p', String(PORT)], {
-    stdio: ['ignore', log, log],
-  });
-  await untilReady(PORT + 1000);
-  return child;
-}
-
-async function stopNode(child) {
-  child.kill('SIGTERM');
-  await once(child, 'exit');
-}
 
 async function produce(client, namespaceOf) {
   const start = performance.now();
@@ -74,9 +56,8 @@ async function indexBytes(directory) {
 
 /** Returns the CPU seconds used by the node and this process, which depend little on the machine's load. */
 function cpuSeconds(child) {
-  const fields = readFileSync(`/proc/${child.pid}/stat`, 'utf8').split(') ')[1].split(' ');
   const { user, system } = process.cpuUsage();
-  return (Number(fields[11]) + Number(fields[12])) / 100 + (user + system) / 1e6;
+  return (processorTimeUs([child]) + user + system) / 1e6;
 }
 
 async function timeRead(client, child, glob) {
@@ -123,10 +104,11 @@ function residentMiB(child) {
 
 for (const [label, namespaceOf] of Object.entries(SHAPES)) {
   if (process.env.BENCH_SHAPE !== undefined && !label.startsWith(process.env.BENCH_SHAPE)) continue;
-  const directory = await mkdtemp(join(tmpdir(), 'flotilla-bench-'));
-  let child = await startNode(directory);
+  const cluster = await startCluster({ portBase: PORT, size: 1 });
+  const { directory, hosts } = cluster;
+  let [child] = cluster.children;
   try {
-    const client = new FlotillaClient({ hosts: `127.0.0.1:${PORT}` });
+    const client = new FlotillaClient({ hosts });
     const { events, producedPerSecond } = await produce(client, namespaceOf);
     print({ label, events, producedPerSecond, peakResidentMiB: residentMiB(child) });
     print({
@@ -135,15 +117,15 @@ for (const [label, namespaceOf] of Object.entries(SHAPES)) {
       peakResidentMiB: residentMiB(child),
     });
     await client.close();
-    await stopNode(child);
-    child = await startNode(directory);
-    const again = new FlotillaClient({ hosts: `127.0.0.1:${PORT}` });
+    await cluster.kill(0, 'SIGTERM');
+    cluster.restart(0);
+    await cluster.ready(0);
+    [child] = cluster.children;
+    const again = new FlotillaClient({ hosts });
     await measure(again, child, `${label}, restarted`, events);
     print({ label, peakResidentMiB: residentMiB(child) });
     await again.close();
-    await stopNode(child);
   } finally {
-    child.kill('SIGKILL');
-    await rm(directory, { recursive: true, force: true, maxRetries: 5 });
+    await cluster.stop();
   }
 }

@@ -2,12 +2,11 @@
 // Measures the memory of pending scheduled events, compared with the same events unscheduled, and how late due events
 // arrive while the others are pending. Prints one JSON line per figure. Memory is read from /proc.
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { FlotillaClient } from '../dist/src/client/index.js';
-import { startCluster, untilReady } from './cluster.mjs';
+import { startCluster } from './cluster.mjs';
 import { print } from './slices.mjs';
 
 const DEFAULTS = { events: 1_000_000, namespaces: 1_000_000, due: 5000, nodes: 1, port: 7200 };
@@ -60,9 +59,8 @@ async function measureLateness(client, when) {
   print({ lateness: when, events: lateMs.length, medianMs: at(0.5), p99Ms: at(0.99), maxMs: at(1), expectedMs: 1000 });
 }
 
-async function kill({ children }) {
-  const running = children.filter((child) => child.kill('SIGKILL'));
-  await Promise.all(running.map((child) => once(child, 'exit')));
+async function kill(cluster) {
+  await Promise.all(cluster.hosts.map((_, position) => cluster.kill(position, 'SIGKILL')));
 }
 
 async function measure(isScheduled) {
@@ -79,7 +77,7 @@ async function measure(isScheduled) {
     if (isScheduled) await measureLateness(client, 'loaded');
     await kill(cluster);
     for (const position of cluster.hosts.keys()) cluster.restart(position);
-    await untilReady(option('port') + 1000);
+    await cluster.ready(0);
     await sleep(2000);
     const restartedMb = residentMb(cluster);
     if (isScheduled) await measureLateness(client, 'restarted');

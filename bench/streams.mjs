@@ -5,12 +5,11 @@
 // - the time until a restarted node is ready
 // - the time until every stream has a leader again, after killing the node that leads the most
 // CPU time depends little on the machine's load. The other times do, so each line includes the load average.
-import { once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
 import { loadavg } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaClient } from '../dist/src/client/index.js';
-import { processorTimeUs, startCluster, untilReady } from './cluster.mjs';
+import { processorTimeUs, startCluster } from './cluster.mjs';
 
 const STREAMS = Number(process.argv[2] ?? 1000);
 const POSITIONS = Array.from({ length: Number(process.argv[3] ?? 3) }, (_, position) => position);
@@ -89,16 +88,10 @@ async function measureIdle({ children }) {
   });
 }
 
-async function end(child, signal) {
-  const ended = once(child, 'exit');
-  child.kill(signal);
-  await ended;
-}
-
-async function killMostLeading({ children }) {
+async function killMostLeading(cluster) {
   const led = (await Promise.all(POSITIONS.map(figuresOf))).map((figures) => figures.led);
   const lost = led.indexOf(Math.max(...led));
-  await end(children[lost], 'SIGKILL');
+  await cluster.kill(lost, 'SIGKILL');
   const others = POSITIONS.filter((position) => position !== lost);
   print({ killed: STREAMS, led: led[lost], ledAgainMs: await untilAll(others, allAreLed) });
 }
@@ -118,10 +111,10 @@ try {
   await untilAll(POSITIONS, allHaveQuiesced);
   await measureIdle(cluster);
 
-  await end(cluster.children[0], 'SIGTERM');
+  await cluster.kill(0, 'SIGTERM');
   const restartMs = performance.now();
   cluster.restart(0);
-  await untilReady(httpPort(0));
+  await cluster.ready(0);
   print({
     restarted: STREAMS,
     readyMs: since(restartMs),
