@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import type { FlotillaClient } from '../../src/client/index.js';
-import { counterOf, type KnownEvent } from './read-checker.js';
+import { counterOf } from '../../test/support/clients/ledger.js';
+import type { KnownEvent } from './read-checker.js';
 
 /**
  * The event size, large enough to fill segments quickly. Half of the events are highly compressible, and half are

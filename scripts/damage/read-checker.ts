@@ -17,9 +17,6 @@ export class WrongResultError extends Error {}
 export const GLOB = '/damage/3/**';
 
 const CALL_TIMEOUT_MS = 60_000;
-const COUNTER_DIGITS = 20;
-
-export const counterOf = (id: string): number => Number(id.slice(0, COUNTER_DIGITS));
 
 /** The result of one query: all items, or those received before it failed. */
 interface QueryResult<Item> {

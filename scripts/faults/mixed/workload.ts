@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type ClientOptions, FlotillaClient, FlotillaError } from '../../../src/client/index.js';
 import type { Cluster } from '../../../test/support/processes/cluster.js';
 import { until } from '../../../test/support/until.js';
-import { Ledger, type StoredEvent } from './ledger.js';
+import { type StoredEvent, StreamLedger } from './stream-ledger.js';
 
 /**
  * Enough streams to keep the journal in use. The others are written in rotation, so their databases close and reopen.
@@ -15,7 +15,7 @@ const GROUP = { glob: '/jobs/*', ackTimeoutMs: 3000, backoffMs: 50, backoffMaxMs
 
 /** Producers, competing conditional writers, consumer groups and tails, all using a restricted API key. */
 export class Workload {
-  readonly ledgers: readonly Ledger[];
+  readonly ledgers: readonly StreamLedger[];
   private readonly cluster: Cluster;
   private readonly access: ClientOptions;
   private readonly writing = new AbortController();
@@ -27,7 +27,7 @@ export class Workload {
   private constructor(cluster: Cluster, names: readonly string[], apiKey: string) {
     this.cluster = cluster;
     this.access = { ca: cluster.key.ca, apiKey, hosts: cluster.nodes.map(({ address }) => address) };
-    this.ledgers = names.map((name) => new Ledger(name));
+    this.ledgers = names.map((name) => new StreamLedger(name));
     setMaxListeners(0, this.reading.signal);
   }
 
@@ -49,23 +49,24 @@ export class Workload {
 
   get counts(): Record<string, number> {
     const counts: Record<string, number> = {};
-    for (const { acknowledged, unknown, failures } of this.ledgers)
-      for (const [name, count] of [
-        ['acknowledged', acknowledged.size],
-        ['unknown', unknown.size],
-        ...failures,
-      ] as const)
-        counts[name] = (counts[name] ?? 0) + count;
+    const add = (name: string, count: number): void => {
+      counts[name] = (counts[name] ?? 0) + count;
+    };
+    for (const { acknowledged, refused, unknown } of this.ledgers) {
+      add('acknowledged', acknowledged.size);
+      add('unknown', unknown.size);
+      for (const { code } of [...refused.values(), ...unknown.values()]) add(code, 1);
+    }
     return counts;
   }
 
   /** Waits until every busy stream has acknowledged another event. */
   async requireProgress(): Promise<void> {
     const before = this.ledgers.slice(0, BUSY_STREAMS).map(({ acknowledged }) => acknowledged.size);
-    const stuck = (): Ledger[] => this.ledgers.filter(({ acknowledged }, at) => acknowledged.size === before[at]);
+    const stuck = (): StreamLedger[] => this.ledgers.filter(({ acknowledged }, at) => acknowledged.size === before[at]);
     const state = (): string =>
       stuck()
-        .map(({ stream }) => stream)
+        .map(({ name }) => name)
         .join(', ');
     await until('every stream accepts events', () => this.failure !== undefined || stuck().length === 0, {
       timeoutMs: SETTLE_MS,
@@ -77,7 +78,7 @@ export class Workload {
   /** Waits until every stream has three voters, and so has finished replacing lost replicas. */
   async requireVoters(): Promise<void> {
     await this.cluster.ready(this.cluster.nodes);
-    for (const { stream } of this.ledgers)
+    for (const { name: stream } of this.ledgers)
       await this.withClient({ stream }, (client) => {
         const hasVoters = async (): Promise<boolean> =>
           (await client.stream()).replicas.filter(({ voter }) => voter).length === 3;
@@ -92,7 +93,7 @@ export class Workload {
   async finish(): Promise<void> {
     this.writing.abort();
     await Promise.all(this.writers);
-    for (const { stream } of this.ledgers.slice(0, BUSY_STREAMS))
+    for (const { name: stream } of this.ledgers.slice(0, BUSY_STREAMS))
       await this.withClient({ stream }, async (client) => {
         const jobs = (await eventsOf(client)).filter(({ namespace }) => namespace.startsWith('/jobs/')).length;
         const isDone = async (): Promise<boolean> => (await client.group('work').info()).acknowledged >= jobs;
@@ -108,7 +109,7 @@ export class Workload {
     await this.requireVoters();
     let events = 0;
     for (const ledger of this.ledgers) {
-      const { stream } = ledger;
+      const stream = ledger.name;
       const copies = this.cluster.nodes.map(({ address }) => this.withClient({ stream, hosts: address }, eventsOf));
       const [first = [], ...others] = await Promise.all(copies);
       ledger.verify(first);
@@ -118,8 +119,8 @@ export class Workload {
     return events;
   }
 
-  private async keepBusy(ledger: Ledger): Promise<void> {
-    const client = this.cluster.client({ ...this.access, stream: ledger.stream, connectTimeoutMs: SETTLE_MS });
+  private async keepBusy(ledger: StreamLedger): Promise<void> {
+    const client = this.cluster.client({ ...this.access, stream: ledger.name, connectTimeoutMs: SETTLE_MS });
     const group = client.group('work', GROUP);
     await group.create();
     const { signal } = this.reading;
@@ -142,7 +143,7 @@ export class Workload {
     this.readers.push(
       this.repeat(signal, 100, async () => {
         for await (const { id, counter } of client.tail({ startAfter: last.id, signal })) {
-          assert.equal(counter, last.counter + 1, `a tail of ${ledger.stream} got ${id} after ${last.id}`);
+          assert.equal(counter, last.counter + 1, `a tail of ${ledger.name} got ${id} after ${last.id}`);
           last = { id, counter };
         }
       }),
@@ -152,7 +153,7 @@ export class Workload {
   private writeRoundRobin(): void {
     this.write(50, async (turn) => {
       const ledger = this.ledgers[turn % this.ledgers.length] ?? assert.fail();
-      await this.withClient({ stream: ledger.stream }, async (client) => {
+      await this.withClient({ stream: ledger.name }, async (client) => {
         for (const namespace of ['/idle', '/forbidden']) await ledger.append(client, { namespace });
       });
     });
@@ -191,7 +192,7 @@ async function eventsOf(client: FlotillaClient): Promise<StoredEvent[]> {
   const events: StoredEvent[] = [];
   for await (const event of client.read()) {
     const { id, counter, namespace, parentId } = event;
-    events.push({ id, counter, namespace, parentId: parentId || undefined, text: event.text() });
+    events.push({ id, counter, namespace, parentId: parentId || undefined, data: event.text() });
   }
   return events;
 }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { proto } from '../../../src/wire/index.js';
+import { counterOf } from '../../support/clients/ledger.js';
 import { RecordedProducers } from '../../support/clients/recorded-producers.js';
 import { withReadyCluster } from '../../support/processes/cluster.js';
 import type { DumpedEvent } from '../../support/processes/cluster-node.js';
@@ -24,8 +25,9 @@ test(
       await cluster.start();
       const dump = await cluster.node((round % 3) + 1).dump(proto.Consistency.CONFIRMED);
       assert.deepEqual(dump.slice(0, before.length), before, `round ${round + 1}: the earlier events are unchanged`);
-      for (const [data, { id, counter }] of acknowledged) {
-        assert.deepEqual([dump[counter - 1]?.id, dump[counter - 1]?.data], [id, data], `round ${round + 1}`);
+      for (const [data, id] of acknowledged) {
+        const event = dump[counterOf(id) - 1];
+        assert.deepEqual([event?.id, event?.data], [id, data], `round ${round + 1}`);
       }
       before = dump;
     }

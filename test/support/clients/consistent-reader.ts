@@ -3,6 +3,7 @@ import { FlotillaError } from '../../../src/base/index.js';
 import { proto } from '../../../src/wire/index.js';
 import { type ClusterNode, type EventClient, readThrough } from '../processes/cluster-node.js';
 import { until } from '../until.js';
+import { counterOf } from './ledger.js';
 
 const READ_PERIOD_MS = 50;
 /** Limits the reads that can pile up on an unresponsive node. */
@@ -113,8 +114,4 @@ export class ConsistentReader {
     lost.close();
     this.client = this.node.connect();
   }
-}
-
-function counterOf(id: string): number {
-  return Number(id.slice(0, 20));
 }

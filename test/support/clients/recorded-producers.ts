@@ -5,28 +5,15 @@ import type { EventInput, Receipt } from '../../../src/client/index.js';
 import type { DumpedEvent } from '../processes/cluster-node.js';
 import { IS_SOAK } from '../scale.js';
 import { until } from '../until.js';
+import { counterOf, Ledger } from './ledger.js';
 
 /** Tests inject a fault right after `progress`; paced producers keep writes in flight for this long. */
 const FULL_SPEED_MS = 300;
 const PACE_MS = 25;
 
-interface Acknowledged {
-  readonly id: string;
-  readonly counter: number;
-}
-
-/**
- * Continuously produces events with unique data and records each outcome. The outcomes alone determine what a correct
- * cluster may contain afterwards.
- */
-export class RecordedProducers {
-  readonly acknowledged = new Map<string, Acknowledged>();
-  /** Rejected events, which must not be in the stream. */
-  readonly refused = new Map<string, FlotillaError>();
-  /** Events with an unknown outcome, which may be in the stream. */
-  readonly unknown = new Map<string, FlotillaError>();
+/** Continuously produces events with unique data and records each outcome. */
+export class RecordedProducers extends Ledger {
   private readonly produce: (event: EventInput) => Promise<Receipt>;
-  private readonly name: string;
   private readonly workers: Promise<void>[];
   private highestCounter = 0;
   private sent = 0;
@@ -41,8 +28,8 @@ export class RecordedProducers {
     produce: (event: EventInput) => Promise<Receipt>,
     options: { readonly workers: number; readonly name?: string; readonly isPaced?: boolean },
   ) {
+    super(options.name ?? 'event');
     this.produce = produce;
-    this.name = options.name ?? 'event';
     this.workers = Array.from({ length: options.workers }, () => this.work(options.isPaced === true && !IS_SOAK));
     // stop() rethrows worker errors. Until then, they must not count as unhandled rejections.
     for (const worker of this.workers) worker.catch(() => undefined);
@@ -76,15 +63,7 @@ export class RecordedProducers {
 
   /** Checks only these producers' events against the recorded outcomes, and ignores all others. */
   verifyOwn(events: readonly DumpedEvent[]): void {
-    const own = events.filter(({ namespace }) => namespace === `/${this.name}`);
-    const found = new Map(own.map(({ id, data }) => [data, id]));
-    assert.equal(found.size, own.length, 'no event is duplicated');
-    for (const [data, { id }] of this.acknowledged)
-      assert.equal(found.get(data), id, `${data} was acknowledged as ${id}`);
-    for (const [data, error] of this.refused)
-      assert.equal(found.get(data), undefined, `${data} was rejected: ${error.message}`);
-    for (const data of found.keys())
-      assert.ok(this.acknowledged.has(data) || this.unknown.has(data), `${data} is stored but was never produced`);
+    this.verifyOutcomes(events.filter(({ namespace }) => namespace === `/${this.name}`));
   }
 
   private async work(isPaced: boolean): Promise<void> {
@@ -98,17 +77,14 @@ export class RecordedProducers {
         // Real-time order: whatever was acknowledged before this was sent has a smaller id.
         assert.ok(counter > before, `${receipt.id} was sent after counter ${before} was acknowledged`);
         this.highestCounter = Math.max(this.highestCounter, counter);
-        this.acknowledged.set(data, { id: receipt.id, counter });
+        this.acknowledged.set(data, receipt.id);
       } catch (error) {
         if (!(error instanceof FlotillaError)) throw error;
-        if (ERRORS[error.code].retryable) this.refused.set(data, error);
-        else if (ERRORS[error.code].exit === 4) this.unknown.set(data, error);
-        else throw error;
+        const { retryable, exit } = ERRORS[error.code];
+        // Faults cause only temporary rejections and unknown outcomes.
+        if (!retryable && exit !== 4) throw error;
+        this.recordFailure(data, error);
       }
     }
   }
-}
-
-function counterOf(id: string): number {
-  return Number(id.slice(0, 20));
 }

@@ -1,15 +1,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Ledger } from '../../../scripts/faults/mixed/ledger.js';
+import { StreamLedger } from '../../../scripts/faults/mixed/stream-ledger.js';
+import { FlotillaError } from '../../../src/base/index.js';
 
-type Row = readonly [namespace: string, text: string, parentId?: string];
+type Row = readonly [namespace: string, data: string, parentId?: string];
 
 function verify(rows: readonly Row[]): void {
-  const ledger = new Ledger('orders');
+  const ledger = new StreamLedger('orders');
   ledger.acknowledged.set('job', '1').set('link', '3');
-  ledger.unknown.add('maybe');
+  ledger.recordFailure('maybe', new FlotillaError('OUTCOME_UNKNOWN', 'no response'));
+  ledger.recordFailure('rejected', new FlotillaError('NOT_LEADER', 'not the leader'));
   ledger.verify(
-    rows.map(([namespace, text, parentId], at) => ({ id: String(at + 1), counter: at + 1, namespace, text, parentId })),
+    rows.map(([namespace, data, parentId], at) => ({ id: String(at + 1), counter: at + 1, namespace, data, parentId })),
   );
 }
 
@@ -26,6 +28,7 @@ test('the mixed fault run detects each kind of violation', () => {
   assert.throws(() => verify([...valid, ['/results', '', '1']]), /second result/);
   assert.throws(() => verify([...valid, ['/jobs/1', 'maybe']]), /the group skipped 4/);
   assert.throws(() => verify([...valid, ['/chain', 'maybe']]), /condition was false/);
-  assert.throws(() => verify([...valid, ['/idle', 'other']]), /refused or never sent/);
+  assert.throws(() => verify([...valid, ['/idle', 'other']]), /4 was never sent/);
+  assert.throws(() => verify([...valid, ['/idle', 'rejected']]), /4 was rejected: not the leader/);
   assert.throws(() => verify([...valid, ['/forbidden', 'maybe']]), /without permission/);
 });
