@@ -11,7 +11,7 @@ const ROOT = fileURLToPath(new URL('..', import.meta.url));
 const tool = (name) => join(ROOT, 'node_modules', '.bin', name);
 
 const CHECKS = [
-  { name: 'types', command: [tool('tsc'), '-p', 'tsconfig.build.json', '--noEmit'] },
+  { name: 'types', command: [process.execPath, 'scripts/check-types.mjs'] },
   { name: 'console types', command: [tool('tsc'), '-p', 'web'] },
   {
     name: 'console API types are up to date',

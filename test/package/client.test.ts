@@ -1,6 +1,6 @@
 /** Tests the packed package's client in sample programs. anywhere.test.ts covers other tools and versions. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
@@ -99,4 +99,24 @@ test('the client compiles with each TypeScript module setting', async () => {
     if (setting.module !== 'esnext')
       await assertPrintsHello(join(folder, 'compiled', setting.file.replace('ts', 'js')));
   }
+});
+
+test('the declarations accept events that match their definitions, and reject others', async () => {
+  symlinkSync(join(ROOT, 'node_modules/valibot'), join(folder, 'node_modules/valibot'));
+  mkdirSync(join(folder, 'typed'));
+  write('typed/package.json', '{"type":"module"}');
+  const files = ['sample-program.ts', 'shop.ts'].map((name) => {
+    const source = readFileSync(join(ROOT, 'test/client/typed', name), 'utf8');
+    return write(`typed/${name}`, source.replace('../../../src/client/index.js', 'flotilla/client'));
+  });
+  const compilerOptions = {
+    strict: true,
+    module: 'nodenext',
+    lib: ['es2023'],
+    types: [],
+    skipLibCheck: true,
+    noEmit: true,
+  };
+  const project = write('typed/tsconfig.json', JSON.stringify({ compilerOptions, files }));
+  await run(tool('tsc'), ['-p', project]).catch((error) => assert.fail(`${error.message}${error.stdout}`));
 });

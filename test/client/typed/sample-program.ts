@@ -1,8 +1,7 @@
 /**
- * Compile-time tests, which are never executed. `npm run check` fails if a line marked `@ts-expect-error` compiles, or
- * if any other line does not.
+ * A program that is compiled but never run. test/package/client.test.ts compiles it against the published declarations,
+ * and fails if a line that expects an error compiles, or if any other line does not.
  */
-import { test } from 'node:test';
 import * as v from 'valibot';
 import { defineEvents, type EventOf, type FlotillaClient, type InputOf } from '../../../src/client/index.js';
 import { shop } from './shop.js';
@@ -14,11 +13,7 @@ const same = <_ extends true>(): void => undefined;
 type Placed = { customer: string; total: number };
 type Paid = { by: 'card' | 'cash' };
 
-test('events that do not match a definition do not compile', () => {
-  void [appends, reads, groups, aggregates, changingSchemas, wrongDefinitions];
-});
-
-async function appends(client: FlotillaClient, id: string): Promise<void> {
+export async function appends(client: FlotillaClient, id: string): Promise<void> {
   const typed = client.typed(shop);
   const data = { customer: 'ann', total: 42 };
   const placed: InputOf<typeof shop> = { namespace: '/orders/7/placed', data };
@@ -42,7 +37,7 @@ async function appends(client: FlotillaClient, id: string): Promise<void> {
   await typed.produce({ namespace: '/customers/ann' });
 }
 
-async function reads(client: FlotillaClient, id: string): Promise<void> {
+export async function reads(client: FlotillaClient, id: string): Promise<void> {
   const typed = client.typed(shop);
   for await (const event of typed.read()) {
     same<Same<typeof event, EventOf<typeof shop>>>();
@@ -68,7 +63,7 @@ async function reads(client: FlotillaClient, id: string): Promise<void> {
   for await (const event of typed.read({ glob: '/order/*' })) same<Same<typeof event, never>>();
 }
 
-async function groups(client: FlotillaClient): Promise<void> {
+export async function groups(client: FlotillaClient): Promise<void> {
   const billing = client.typed(shop).group('billing', { glob: '/orders/*/placed', order: 'all' });
   for await (const delivery of billing) same<Same<typeof delivery.event.data, Placed>>();
   await billing.run(async (delivery) => {
@@ -79,7 +74,7 @@ async function groups(client: FlotillaClient): Promise<void> {
   });
 }
 
-async function aggregates(client: FlotillaClient, id: string): Promise<void> {
+export async function aggregates(client: FlotillaClient, id: string): Promise<void> {
   const order = client.typed(shop).aggregate(`/orders/${id}`, { total: 0, isPaid: false }, (state, event) => {
     same<Same<typeof event.template, '/orders/{id}/placed' | '/orders/{id}/paid'>>();
     return event.template === '/orders/{id}/paid'
@@ -98,7 +93,7 @@ async function aggregates(client: FlotillaClient, id: string): Promise<void> {
 }
 
 /** Writes use the schema's input type, and reads return its output type. */
-async function changingSchemas(client: FlotillaClient): Promise<void> {
+export async function changingSchemas(client: FlotillaClient): Promise<void> {
   const day = v.pipe(
     v.string(),
     v.transform((text) => new Date(text)),
@@ -108,7 +103,7 @@ async function changingSchemas(client: FlotillaClient): Promise<void> {
   for await (const { data } of typed.read()) same<Same<typeof data, { day: Date }>>();
 }
 
-function wrongDefinitions(): void {
+export function wrongDefinitions(): void {
   // @ts-expect-error The value is not a schema.
   defineEvents({ '/orders': 'object' });
 }
