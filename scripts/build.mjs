@@ -1,12 +1,19 @@
-/** `npm run build`: compiles src and cli into dist, whether or not anything changed. */
+/** `npm run build`: builds all of dist, including the type declarations, whether or not anything changed. */
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build, linkCommand } from './setup/build.mjs';
+import { addDeclarations } from './setup/declarations.mjs';
+import { withLock } from './setup/lock.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
+const say = (message) => process.stderr.write(`build: ${message}\n`);
 try {
-  await build(root, new Set());
-  linkCommand(root);
+  await withLock(join(root, '.setup'), say, async (children) => {
+    await build(root);
+    await addDeclarations(root, children);
+    linkCommand(root);
+  });
 } catch (error) {
-  process.stderr.write(`build: ${error instanceof Error ? error.message : String(error)}\n`);
+  say(error instanceof Error ? error.message : String(error));
   process.exitCode = 1;
 }

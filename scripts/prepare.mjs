@@ -6,4 +6,4 @@
 import { existsSync } from 'node:fs';
 import { setup } from './setup.mjs';
 
-if (!existsSync(new URL('../dist', import.meta.url))) await setup();
+if (!existsSync(new URL('../dist', import.meta.url))) await setup({ declarations: true });

@@ -1,6 +1,7 @@
 /**
  * Prepares a checkout: installs packages if they differ from the lockfile, builds if the sources changed, and makes the
  * CLI executable. Requires only Node.js, prints nothing if everything is up to date, and is safe to run concurrently.
+ * `--packages` only installs. `--declarations` also checks types and writes the type declarations.
  *
  * Progress goes to stderr because `npm pack` and scripts read stdout.
  */
@@ -8,32 +9,38 @@ import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build, buildState, linkCommand } from './setup/build.mjs';
+import { addDeclarations, hasDeclarations } from './setup/declarations.mjs';
 import { install, installState } from './setup/install.mjs';
 import { withLock } from './setup/lock.mjs';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 
 /** Resolves when the checkout is ready. Otherwise throws an error with a message for the user. */
-export async function setup(root = ROOT, { packagesOnly = false } = {}) {
+export async function setup({ packagesOnly = false, declarations = false } = {}) {
   checkNodeVersion();
-  const needsBuild = () => (packagesOnly ? undefined : buildState(root));
-  if (installState(root) === undefined && needsBuild() === undefined) {
-    if (!packagesOnly) linkCommand(root);
+  const needsBuild = () => (packagesOnly ? undefined : buildState(ROOT));
+  const needsDeclarations = () => declarations && !hasDeclarations(ROOT);
+  if (installState(ROOT) === undefined && needsBuild() === undefined && !needsDeclarations()) {
+    if (!packagesOnly) linkCommand(ROOT);
     return;
   }
-  await withLock(join(root, '.setup'), say, async (children) => {
+  await withLock(join(ROOT, '.setup'), say, async (children) => {
     // The previous lock holder may already have done the work.
-    const missing = installState(root);
+    const missing = installState(ROOT);
     if (missing !== undefined) {
       say(`installing packages (${missing}) …`);
-      await install(root, children);
+      await install(ROOT, children);
     }
     const stale = needsBuild();
     if (stale !== undefined) {
       say(`building (${stale}) …`);
-      await build(root, children);
+      await build(ROOT);
     }
-    if (!packagesOnly) linkCommand(root);
+    if (needsDeclarations()) {
+      say('checking types and writing declarations …');
+      await addDeclarations(ROOT, children);
+    }
+    if (!packagesOnly) linkCommand(ROOT);
   });
   say('ready');
 }
@@ -51,7 +58,10 @@ function say(message) {
 /** Runs only if this file is executed directly, not if it is imported. */
 if (process.argv[1] !== undefined && realpathSync(process.argv[1]) === realpathSync(fileURLToPath(import.meta.url))) {
   try {
-    await setup(ROOT, { packagesOnly: process.argv.includes('--packages') });
+    await setup({
+      packagesOnly: process.argv.includes('--packages'),
+      declarations: process.argv.includes('--declarations'),
+    });
   } catch (error) {
     say(error instanceof Error ? error.message : String(error));
     process.exitCode = 1;

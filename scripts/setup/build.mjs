@@ -1,3 +1,4 @@
+/** Builds the JavaScript in dist with esbuild, without checking types. declarations.mjs adds the type declarations. */
 import { createHash } from 'node:crypto';
 import {
   chmodSync,
@@ -15,7 +16,6 @@ import {
 } from 'node:fs';
 import { join, relative } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { run } from './run.mjs';
 
 const SOURCES = ['src', 'cli', 'web'];
 const SETTINGS = [
@@ -24,6 +24,7 @@ const SETTINGS = [
   'package.json',
   'package-lock.json',
   'scripts/setup/build.mjs',
+  'scripts/setup/declarations.mjs',
 ];
 
 /**
@@ -40,24 +41,15 @@ export function buildState(root) {
  * Builds into a temporary directory and then swaps it in, so that dist never mixes two versions or keeps the output of
  * deleted sources.
  */
-export async function build(root, children) {
+export async function build(root) {
   const made = join(root, '.setup', 'dist');
   rmSync(made, { recursive: true, force: true });
   mkdirSync(made, { recursive: true });
   // Take the fingerprint before compiling, so that a file changed during the build triggers another one.
   const builtFrom = fingerprint(root);
-  const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
-  const code = await run(
-    process.execPath,
-    [compiler, '-p', join(root, 'tsconfig.build.json'), '--outDir', made, '--noEmitOnError'],
-    {
-      cwd: root,
-      children,
-    },
-  );
-  if (code !== 0) throw new Error('the build failed; see the compiler output above');
+  await transpile(root, made);
   await Promise.all([bundleCommand(root, made), bundleClient(root, made), bundleConsole(root, made)]);
-  shareClient(made);
+  shareClient(made, 'js');
   await bundleNode(root, made);
   writeFileSync(join(made, '.built-from'), builtFrom);
   const old = join(root, '.setup', 'dist-before');
@@ -68,13 +60,26 @@ export async function build(root, children) {
   rmSync(old, { recursive: true, force: true });
 }
 
+/** Writes one module for each source file. */
+async function transpile(root, made) {
+  await esbuild(root, {
+    entryPoints: ['src', 'cli']
+      .flatMap((folder) => filesBelow(root, folder))
+      .filter((path) => /(?<!\.d)\.ts$/.test(path)),
+    outdir: made,
+    outbase: '.',
+    // Named explicitly, because esbuild ignores tsconfig.json in a checkout below node_modules.
+    tsconfig: 'tsconfig.build.json',
+    target: 'es2023',
+  });
+}
+
 /**
  * Bundles the CLI into one file of shared code and one per command. Node.js needs about a millisecond to load each
  * module, which would add 200 ms to a node's startup.
  */
 async function bundleCommand(root, made) {
-  const { build: bundle } = await import(packageFile(root, 'esbuild/lib/main.js'));
-  await bundle({
+  await esbuild(root, {
     // Each worker thread is a separate entry point, located next to the file that starts it.
     entryPoints: [
       'cli/main.js',
@@ -84,14 +89,12 @@ async function bundleCommand(root, made) {
     ].map((path) => join(made, path)),
     entryNames: '[name]',
     outdir: join(made, 'bin'),
-    absWorkingDir: root,
     bundle: true,
     splitting: true,
     packages: 'external',
     format: 'esm',
     platform: 'node',
     target: 'node20.19',
-    logLevel: 'warning',
   });
 }
 
@@ -107,8 +110,7 @@ const CONSOLE_PACKAGES = [
 
 /** Bundles the web console. src/http/console serves these files by name, and `npm run check` checks the types. */
 async function bundleConsole(root, made) {
-  const { build: bundle } = await import(packageFile(root, 'esbuild/lib/main.js'));
-  await bundle({
+  await esbuild(root, {
     entryPoints: [
       ...['main.tsx', 'main.css', 'index.html', 'logo.svg'].map((name) => join(root, 'web', name)),
       ...CONSOLE_PACKAGES.map((name) => ({ in: join(root, 'node_modules', name, 'LICENSE'), out: `licenses/${name}` })),
@@ -117,44 +119,22 @@ async function bundleConsole(root, made) {
     outbase: 'web',
     assetNames: '[name]',
     loader: { '.html': 'copy', '.svg': 'copy', '.woff2': 'file', '': 'copy' },
-    absWorkingDir: root,
-    // Named explicitly, because esbuild ignores tsconfig.json in a checkout below node_modules.
     tsconfig: 'web/tsconfig.json',
     bundle: true,
     minify: true,
     format: 'esm',
     target: 'es2023',
-    logLevel: 'warning',
   });
 }
 
-/** The Node.js or DOM types that the client's declarations need, for programs that have neither. */
-const GLOBAL_TYPES = `/// <reference lib="esnext.disposable" />
-declare global {
-  interface AbortSignal {}
-}
-`;
-
 /**
- * Bundles the client as one CommonJS module with one declaration file, which works with `import`, `require`, Jest,
- * bundlers and every TypeScript module mode. They all load the same module, and so share one FlotillaError class.
+ * Bundles the client as one CommonJS module, which works with `import`, `require`, Jest and bundlers. They all load the
+ * same module, and so share one FlotillaError class.
  */
 async function bundleClient(root, made) {
-  const [{ build: bundle }, { generateDtsBundle }] = await Promise.all([
-    import(packageFile(root, 'esbuild/lib/main.js')),
-    import(packageFile(root, 'dts-bundle-generator/dist/bundle-generator.js')),
-  ]);
-  await cacheTypeUsage(root);
-  const [types] = generateDtsBundle(
-    [{ filePath: join(made, 'src/client/index.d.ts'), output: { noBanner: true, exportReferencedTypes: false } }],
-    { preferredConfigPath: join(root, 'tsconfig.build.json') },
-  );
-  // The generator renames types that collide with globals, and editors would show the new name.
-  writeFileSync(join(made, 'client.d.cts'), `${GLOBAL_TYPES}${types.replaceAll('Event$1', 'Event')}`);
-  await bundle({
+  await esbuild(root, {
     entryPoints: ['src/client/index.ts'],
     outfile: join(made, 'client.cjs'),
-    absWorkingDir: root,
     bundle: true,
     packages: 'external',
     // The same library without native code.
@@ -162,18 +142,15 @@ async function bundleClient(root, made) {
     format: 'cjs',
     platform: 'node',
     target: 'node20.19',
-    logLevel: 'warning',
     // This warning comes from server modules, which are parsed but not included.
     logOverride: { 'empty-import-meta': 'silent' },
   });
 }
 
-/** Makes an embedded store return the classes and types of `flotilla/client` instead of a second copy. */
-function shareClient(made) {
-  for (const extension of ['js', 'd.ts']) {
-    const path = join(made, `src/node/embedded/client-entry.${extension}`);
-    writeFileSync(path, readFileSync(path, 'utf8').replaceAll('../../client/index.js', '../../../client.cjs'));
-  }
+/** Makes an embedded store use the classes or types of `flotilla/client` instead of a second copy. */
+export function shareClient(dist, extension) {
+  const path = join(dist, `src/node/embedded/client-entry.${extension}`);
+  writeFileSync(path, readFileSync(path, 'utf8').replaceAll('../../client/index.js', '../../../client.cjs'));
 }
 
 /**
@@ -181,16 +158,11 @@ function shareClient(made) {
  * default.
  */
 async function bundleNode(root, made) {
-  const { build: bundle } = await import(packageFile(root, 'esbuild/lib/main.js'));
-  const types = readFileSync(join(made, 'src/testing/index.d.ts'), 'utf8');
-  writeFileSync(join(made, 'testing.d.cts'), types.replaceAll('../client/index.js', './client.cjs'));
   writeFileSync(join(made, 'testing.cjs'), "exports.createTestCluster = require('./node.cjs').createTestCluster;\n");
   const [node, kit] = ['./src/node/index.js', './src/testing/index.js'].map((path) => `export * from '${path}';\n`);
-  writeFileSync(join(made, 'node.d.cts'), node);
-  await bundle({
+  await esbuild(root, {
     stdin: { contents: node + kit, resolveDir: made },
     outfile: join(made, 'node.cjs'),
-    absWorkingDir: root,
     bundle: true,
     packages: 'external',
     external: [join(made, 'client.cjs')],
@@ -203,25 +175,17 @@ async function bundleNode(root, made) {
     format: 'cjs',
     platform: 'node',
     target: 'node20.19',
-    logLevel: 'warning',
   });
 }
 
-/**
- * dts-bundle-generator searches its graph of types once for each pair of a declaration and an export, which would
- * double the build time. This replacement returns the same results with one search per declaration.
- */
-async function cacheTypeUsage(root) {
-  const { TypesUsageEvaluator } = await import(packageFile(root, 'dts-bundle-generator/dist/types-usage-evaluator.js'));
-  const usersBySymbol = new WeakMap();
-  TypesUsageEvaluator.prototype.isSymbolUsedBySymbol = function (symbol, by) {
-    if (!usersBySymbol.has(symbol)) {
-      const users = new Set([this.getActualSymbol(symbol)]);
-      for (const user of users) for (const next of this.nodesParentsMap.get(user) ?? []) users.add(next);
-      usersBySymbol.set(symbol, users);
-    }
-    return usersBySymbol.get(symbol).has(this.getActualSymbol(by));
-  };
+async function esbuild(root, options) {
+  const { build: run } = await import(packageFile(root, 'esbuild/lib/main.js'));
+  try {
+    await run({ absWorkingDir: root, logLevel: 'warning', ...options });
+  } catch (error) {
+    // esbuild has already printed any errors in the sources.
+    throw error.errors?.length > 0 ? new Error('the build failed; see the errors above') : error;
+  }
 }
 
 /**
@@ -246,7 +210,7 @@ export function linkCommand(root) {
   renameSync(made, link);
 }
 
-function packageFile(root, path) {
+export function packageFile(root, path) {
   return pathToFileURL(join(root, 'node_modules', path)).href;
 }
 

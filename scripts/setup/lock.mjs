@@ -37,6 +37,7 @@ export async function withLock(folder, say, work) {
 class OwnedChildren {
   #lock;
   #running = new Set();
+  #signal;
 
   constructor(lock) {
     this.#lock = lock;
@@ -45,6 +46,8 @@ class OwnedChildren {
   add(child) {
     this.#running.add(child);
     this.#note();
+    // The signal may have arrived during an earlier step that had no child process.
+    if (this.#signal !== undefined) child.kill(this.#signal);
   }
 
   delete(child) {
@@ -53,6 +56,7 @@ class OwnedChildren {
   }
 
   kill(signal) {
+    this.#signal = signal;
     for (const child of this.#running) child.kill(signal);
   }
 

@@ -23,7 +23,7 @@ test('every test file is in exactly one of the fast and long sets, and CI runs b
   assert.ok(long.length > 10 && fast.length > long.length);
   const { scripts } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
   assert.equal(scripts.test, 'node scripts/setup.mjs && node test/run.mjs fast');
-  assert.equal(scripts['test:long'], 'node scripts/setup.mjs && node test/run.mjs long');
+  assert.equal(scripts['test:long'], 'node scripts/setup.mjs --declarations && node test/run.mjs long');
   assert.match(readFileSync(join(ROOT, '.ci/run'), 'utf8'), /^npm test\nnpm run test:long\n$/m);
 });
 

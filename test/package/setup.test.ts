@@ -1,6 +1,6 @@
 /**
- * Tests scripts/setup.mjs in a small checkout with a fake npm and compiler that log their calls. pack.test.ts uses the
- * real ones.
+ * Tests scripts/setup.mjs in a small checkout with a fake npm, esbuild and compiler that log their calls.
+ * pack.test.ts uses the real ones.
  */
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
@@ -45,30 +45,32 @@ writeFileSync('node_modules/dts-bundle-generator/dist/types-usage-evaluator.js',
 writeFileSync('node_modules/.package-lock.json', JSON.stringify({ packages: Object.fromEntries(installed) }));
 `;
 
-/** A fake compiler. Copies each source file, and fails on one that contains `wrong`. */
+/** A fake compiler. Waits while `hold-tsc` exists, and fails if src/index.ts contains `mistyped`. */
 const COMPILER = `
-const { appendFileSync, mkdirSync, readdirSync, readFileSync, writeFileSync } = require('node:fs');
-appendFileSync('tsc.log', 'compiled\\n');
-const out = process.argv[process.argv.indexOf('--outDir') + 1];
-for (const folder of ['src', 'cli']) {
-  mkdirSync(out + '/' + folder, { recursive: true });
-  for (const name of readdirSync(folder)) {
-    const text = readFileSync(folder + '/' + name, 'utf8');
-    if (text.includes('wrong')) { console.error(name + ' is wrong'); process.exit(2); }
-    writeFileSync(out + '/' + folder + '/' + name.replace('.ts', '.js'), text, { mode: 0o644 });
-  }
-}
-// The build rewrites these.
-for (const file of ['node/embedded/client-entry.js', 'node/embedded/client-entry.d.ts', 'testing/index.d.ts']) {
-  mkdirSync(require('node:path').dirname(out + '/src/' + file), { recursive: true });
-  writeFileSync(out + '/src/' + file, '');
-}
+import('node:fs').then(async ({ appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync }) => {
+  appendFileSync('tsc.log', 'compiled\\n');
+  if (readFileSync('src/index.ts', 'utf8').includes('mistyped')) { console.error('type error'); process.exit(2); }
+  mkdirSync('dist/src/testing', { recursive: true });
+  for (const file of ['node/embedded/client-entry', 'testing/index']) writeFileSync('dist/src/' + file + '.d.ts', '');
+  while (existsSync('hold-tsc')) await new Promise((resolve) => setTimeout(resolve, 20));
+});
 `;
 
-/** A fake bundler. Copies the entry point if there is an output directory, and otherwise does nothing. */
+/**
+ * A fake esbuild. To transpile, it waits while `hold-esbuild` exists, copies each source file, and fails on one that
+ * contains `wrong`. To bundle, it copies the entry point if there is an output directory.
+ */
 const BUNDLER = `
-const { cpSync } = require('node:fs');
-exports.build = async ({ entryPoints: [entry] = [], outdir }) => outdir && cpSync(entry, outdir + '/main.js');
+const { appendFileSync, cpSync, existsSync, readFileSync } = require('node:fs');
+exports.build = async ({ entryPoints = [], outdir, bundle }) => {
+  if (bundle) return outdir && cpSync(entryPoints[0], outdir + '/main.js');
+  appendFileSync('esbuild.log', 'transpiled\\n');
+  while (existsSync('hold-esbuild')) await new Promise((resolve) => setTimeout(resolve, 20));
+  for (const path of entryPoints) {
+    if (readFileSync(path, 'utf8').includes('wrong')) { console.error(path + ' is wrong'); throw { errors: [path] }; }
+    cpSync(path, outdir + '/' + path.replace('.ts', '.js'));
+  }
+};
 `;
 
 const TYPES = "exports.generateDtsBundle = () => ['']; exports.TypesUsageEvaluator = class {};";
@@ -83,8 +85,59 @@ test('installs and builds a fresh checkout, and does nothing on the next run', a
   const second = await checkout.setup();
   assert.deepEqual(second, { code: 0, output: '' });
   assert.equal(checkout.calls('npm').length, 1);
-  assert.equal(checkout.calls('tsc').length, 1);
+  assert.equal(checkout.calls('esbuild').length, 1);
   assert.ok(!existsSync(checkout.path('.setup/lock')));
+});
+
+test('runs the compiler only for --declarations, once per build', async (context) => {
+  const checkout = await Checkout.ready(context);
+  assert.deepEqual(checkout.calls('tsc'), []);
+  assert.equal((await checkout.setup('--declarations')).code, 0);
+  assert.deepEqual(await checkout.setup('--declarations'), { code: 0, output: '' });
+  assert.deepEqual(await checkout.setup(), { code: 0, output: '' });
+  assert.deepEqual([checkout.calls('esbuild').length, checkout.calls('tsc').length], [1, 1]);
+  assert.ok(existsSync(checkout.path('dist/client.d.cts')));
+
+  checkout.write('src/index.ts', 'changed');
+  assert.equal((await checkout.setup()).code, 0);
+  assert.ok(!existsSync(checkout.path('dist/client.d.cts')), 'stale declarations were kept');
+  assert.equal((await checkout.setup('--declarations')).code, 0);
+  assert.deepEqual([checkout.calls('esbuild').length, checkout.calls('tsc').length], [2, 2]);
+});
+
+test('a type error fails every run with --declarations, but no run without it', async (context) => {
+  const checkout = new Checkout(context);
+  checkout.write('src/index.ts', 'mistyped');
+  for (let run = 0; run < 2; run++) {
+    const failed = await checkout.setup('--declarations');
+    assert.equal(failed.code, 1);
+    assert.match(failed.output, /type error[\s\S]*the type check failed/);
+  }
+  assert.equal((await checkout.setup()).code, 0);
+});
+
+test('completes interrupted declarations on the next run', async (context) => {
+  const checkout = await Checkout.ready(context);
+  checkout.write('hold-tsc', '');
+  const setup = checkout.start('--declarations');
+  await until(() => existsSync(checkout.path('dist/src/testing/index.d.ts')));
+  setup.process.kill('SIGTERM');
+  assert.equal(await setup.ended, 'SIGTERM');
+  rmSync(checkout.path('hold-tsc'));
+  assert.equal((await checkout.setup('--declarations')).code, 0);
+  assert.equal(checkout.calls('tsc').length, 2);
+  assert.ok(existsSync(checkout.path('dist/client.d.cts')));
+});
+
+test('a signal during the build also cancels the declarations', async (context) => {
+  const checkout = new Checkout(context);
+  checkout.write('hold-esbuild', '');
+  const setup = checkout.start('--declarations');
+  await until(() => checkout.calls('esbuild').length === 1);
+  setup.process.kill('SIGTERM');
+  rmSync(checkout.path('hold-esbuild'));
+  assert.equal(await setup.ended, 'SIGTERM');
+  assert.ok(!existsSync(checkout.path('dist/client.d.cts')));
 });
 
 test('works offline if all dependencies are installed', async (context) => {
@@ -104,7 +157,7 @@ test('rebuilds when a source is changed, added or removed, and deletes stale out
   ] as const) {
     change();
     assert.equal((await checkout.setup()).code, 0);
-    assert.equal(checkout.calls('tsc').length, builds);
+    assert.equal(checkout.calls('esbuild').length, builds);
   }
   assert.equal(readFileSync(checkout.path('dist/src/index.js'), 'utf8'), 'changed');
   assert.ok(!existsSync(checkout.path('dist/src/more.js')));
@@ -160,7 +213,7 @@ test('two concurrent runs install once, with the second waiting for the first', 
   rmSync(checkout.path('hold'));
   assert.deepEqual([await first.ended, await second.ended], [0, 0]);
   assert.equal(checkout.calls('npm').length, 1);
-  assert.equal(checkout.calls('tsc').length, 1);
+  assert.equal(checkout.calls('esbuild').length, 1);
 });
 
 test('the lock of a dead process is taken over', async (context) => {
@@ -222,6 +275,7 @@ class Checkout {
     this.write('bundler.cjs', BUNDLER);
     this.write('types.cjs', TYPES);
     this.write('src/index.ts', 'index');
+    this.write('src/node/embedded/client-entry.ts', 'entry');
     this.write('cli/main.ts', 'main');
     this.write('web/main.tsx', 'console');
   }
@@ -242,21 +296,21 @@ class Checkout {
   }
 
   /** Returns the logged calls of a fake tool, one line per call. */
-  calls(tool: 'npm' | 'tsc'): string[] {
+  calls(tool: 'npm' | 'esbuild' | 'tsc'): string[] {
     const log = this.path(`${tool}.log`);
     return existsSync(log) ? readFileSync(log, 'utf8').trimEnd().split('\n') : [];
   }
 
-  async setup(): Promise<{ code: number | NodeJS.Signals; output: string }> {
-    const started = this.start();
+  async setup(...flags: string[]): Promise<{ code: number | NodeJS.Signals; output: string }> {
+    const started = this.start(...flags);
     const closed = once(started.process, 'close');
     const code = await started.ended;
     await closed;
     return { code, output: started.output() };
   }
 
-  start(): Started {
-    const child = spawn(process.execPath, ['scripts/setup.mjs'], {
+  start(...flags: string[]): Started {
+    const child = spawn(process.execPath, ['scripts/setup.mjs', ...flags], {
       cwd: this.#folder,
       env: { ...process.env, NODE_ENV: 'production', npm_execpath: this.path('npm/npm-cli.js') },
       stdio: ['ignore', 'pipe', 'pipe'],
