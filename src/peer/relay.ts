@@ -10,7 +10,8 @@ const NOTHING = new Uint8Array(0);
 const NOTHING_DONE: ReadonlySet<ErrorCode> = new Set(['FOREIGN_NODE', 'ROLLED_BACK', 'REMOVED', 'SHUTTING_DOWN']);
 
 /** A client's request that this node cannot serve, and the client's identity. */
-export interface RelayedCall extends Pick<proto.RelayedCall, 'name' | 'principal' | 'accountRef'> {
+export interface RelayedCall extends Pick<proto.RelayedCall, 'name' | 'principal'> {
+  readonly accountRef?: string;
   readonly permissions: (Omit<proto.Permission, 'groups'> & { groups?: string[] })[];
   /** Plain data, like all later messages of the call. */
   readonly request: unknown;
@@ -60,7 +61,7 @@ export class OutboundRelay {
       const permissions = call.permissions.map((permission) => ({ groups: [], ...permission }));
       void this.stream.send({
         proof: handshake.proof(vouchers()),
-        call: { ...call, permissions, request },
+        call: { accountRef: '', ...call, permissions, request },
         said: NOTHING,
       });
       this.onSent();
@@ -144,9 +145,10 @@ export async function serveRelayed(
     const begin = ({ call }: proto.RelayRequest): Promise<void> =>
       new Promise((listening) => {
         if (call === undefined) throw new FlotillaError('INVALID_ARGUMENT', 'call: is missing');
+        const { accountRef, ...rest } = call;
         const relay: InboundRelay = {
           from: inbound.caller.actor,
-          call: { ...call, request: decodePlainData(call.request) },
+          call: { ...rest, ...(accountRef !== '' && { accountRef }), request: decodePlainData(call.request) },
           signal: left.signal,
           sentAfterMs,
           receive: (onSaid) => {

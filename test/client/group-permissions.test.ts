@@ -27,7 +27,7 @@ test('a key is revoked if a new node answers the version check and an old one cr
       revokeApiKey: async ({ name }) => {
         if (name === 'stuck') throw new FlotillaError('OUTCOME_UNKNOWN', 'the leader was lost');
         revoked.push(name);
-        return {};
+        return proto.RevokeApiKeyResponse.decode(new Uint8Array());
       },
     },
   );

@@ -53,7 +53,8 @@ for (const [loss, cause] of Object.entries(LOSSES)) {
     cause(dataDir);
     const lostMs = performance.now();
     await until('writes no longer share the previous check', () => performance.now() - lostMs > 1);
-    await assert.rejects(write(store, 'after'), { code: 'OUTCOME_UNKNOWN' });
+    // A background task may detect the loss first, in which case the write is never sent.
+    await assert.rejects(write(store, 'after'), { code: /^(OUTCOME_UNKNOWN|STORE_CLOSED)$/ });
     await assert.rejects(store.closed, LOST);
     await assert.rejects(write(store, 'later'), { code: 'STORE_CLOSED' });
   });

@@ -223,7 +223,7 @@ export interface RelayedCall {
   principal: string;
   permissions: Permission[];
   request: Uint8Array;
-  accountRef?: string | undefined;
+  accountRef: string;
 }
 
 export interface RelayResponse {
@@ -2525,7 +2525,7 @@ export const RelayRequest: MessageFns<RelayRequest> = {
 };
 
 function createBaseRelayedCall(): RelayedCall {
-  return { name: "", principal: "", permissions: [], request: new Uint8Array(0), accountRef: undefined };
+  return { name: "", principal: "", permissions: [], request: new Uint8Array(0), accountRef: "" };
 }
 
 export const RelayedCall: MessageFns<RelayedCall> = {
@@ -2542,7 +2542,7 @@ export const RelayedCall: MessageFns<RelayedCall> = {
     if (message.request.length !== 0) {
       writer.uint32(34).bytes(message.request);
     }
-    if (message.accountRef !== undefined) {
+    if (message.accountRef !== "") {
       writer.uint32(42).string(message.accountRef);
     }
     return writer;
