@@ -26,12 +26,15 @@ import {
 
 const SEGMENT_BYTES = 8 * 1024;
 
+/** LevelDB caches only compressed blocks, so the records must be compressible. */
+const COMPRESSIBLE = { bytes: 400, fill: 1 };
+
 /** A restarted node with several sealed segments. Its peers have every record, unless it `isAlone`. */
 async function scrubbedNode(context: TestContext, isAlone = true) {
   const dataDir = await scratchDirectory(context);
   const chain = new RecordChain();
   const first = await newNode(context, dataDir, SEGMENT_BYTES);
-  for (let write = 0; write < 10; write++) await first.storage.persist(append(chain.addMany(10, { bytes: 400 })));
+  for (let write = 0; write < 10; write++) await first.storage.persist(append(chain.addMany(10, COMPRESSIBLE)));
   first.storage.group(GROUP).noteCommitted(chain.tail.index);
   await first.close();
   const seen = { damaged: [] as string[], repaired: [] as string[] };
@@ -69,7 +72,7 @@ function replace(path: string, content: Uint8Array): void {
 }
 
 const FAULTS: Record<string, (path: string) => void> = {
-  corrupt: (path) => flipBit(path, 20),
+  corrupt: (path) => flipBit(path, 10),
   missing: (path) => rmSync(path),
   'replaced by an empty file': (path) => replace(path, new Uint8Array(0)),
 };
@@ -78,11 +81,12 @@ for (const [fault, inject] of Object.entries(FAULTS)) {
   for (const suffix of ['.ldb', 'CURRENT']) {
     test(`the scrub repairs a cached sealed segment whose ${suffix} file is ${fault}`, async (context) => {
       const { node, segment, requireRepair } = await scrubbedNode(context, false);
-      await readAll(node.storage);
+      const readFirst = async () =>
+        checksums(await node.storage.group(GROUP).read(logIndex(1), logIndex(10), SEGMENT_BYTES));
+      const cached = await readFirst();
       const database = join(segment(1), 'db');
-      const path = join(database, readdirSync(database).find((name) => name.endsWith(suffix)) ?? '');
-      if (fault === 'corrupt') flipBit(path, readFileSync(path).length >> 1);
-      else inject(path);
+      inject(join(database, readdirSync(database).find((name) => name.endsWith(suffix)) ?? assert.fail()));
+      assert.deepEqual(await readFirst(), cached, 'the open database hides the fault from reads');
       await requireRepair();
     });
   }
