@@ -123,7 +123,7 @@ export class StatusLog {
       if (isMissing || error.retryable) return this.putBack(waiting, leftOut);
       // If the outcome is unknown, the events may have been written, so they are neither retried nor counted as
       // dropped.
-      if (!error.uncertain) this.dropped += leftOut + waiting.size;
+      if (!error.uncertain) this.dropped += [...waiting.values()].reduce((sum, { times }) => sum + times, leftOut);
       logger.warn({ stream, code: error.code, reason: error.message }, 'the status log could not be written');
     }
   }

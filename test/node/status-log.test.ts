@@ -60,6 +60,15 @@ test('retries failed writes in order, and creates the stream if it is missing', 
   assert.deepEqual(made, [{ stream: 'status', settings: { maxBytes: LIMITS.statusLogBytes } }]);
 });
 
+test('counts every merged event of a rejected write as dropped', async (context) => {
+  const { log, written, start } = statusLog([new FlotillaError('INVALID_ARGUMENT', 'rejected')]);
+  context.after(() => log.stop());
+  for (const type of ['same', 'same', 'same', 'other']) log.record('a', type, {});
+  start();
+  await until('it is written', () => written.length === 1);
+  assert.deepEqual(written[0], [{ topic: 'left-out', type: 'left-out', data: { node: 1, count: 4 } }]);
+});
+
 test('does not retry a write whose outcome is unknown', async (context) => {
   const { log, written, start } = statusLog([new FlotillaError('OUTCOME_UNKNOWN', 'perhaps')]);
   context.after(() => log.stop());
