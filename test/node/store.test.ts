@@ -49,7 +49,10 @@ test(
     await using store = await open({ dataDir });
     symlinkSync(dataDir, join(scratch, 'link'));
     for (const path of [dataDir, join(scratch, 'link')])
-      await assert.rejects(open({ dataDir: path }), { code: 'INVALID_ARGUMENT', message: /already running.*dataDir/ });
+      await assert.rejects(open({ dataDir: path }), {
+        code: 'INVALID_ARGUMENT',
+        message: /already running on .*: stop that node, or use another dataDir$/,
+      });
     // The rejected attempts must not have released the lock.
     const server = new CommandProcess(process.execPath, [join(ROOT, 'cli/flotilla.cjs'), '-p', '0', '-d', dataDir]);
     assert.match((await server.result()).stderr, /already running/);

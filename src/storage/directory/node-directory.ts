@@ -82,8 +82,7 @@ export async function openNodeDirectory(options: NodeDirectoryOptions): Promise<
   if (lock === undefined) {
     throw new FlotillaError(
       'INVALID_ARGUMENT',
-      `actor ${actor} is already running on ${dataDir}: stop that process, or give this one another --actor-id ` +
-        'or --data-dir',
+      `actor ${actor} is already running on ${dataDir}: stop that node, or use another --data-dir`,
     );
   }
   try {
