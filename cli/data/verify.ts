@@ -1,5 +1,5 @@
 import { Command } from 'commander';
-import type { Damage, Remedy, Verification, VerifiedGroup } from '../../src/offline/index.js';
+import type { Corruption, RepairAction, Verification, VerifiedGroup } from '../../src/offline/index.js';
 import { addDirectoryOptions, Settings, selectedNodes } from '../io/options.js';
 import { EXIT, printResult, withProgress } from '../io/output.js';
 
@@ -51,7 +51,7 @@ function textOf({ path, groups, damages, notes }: Verification): string {
   );
 }
 
-function corruptionText({ file, records, what, remedy }: Damage): string {
+function corruptionText({ file, records, what, remedy }: Corruption): string {
   const which =
     records === undefined
       ? ''
@@ -61,7 +61,7 @@ function corruptionText({ file, records, what, remedy }: Damage): string {
   return `  ${file}:${which} ${what} [${remedy}]\n`;
 }
 
-const REPAIR_ACTIONS: Readonly<Record<Remedy, string>> = {
+const REPAIR_ACTIONS: Readonly<Record<RepairAction, string>> = {
   start: 'start the node: it rebuilds this from the remaining data.',
   refetch:
     'start the node: it votes and serves the intact records. In a cluster, it repairs the corrupt records from ' +

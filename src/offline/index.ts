@@ -10,6 +10,7 @@ export {
   type StreamBackup,
 } from './backup-all.js';
 export { backupsIn, type ClusterBackupSummary, describeClusterBackup } from './backup-list.js';
+export type { Damage, Remedy } from './compat/deprecated-types.js';
 export {
   type DumpEnd,
   type DumpedEnd,
@@ -33,5 +34,5 @@ export { restoreInto } from './restore-into.js';
 export type { RestorePoint } from './restore-point.js';
 export { type SalvagedStream, type SalvageOptions, salvageStream } from './salvage/salvage-stream.js';
 export { isLossless, type StreamLoss } from './salvage/stream-loss.js';
-export type { Damage, Remedy, VerifiedGroup } from './verify-group.js';
+export type { Corruption, RepairAction, VerifiedGroup } from './verify-group.js';
 export { type Verification, verifyNode } from './verify-node.js';

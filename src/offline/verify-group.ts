@@ -20,20 +20,20 @@ import { contentOf, type FoundSegment, type FoundSlots, type GroupView } from '.
 import { SegmentScan } from './segment-scan.js';
 
 /** Corrupt or missing data on disk. */
-export interface Damage {
+export interface Corruption {
   readonly file: string;
   /** The affected records, if any. */
   readonly records?: { readonly from: LogIndex; readonly to: LogIndex };
   readonly what: string;
   /** How the corruption can be repaired. */
-  readonly remedy: Remedy;
+  readonly remedy: RepairAction;
 }
 
 /**
  * `start`: the next start repairs it locally. `refetch`: the node serves its intact data and fetches the rest from
  * another member. `replace`: the node can no longer vote safely.
  */
-export type Remedy = 'start' | 'refetch' | 'replace';
+export type RepairAction = 'start' | 'refetch' | 'replace';
 
 export interface VerifiedGroup {
   readonly group: number;
@@ -41,7 +41,7 @@ export interface VerifiedGroup {
   readonly records: number;
   readonly events: number;
   readonly bytes: number;
-  readonly damages: readonly Damage[];
+  readonly damages: readonly Corruption[];
   /** Leftovers from a crash that the next start removes. */
   readonly notes: readonly string[];
 }
@@ -54,7 +54,7 @@ export class GroupVerification {
   private readonly view: GroupView;
   private readonly scratchPath: string;
   private readonly onProgress: OnProgress;
-  private readonly damages: Damage[] = [];
+  private readonly damages: Corruption[] = [];
   private readonly notes: string[] = [];
   private records = 0;
   private events = 0;
@@ -176,7 +176,7 @@ export class GroupVerification {
     );
   }
 
-  private async scan(directory: string, { before }: SegmentHeader, remedy: Remedy): Promise<SegmentScan> {
+  private async scan(directory: string, { before }: SegmentHeader, remedy: RepairAction): Promise<SegmentScan> {
     const marker = this.marker;
     let read = 0;
     const scan = new SegmentScan(before, (record) => {
@@ -256,7 +256,7 @@ export class GroupVerification {
     return contentOf(this.view.marker.newest);
   }
 
-  private reportCorruption(file: string, what: string, remedy: Remedy = 'replace'): void {
+  private reportCorruption(file: string, what: string, remedy: RepairAction = 'replace'): void {
     this.damages.push({ file, what: what.startsWith(file) ? what.slice(file.length).trimStart() : what, remedy });
   }
 }

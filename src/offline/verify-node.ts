@@ -27,7 +27,7 @@ import {
 import { findIndexFault } from '../stream/event-index/index.js';
 import { contentOf, type GroupView, viewGroup } from './group-view.js';
 import { type StoppedNodeAddress, withLockedNode } from './locked-node.js';
-import { type Damage, GroupVerification, type OnProgress, type Remedy, type VerifiedGroup } from './verify-group.js';
+import { type Corruption, GroupVerification, type OnProgress, type RepairAction, type VerifiedGroup } from './verify-group.js';
 
 /** The result of verifying a node's directory. */
 export interface Verification {
@@ -35,7 +35,7 @@ export interface Verification {
   readonly actor: ActorId;
   readonly groups: readonly VerifiedGroup[];
   /** All corruption found, including that in Raft groups. */
-  readonly damages: readonly Damage[];
+  readonly damages: readonly Corruption[];
   /** Findings that are not corruption. */
   readonly notes: readonly string[];
 }
@@ -52,7 +52,7 @@ export async function verifyNode(
   onProgress: OnProgress = () => undefined,
 ): Promise<Verification> {
   return await withLockedNode(node, async ({ path, actor, scratchPath }) => {
-    const damages: Damage[] = [];
+    const damages: Corruption[] = [];
     const notes: string[] = [];
     const identity = await verifyNodeFiles(path, actor, damages, notes);
     for (const folder of await listQuarantineDirectories(path))
@@ -114,7 +114,7 @@ async function verifyIndex({ path, segments = [] }: GroupView): Promise<string[]
   return [`the index in ${directory} is corrupt (${fault}); no events are lost, and the node rebuilds it`];
 }
 
-async function quarantinedIn(groupsPath: string, names: readonly string[]): Promise<Damage[]> {
+async function quarantinedIn(groupsPath: string, names: readonly string[]): Promise<Corruption[]> {
   return [...(await readQuarantineNotes(nodeDisk, groupsPath, names))].map(([group, { path, reason }]) => ({
     file: join(groupsPath, String(group)),
     what: `quarantined in ${path} and not yet replaced: ${reason}`,
@@ -126,10 +126,10 @@ async function quarantinedIn(groupsPath: string, names: readonly string[]): Prom
 async function verifyNodeFiles(
   path: string,
   actor: ActorId,
-  damages: Damage[],
+  damages: Corruption[],
   notes: string[],
 ): Promise<NodeIdentity | undefined> {
-  const note = (file: string, remedy: Remedy) => (error: unknown) => {
+  const note = (file: string, remedy: RepairAction) => (error: unknown) => {
     rethrowEnvironmentFailure(error);
     damages.push({ file, what: messageOf(error).replace(`${file} `, ''), remedy });
     return undefined;
@@ -153,7 +153,7 @@ async function verifyNodeFiles(
 async function verifyJournal(
   groupsPath: string,
   identity: NodeIdentity | undefined,
-  damages: Damage[],
+  damages: Corruption[],
 ): Promise<JournaledRecords> {
   try {
     return await readJournal(nodeDisk, groupsPath, identity);

@@ -28,8 +28,8 @@ export const verifyStopped = offline.verifyNode;
 export type BackupRun = offline.BackupRun;
 /** @deprecated Import it from `flotilla/offline`. */
 export type BackupSummary = offline.BackupSummary;
-/** @deprecated Import it from `flotilla/offline`. */
-export type Damage = offline.Damage;
+/** @deprecated Import `Corruption` from `flotilla/offline`. */
+export type Damage = offline.Corruption;
 /** @deprecated Import it from `flotilla/offline`. */
 export type DumpEnd = offline.DumpEnd;
 /** @deprecated Import it from `flotilla/offline`. */
@@ -44,8 +44,8 @@ export type InspectedGroup = offline.InspectedGroup;
 export type InspectedNode = offline.InspectedNode;
 /** @deprecated Import it from `flotilla/offline`. */
 export type InspectedSegment = offline.InspectedSegment;
-/** @deprecated Import it from `flotilla/offline`. */
-export type Remedy = offline.Remedy;
+/** @deprecated Import `RepairAction` from `flotilla/offline`. */
+export type Remedy = offline.RepairAction;
 /** @deprecated Import it from `flotilla/offline`. */
 export type RestorePoint = offline.RestorePoint;
 /** @deprecated Import it from `flotilla/offline`. */

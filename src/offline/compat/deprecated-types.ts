@@ -1,0 +1,7 @@
+/** Earlier names of exported types. */
+import type { Corruption, RepairAction } from '../verify-group.js';
+
+/** @deprecated Use `Corruption`. */
+export type Damage = Corruption;
+/** @deprecated Use `RepairAction`. */
+export type Remedy = RepairAction;
