@@ -2,9 +2,9 @@ import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32c } from '@node-rs/crc32';
 import { uncompress } from 'snappyjs';
-import { viewOf } from '../../base/index.js';
 import { rethrowEnvironmentFailure, systemCodeOf } from '../disk/index.js';
-import { FormatReader, lastIndexUpTo, masked, maskedChecksum } from './format.js';
+import { BlockCursor } from './block-cursor.js';
+import { masked, maskedChecksum } from './format.js';
 import { CorruptTableError, dataBlocks, TableFile } from './table-check.js';
 
 /**
@@ -24,8 +24,6 @@ const LOG_BLOCK_BYTES = 32 * 1024;
 const LOG_HEADER_BYTES = 7;
 /** Compression type (1 byte) and checksum (4). */
 const TRAILER_BYTES = 5;
-/** Record index (8 bytes), operation (1) and sequence number (7). */
-const KEY_BYTES = 16;
 /** Snappy cannot expand data more than this, so a larger length is corrupt. */
 const EXPANSION_MAX = 32;
 
@@ -134,16 +132,11 @@ function contentOf(block: Buffer): Uint8Array {
 const BLOCK_HANDLE_BYTES_MAX = 20;
 
 function addVersions(block: Uint8Array, versions: Versions): void {
-  const key = new Uint8Array(KEY_BYTES);
   try {
-    const restarts = viewOf(block).getUint32(block.byteLength - 4, true);
-    const reader = new FormatReader(block.subarray(0, Math.max(0, block.byteLength - 4 * (restarts + 1))));
-    while (!reader.isAtEnd) {
-      const [shared, own, valueBytes] = [reader.varint(), reader.varint(), reader.varint()];
-      if (shared + own !== KEY_BYTES || (valueBytes > 0 && valueBytes <= BLOCK_HANDLE_BYTES_MAX)) return;
-      reader.copy(own, key, shared);
-      const value = valueBytes === 0 ? undefined : reader.take(valueBytes);
-      const [index, sequence] = [lastIndexUpTo(key), viewOf(key).getBigUint64(8, true)];
+    for (const entry = new BlockCursor(block); entry.next(); ) {
+      const value = entry.value.byteLength === 0 ? undefined : entry.value;
+      if (!entry.hasRecordKey || (value !== undefined && value.byteLength <= BLOCK_HANDLE_BYTES_MAX)) return;
+      const { index, version: sequence } = entry;
       if (sequence > (versions.get(index)?.sequence ?? -1n)) versions.set(index, { sequence, value });
     }
   } catch (error) {

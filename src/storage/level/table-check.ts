@@ -2,7 +2,8 @@ import { type FileHandle, open } from 'node:fs/promises';
 import { uncompress } from 'snappyjs';
 import { FlotillaError, messageOf, present, viewOf } from '../../base/index.js';
 import { logSizesIn, rethrowEnvironmentFailure, systemCodeOf } from '../disk/index.js';
-import { FormatReader, lastIndexUpTo, maskedChecksum } from './format.js';
+import { BlockCursor } from './block-cursor.js';
+import { FormatReader, maskedChecksum } from './format.js';
 import type { LiveTable } from './manifest.js';
 
 /** The corrupt ranges of a closed database, and the write buffer size that allows opening it safely. */
@@ -191,20 +192,12 @@ function blockOf(reader: FormatReader): Block {
   return { offset: reader.varint(), bytes: reader.varint() };
 }
 
-/**
- * Parses an index block, which maps keys to block locations. Each key is stored as the length of the prefix that it
- * shares with the previous key, and the remaining bytes.
- */
+/** Parses an index block, which maps keys to block locations. */
 function parseIndexBlock(block: Uint8Array): IndexedBlock[] {
-  const restarts = viewOf(block).getUint32(block.byteLength - 4, true);
-  const reader = new FormatReader(block.subarray(0, block.byteLength - 4 * (restarts + 1)));
-  const key = new Uint8Array(KEY_BYTES_MAX);
   const blocks: IndexedBlock[] = [];
-  while (!reader.isAtEnd) {
-    const [shared, own] = [reader.varint(), reader.varint()];
-    reader.varint(); // the value's length, which is not needed
-    reader.copy(own, key, shared);
-    blocks.push({ lastIndex: lastIndexUpTo(key, shared + own), offset: reader.varint(), bytes: reader.varint() });
+  for (const entry = new BlockCursor(block); entry.next(); ) {
+    const { offset, bytes } = blockOf(new FormatReader(entry.value));
+    blocks.push({ lastIndex: entry.index, offset, bytes });
   }
   return blocks;
 }
@@ -262,6 +255,3 @@ function endOf({ offset, bytes }: Block): number {
 
 /** Checksumming this many bytes takes half a millisecond, so it does not stall the event loop. */
 const READ_BYTES = 1024 * 1024;
-
-/** The longest key in these tables is the filter's name. */
-const KEY_BYTES_MAX = 256;

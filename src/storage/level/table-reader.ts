@@ -1,7 +1,7 @@
 import { open } from 'node:fs/promises';
-import { firstWhere, viewOf } from '../../base/index.js';
+import { firstWhere } from '../../base/index.js';
 import { type DatabaseReader, logSizesIn, pooledReads } from '../disk/index.js';
-import { FormatReader, lastIndexUpTo } from './format.js';
+import { BlockCursor } from './block-cursor.js';
 import { type LiveTable, liveTables } from './manifest.js';
 import { dataBlocks, readVerifiedBlock, TableFile } from './table-check.js';
 
@@ -53,21 +53,8 @@ async function withTable<Result>(table: LiveTable, read: (file: TableFile) => Pr
   }
 }
 
-/** A stored key is the index (8 bytes), the operation (1) and a sequence number (7). */
-const KEY_BYTES = 16;
-const OPERATION_AT = 8;
-const PUT = 1;
-
-/** The newest version of a key comes first. */
 function valueIn(block: Uint8Array, index: number): Uint8Array | undefined {
-  const restarts = viewOf(block).getUint32(block.byteLength - 4, true);
-  const reader = new FormatReader(block.subarray(0, block.byteLength - 4 * (restarts + 1)));
-  const key = new Uint8Array(KEY_BYTES);
-  while (!reader.isAtEnd) {
-    const [shared, own, valueBytes] = [reader.varint(), reader.varint(), reader.varint()];
-    reader.copy(own, key, shared);
-    const value = reader.take(valueBytes);
-    if (lastIndexUpTo(key) === index) return key[OPERATION_AT] === PUT ? value : undefined;
-  }
+  for (const entry = new BlockCursor(block); entry.next(); )
+    if (entry.index === index) return entry.isPut ? entry.value : undefined;
   return undefined;
 }
