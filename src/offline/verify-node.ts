@@ -27,7 +27,13 @@ import {
 import { findIndexFault } from '../stream/event-index/index.js';
 import { contentOf, type GroupView, viewGroup } from './group-view.js';
 import { type StoppedNodeAddress, withLockedNode } from './locked-node.js';
-import { type Corruption, GroupVerification, type OnProgress, type RepairAction, type VerifiedGroup } from './verify-group.js';
+import {
+  type Corruption,
+  GroupVerification,
+  type OnProgress,
+  type RepairAction,
+  type VerifiedGroup,
+} from './verify-group.js';
 
 /** The result of verifying a node's directory. */
 export interface Verification {
