@@ -25,6 +25,7 @@ const LAYERS = [
   'src/rpc',
   'src/wire',
   'src/schema',
+  'src/async',
   'src/machine',
   'src/raft',
   'src/event',
@@ -163,11 +164,18 @@ module.exports = {
       to: { pathNot: PURE },
     },
     {
+      name: 'async-imports-base',
+      comment: 'src/async is part of the client bundle and knows nothing about events or consensus',
+      severity: 'error',
+      from: { path: '^src/async/' },
+      to: { pathNot: '^src/(async|base)/' },
+    },
+    {
       name: 'client-imports',
-      comment: 'users bundle src/client, so it may import only rpc, wire, event and base',
+      comment: 'users bundle src/client, so it may import only rpc, wire, async, event and base',
       severity: 'error',
       from: { path: '^src/client/' },
-      to: { path: '^src/', pathNot: '^src/(client|rpc|wire|event|base)/' },
+      to: { path: '^src/', pathNot: '^src/(client|rpc|wire|async|event|base)/' },
     },
     {
       name: 'client-loads-no-server',

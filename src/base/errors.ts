@@ -324,3 +324,7 @@ export function messageOf(error: unknown): string {
 export function isError(value: unknown): value is Error {
   return value instanceof Error || Object.prototype.toString.call(value) === '[object Error]';
 }
+
+export function callerGone(): FlotillaError {
+  return new FlotillaError('CANCELLED', 'the caller disconnected');
+}

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
+import { Semaphore } from '../async/index.js';
 import { FlotillaError, LIMITS } from '../base/index.js';
-import { Semaphore } from '../raft-group/index.js';
 import {
   groupIdsAmong,
   groupsPathOf,

@@ -1,3 +1,4 @@
+import { withTimeout } from '../async/index.js';
 import {
   AssertionFailure,
   type BudgetName,
@@ -11,7 +12,7 @@ import {
 import { addClientServices, largeBatches, remoteReportsOver, remoteStatusOver } from '../grpc/index.js';
 import { HttpServer, type Readiness } from '../http/index.js';
 import type { Formation, PeerLinks } from '../peer/index.js';
-import { type Handlers, MESSAGE_BYTES_MAX, WeightedSemaphore } from '../rpc/index.js';
+import { type Handlers, MESSAGE_BYTES_MAX } from '../rpc/index.js';
 import { type ConnectionBudgetOptions, type Credentials, RpcServer, UNPROTECTED } from '../rpc/server.js';
 import {
   addMember,
@@ -33,7 +34,6 @@ import type { NodeParts } from './node-parts.js';
 import type { StatusLog } from './status-log.js';
 import { threadPoolOf } from './threads/node-threads.js';
 import type { ThreadPool } from './threads/thread-pool.js';
-import { withTimeout } from './with-timeout.js';
 
 type ServingParts = Omit<NodeParts, 'environment'>;
 
@@ -196,7 +196,7 @@ function serviceOf(
     storage,
     askNode: remoteStatusOver(parts.channel),
     reports: { local: (ms) => reporter.report(ms), remote: remoteReportsOver(parts.channel) },
-    reading: new ReadResources((amount) => new WeightedSemaphore(amount), threads),
+    reading: new ReadResources(threads),
     tokens: { keys: security?.tokens, maxAgeMs: config.maxTokenAgeMs },
     relay: {
       connections: processBudget().forwardedConnections,

@@ -1,4 +1,5 @@
 import { randomInt } from 'node:crypto';
+import { runSliced, TimeSlicer } from '../async/index.js';
 import {
   type ActorId,
   FlotillaError,
@@ -16,7 +17,7 @@ import { type Formation, type Founded, PeerDiscovery, PeerLinks } from '../peer/
 import type { HostedGroup } from '../raft-group/index.js';
 import { NoLocalReplicaError } from '../service/index.js';
 import { listQuarantineDirectories, processBudget } from '../storage/index.js';
-import { DEFAULT_GROUP, type HostedStream, runSliced, type Stream, TimeSlicer } from '../stream/index.js';
+import { DEFAULT_GROUP, type HostedStream, type Stream } from '../stream/index.js';
 import { AddressGuard, WebhookSender } from '../webhook/index.js';
 import { checkingPackedBody, NodeKey } from '../wire/index.js';
 import { type DivergedReplica, describeDivergence, divergedReplicas } from './diverged-replicas.js';

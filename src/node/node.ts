@@ -1,3 +1,4 @@
+import { withTimeout } from '../async/index.js';
 import { DESCRIPTOR_LIMIT_MIN, FlotillaError, LIMITS, type Member, unrestricted } from '../base/index.js';
 import { CLUSTER_GROUP, ClusterReplicaLost } from '../cluster/index.js';
 import type { Readiness } from '../http/index.js';
@@ -17,7 +18,6 @@ import type { NodeParts } from './node-parts.js';
 import { StatusLog } from './status-log.js';
 import { SupportedVersions } from './supported-versions.js';
 import { VERSION } from './version.js';
-import { withTimeout } from './with-timeout.js';
 
 /** A node's lifecycle. It is a cluster member while `serving`. Once `removed`, it only reports its removal. */
 type Phase = 'forming' | 'serving' | 'removed' | 'leaving' | 'stopping' | 'ended';

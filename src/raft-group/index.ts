@@ -8,7 +8,6 @@ export * from './ports.js';
 export { RaftGroup } from './raft-group.js';
 export { isAdmitted } from './replica-ids.js';
 export { CommitWaiters } from './requests/commit-waiters.js';
-export { Semaphore } from './semaphore.js';
 export { type Deadline, Deadlines } from './time/deadlines.js';
 export { type ClockVerdict, GroupTime, trustMs } from './time/group-time.js';
 export * from './time/peer-clocks.js';

@@ -1,6 +1,6 @@
 import type { Readable } from 'node:stream';
+import { WeightedSemaphore } from '../async/index.js';
 import { FlotillaError, LIMITS } from '../base/index.js';
-import { WeightedSemaphore } from './weighted-semaphore.js';
 
 /** Called for each message in order. If it returns a promise, the next message waits until that settles. */
 export type OnMessage<Message> = (message: Message) => Promise<void> | undefined | void;

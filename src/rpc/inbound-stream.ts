@@ -6,9 +6,11 @@ import {
   type ServerHttp2Stream,
   type ServerStreamResponseOptions,
 } from 'node:http2';
+import type { CallScheduler } from '../async/index.js';
 import {
   type ByteBudget,
   type Caller,
+  callerGone,
   type ErrorCode,
   type ErrorReason,
   type Evictable,
@@ -16,14 +18,13 @@ import {
   LIMITS,
 } from '../base/index.js';
 import { type Compression, inflate } from '../wire/index.js';
-import type { CallScheduler } from './call-scheduler.js';
 import type { Budgets } from './caller-budgets.js';
 import { CLUSTER_HEADER } from './cluster-pin.js';
 import { MESSAGE_BYTES_MAX } from './connections.js';
 import type { UnsentResponses } from './flow-control.js';
 import type { GrpcServerStream } from './grpc-internals/index.js';
 import type { Credentials } from './server-security.js';
-import { callerGone, rejectStream, resetStream, withCode } from './status.js';
+import { rejectStream, resetStream, withCode } from './status.js';
 
 /** The gRPC message prefix: a compression flag and the length. */
 const PREFIX_BYTES = 5;

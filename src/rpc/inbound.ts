@@ -6,10 +6,12 @@ import {
   type ServerHttp2Stream,
 } from 'node:http2';
 import { status as GrpcStatus, type Metadata } from '@grpc/grpc-js';
+import { CallScheduler } from '../async/index.js';
 import {
   type ByteBudget,
   type Caller,
   CallLimit,
+  callerGone,
   FlotillaError,
   invalidArgument,
   LIMITS,
@@ -18,7 +20,6 @@ import {
 } from '../base/index.js';
 import { isCompression, proto } from '../wire/index.js';
 import { CallExpiries } from './call-expiries.js';
-import { CallScheduler } from './call-scheduler.js';
 import { CallerBudgets, type ConnectionBudgets } from './caller-budgets.js';
 import { CLUSTER_HEADER, foreignCluster } from './cluster-pin.js';
 import type { UnsentResponses } from './flow-control.js';
@@ -34,7 +35,7 @@ import {
   type ServerSecurity,
   UNPROTECTED,
 } from './server-security.js';
-import { callerGone, rejectStream, resetStream } from './status.js';
+import { rejectStream, resetStream } from './status.js';
 import { RENEWS_HEADER } from './token-source.js';
 
 const COMPRESSION_HEADER = 'grpc-encoding';

@@ -1,6 +1,5 @@
 /** gRPC connections with flow control, memory limits and error mapping. The server is exported from `server.ts`. */
 
-export { CallScheduler } from './call-scheduler.js';
 export {
   AUTHORITY_NAME,
   type ChannelSecurity,
@@ -23,4 +22,3 @@ export type { CallContext, DuplexStream, Handlers, NestedCalls, ResponseStream, 
 export type { LargeRequest, LargeRequests, MethodNames, RequestOf, ResponseOf, RpcService } from './service.js';
 export { isUnknownMethod } from './status.js';
 export { TokenSource } from './token-source.js';
-export { WeightedSemaphore } from './weighted-semaphore.js';

@@ -10,14 +10,22 @@ import type {
   StatusObject,
   UntypedHandleCall,
 } from '@grpc/grpc-js';
-import { assert, type Caller, type ErrorCode, FlotillaError, present, UNAUTHENTICATED_CALLER } from '../base/index.js';
+import {
+  assert,
+  type Caller,
+  callerGone,
+  type ErrorCode,
+  FlotillaError,
+  present,
+  UNAUTHENTICATED_CALLER,
+} from '../base/index.js';
 import { type OnMessage, Outgoing, ResponseSender, receiveAll } from './flow-control.js';
 import type { Inbound, Nesting } from './inbound.js';
 import { CALLER_GONE, type InboundStream } from './inbound-stream.js';
 import { allowSilence } from './keepalive.js';
 import type { OnCallCompleted } from './server-security.js';
 import type { RequestDecoder, RequestOf, ResponseOf, RpcMethod, RpcService } from './service.js';
-import { callerGone, metadataOf, publicError, statusFromError, textOf } from './status.js';
+import { metadataOf, publicError, statusFromError, textOf } from './status.js';
 
 /** The context of a call, as passed to its handler. */
 export interface CallContext {

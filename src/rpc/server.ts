@@ -3,10 +3,10 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import type { Server as NetServer, Socket } from 'node:net';
 import { join } from 'node:path';
-import { setTimeout } from 'node:timers/promises';
 import { Server, ServerCredentials, type UntypedHandleCall } from '@grpc/grpc-js';
 import { ReflectionService } from '@grpc/reflection';
 import { HealthImplementation } from 'grpc-health-check';
+import { withTimeout } from '../async/index.js';
 import {
   assert,
   type Caller,
@@ -261,11 +261,8 @@ class Listener {
 
   /** Resolves when all connections have closed, or after `timeoutMs`. Call it after {@link stop}. */
   async connectionsEnded(timeoutMs: number): Promise<void> {
-    const over = new AbortController();
-    // This timer must keep the process alive, because the remaining connections may not.
-    const late = setTimeout(timeoutMs, undefined, { signal: over.signal }).catch(() => undefined);
-    await Promise.race([this.ended, late]);
-    over.abort();
+    // The timer must keep the process alive, because the remaining connections may not.
+    await withTimeout(timeoutMs, this.ended);
   }
 
   destroyConnections(): void {

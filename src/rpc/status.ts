@@ -20,10 +20,6 @@ const RETRY_TRAILER = 'grpc-retry-pushback-ms';
 /** Longer error messages are truncated, so that the trailers stay within the receiver's size limit. */
 const MESSAGE_LENGTH_MAX = 1024;
 
-export function callerGone(): FlotillaError {
-  return new FlotillaError('CANCELLED', 'the caller disconnected');
-}
-
 /** The error to show to a caller. Unexpected errors reveal no details. */
 export function publicError(error: unknown): FlotillaError {
   return error instanceof FlotillaError ? error : new FlotillaError('INTERNAL', "internal error; see the node's log");

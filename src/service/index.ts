@@ -43,7 +43,7 @@ export {
 export type * from './produce/produce-messages.js';
 export type { ChannelUseCases, NewChannel } from './read/channels.js';
 export type { Consistency, ReadPart, ReadRequest, ReadSink, ReadStarted, Sink } from './read/read-request.js';
-export { type Allowance, type NewAllowance, ReadResources, type ScanThreads } from './read/read-resources.js';
+export { ReadResources, type ScanThreads } from './read/read-resources.js';
 export type { Subscribed } from './read/subscriptions.js';
 export type { TracedEvent, TracePart, TraceRequest, TraceUseCases } from './read/traces.js';
 export type { Relay } from './routing/relayed-calls.js';

@@ -1,11 +1,7 @@
 import { join } from 'node:path';
+import { Semaphore } from '../async/index.js';
 import { FlotillaError, type GroupId, present } from '../base/index.js';
-import {
-  type QuarantineListener,
-  type QuarantineNote,
-  type ReplicaQuarantine,
-  Semaphore,
-} from '../raft-group/index.js';
+import type { QuarantineListener, QuarantineNote, ReplicaQuarantine } from '../raft-group/index.js';
 import type { LogRecord } from '../wire/index.js';
 import { groupIdsAmong } from './directory/index.js';
 import { isDataLoss } from './disk/index.js';

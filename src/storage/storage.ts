@@ -1,15 +1,15 @@
 import { join } from 'node:path';
+import { Semaphore } from '../async/index.js';
 import { defaultSegmentBytes, FlotillaError, type GroupId, LIMITS, messageOf } from '../base/index.js';
-import {
-  type Clock,
-  type GroupDirectory,
-  type GroupRestoring,
-  type MachineKinds,
-  type NewGroup,
-  type PersistRequest,
-  type RecordSource,
-  Semaphore,
-  type UnfinishedGroup,
+import type {
+  Clock,
+  GroupDirectory,
+  GroupRestoring,
+  MachineKinds,
+  NewGroup,
+  PersistRequest,
+  RecordSource,
+  UnfinishedGroup,
 } from '../raft-group/index.js';
 import { DEFAULT_GROUP, type StreamLog, type StreamStorage } from '../stream/index.js';
 import { groupIdsAmong, type NodeDirectory } from './directory/index.js';

@@ -1,3 +1,4 @@
+import type { TimeSlices } from '../async/index.js';
 import { type LogIndex, logIndex, VERSION_4, VERSION_5 } from '../base/index.js';
 import {
   type AggregateSnapshot,
@@ -8,7 +9,7 @@ import {
   snapshotCommand,
 } from '../machine/stream/index.js';
 import { type EventIndex, newestSnapshot } from './event-index/index.js';
-import { type TimeSlices, UNSLICED } from './ports.js';
+import { UNSLICED } from './ports.js';
 import { firstOf, retryIfOvertaken, type StreamOptions } from './stream-group.js';
 
 export interface SnapshotSaveOptions {

@@ -1,3 +1,4 @@
+import { runSliced, type TimeSlicer } from '../async/index.js';
 import { counter, FlotillaError, type LogIndex, logIndex, type Work } from '../base/index.js';
 import { type AppendCondition, type Event, type EventId, formatEventId, type LastEvent } from '../event/index.js';
 import { type Guard, later, type NewestEvent, UnplacedEvents } from '../machine/stream/index.js';
@@ -6,7 +7,6 @@ import { type EventIndex, Search } from './event-index/index.js';
 import type { EventLookup } from './event-lookup.js';
 import type { LogMatches } from './ports.js';
 import { firstOf, retryIfOvertaken, type StreamGroup } from './stream-group.js';
-import { runSliced, type TimeSlicer } from './time-slicer.js';
 
 /** After this many records without a conditional append, appends skip the bookkeeping for conditions. */
 const UNUSED_RECORDS = 65_536;

@@ -1,10 +1,10 @@
+import { runSliced, type TimeSlices } from '../async/index.js';
 import { advanced, counter, LIMITS, type LogIndex, logIndex, present, type Work } from '../base/index.js';
 import type { EventId, NamespaceFilter } from '../event/index.js';
 import { batchesOf, type LogRecord, openingStoredBatch } from '../wire/index.js';
 import { type Descendant, DescendantSearch } from './descendant-search.js';
 import { childPostings, type EventIndex, type IndexTree, type Span } from './event-index/index.js';
-import type { CommittedLog, TimeSlices } from './ports.js';
-import { runSliced } from './time-slicer.js';
+import type { CommittedLog } from './ports.js';
 
 /** The root and the limits of a search for descendants. */
 export interface Ancestor {

@@ -1,3 +1,4 @@
+import { runSliced, type TimeSlicer } from '../async/index.js';
 import { actorId, counter, FlotillaError, invalidArgument, LIMITS, messageOf, type Work } from '../base/index.js';
 import { compileGlob, type EventId, excerpt, type Glob, namespaceProblem } from '../event/index.js';
 import {
@@ -19,7 +20,6 @@ import {
 } from '../wire/index.js';
 import type { StreamGroup } from './stream-group.js';
 import { shortReason, systemCopy } from './system-copy.js';
-import { runSliced, type TimeSlicer } from './time-slicer.js';
 
 interface CompiledSchema {
   readonly glob: Glob;

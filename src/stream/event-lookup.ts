@@ -1,10 +1,9 @@
+import { runSliced, type TimeSlices } from '../async/index.js';
 import { actorId, type Counter, type LogIndex, logIndex } from '../base/index.js';
 import type { Event, EventId, StoredBatch } from '../event/index.js';
 import { type BodyReader, batchesOf, eventIn, type LogRecord, openingStoredBatch } from '../wire/index.js';
 import { actorIn, copyOf, type EventIndex, recordOf } from './event-index/index.js';
-import type { TimeSlices } from './ports.js';
 import { firstOf, type StreamGroup } from './stream-group.js';
-import { runSliced } from './time-slicer.js';
 
 export interface LocatedEvent {
   readonly id: EventId;

@@ -24,4 +24,3 @@ export {
 } from './stream-group.js';
 export { type HostedStream, StreamHost } from './stream-host.js';
 export { unknownChannel } from './subscribers.js';
-export { runSliced, TimeSlicer } from './time-slicer.js';

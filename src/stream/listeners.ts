@@ -1,3 +1,4 @@
+import { runSliced } from '../async/index.js';
 import { actorId, counter, type Work } from '../base/index.js';
 import { NO_PRODUCER, type NonDurableEvent, type StoredBatch } from '../event/index.js';
 import {
@@ -10,7 +11,6 @@ import {
 } from '../wire/index.js';
 import type { BufferedBatch } from './listener-buffer.js';
 import type { StreamsBudget } from './stream-group.js';
-import { runSliced } from './time-slicer.js';
 import { ValidationQueue } from './validation-queue.js';
 
 /** Non-durable events, which the stream's leader delivers to current listeners without storing them. */

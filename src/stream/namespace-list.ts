@@ -1,9 +1,10 @@
+import type { TimeSlices } from '../async/index.js';
 import { counter, LIMITS, type LogIndex, logIndex, MinHeap } from '../base/index.js';
 import type { NamespaceFilter } from '../event/index.js';
 import type { LogBegin } from '../machine/stream/index.js';
 import { countNamespaces, type EventIndex, type Span } from './event-index/index.js';
 import { RecordTally } from './namespace-tally.js';
-import type { NamespaceCount, NamespaceCursor, TimeSlices } from './ports.js';
+import type { NamespaceCount, NamespaceCursor } from './ports.js';
 
 export interface ListedLog {
   /** The start of the stream as readers see it. */

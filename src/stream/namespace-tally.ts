@@ -1,9 +1,9 @@
+import { runSliced, type TimeSlices } from '../async/index.js';
 import { advanced, type Counter, counter, LIMITS, logIndex, MinHeap, type Work } from '../base/index.js';
 import type { EventId, NamespaceFilter, StoredBatch } from '../event/index.js';
 import { batchesOf, openingStoredBatch } from '../wire/index.js';
 import type { Span } from './event-index/index.js';
-import { type CommittedLog, type NamespaceCount, type NamespaceCursor, type TimeSlices, UNSLICED } from './ports.js';
-import { runSliced } from './time-slicer.js';
+import { type CommittedLog, type NamespaceCount, type NamespaceCursor, UNSLICED } from './ports.js';
 
 interface TallyOptions {
   readonly namespaces: NamespaceFilter;

@@ -1,3 +1,4 @@
+import type { TimeSlices } from '../async/index.js';
 import type { ActorId, GroupId, LogIndex } from '../base/index.js';
 import type { AppendCondition, Event, EventId, ProducerStamp } from '../event/index.js';
 import type { Proposed } from '../machine/index.js';
@@ -81,16 +82,6 @@ export interface NodeTransport extends GroupsTransport, CommandTransport<StreamC
 export interface PeerEvents extends GroupsEvents {
   /** Handles a batch that node `from` received and forwarded. Rejects like {@link CommandTransport.forward}. */
   onForward(from: ActorId, group: GroupId, batch: SubmittedBatch): Promise<Proposed>;
-}
-
-/** Cooperative time slicing, which limits the share of the event loop that reads can use. */
-export interface TimeSlices {
-  /** Whether the time slice is used up. If so, await {@link next} before continuing. */
-  readonly isDue: boolean;
-  /** Resolves when the next time slice starts. */
-  next(): Promise<void>;
-  /** Waits for memory before a read that may be large. Absent if the caller limits its memory in another way. */
-  reserve?(): Promise<void> | undefined;
 }
 
 /** Disables time slicing, for work that has the process to itself. */

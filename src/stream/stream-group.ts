@@ -1,12 +1,12 @@
 import { createHash } from 'node:crypto';
+import type { Semaphore, TimeSlicer } from '../async/index.js';
 import { counter, FlotillaError, groupId, type LogIndex, logIndex, type Random } from '../base/index.js';
 import type { InitialSettings, LogBegin, StreamCommand, StreamMachine } from '../machine/stream/index.js';
-import type { ActiveVersion, Clock, Deadlines, RaftGroup, Semaphore } from '../raft-group/index.js';
+import type { ActiveVersion, Clock, Deadlines, RaftGroup } from '../raft-group/index.js';
 import type { GroupMemory } from './consumers/group-memory.js';
 import type { IndexBudget, IndexObserver } from './event-index/index.js';
 import type { ListenerBuffer } from './listener-buffer.js';
 import type { StreamLog, WebhookTransport } from './ports.js';
-import type { TimeSlicer } from './time-slicer.js';
 
 /** The Raft group of the stream `default`. Group 0 is reserved for the cluster state. */
 export const DEFAULT_GROUP = groupId(1);

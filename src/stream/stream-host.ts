@@ -1,22 +1,14 @@
+import { Semaphore, TimeSlicer } from '../async/index.js';
 import { type ActorId, FlotillaError, type GroupId, LIMITS, type Random } from '../base/index.js';
 import type { Proposed } from '../machine/index.js';
 import { STREAM_KIND, type StreamCommand } from '../machine/stream/index.js';
-import {
-  type ActiveVersion,
-  type Clock,
-  type CommandTransport,
-  type Deadlines,
-  type GroupHost,
-  type OwnOptions,
-  Semaphore,
-} from '../raft-group/index.js';
+import type { ActiveVersion, Clock, CommandTransport, Deadlines, GroupHost, OwnOptions } from '../raft-group/index.js';
 import { GroupMemory } from './consumers/group-memory.js';
 import { IndexBudget } from './event-index/index.js';
 import { ListenerBuffer } from './listener-buffer.js';
 import type { StreamStorage, SubmittedBatch } from './ports.js';
 import { Stream } from './stream.js';
 import type { StreamOptions, StreamsBudget } from './stream-group.js';
-import { TimeSlicer } from './time-slicer.js';
 
 export interface StreamHostOptions {
   readonly groups: GroupHost;

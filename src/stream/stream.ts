@@ -1,3 +1,4 @@
+import { runSliced, type TimeSlices } from '../async/index.js';
 import { type ActorId, FlotillaError, LIMITS, type LogIndex, VERSION_4 } from '../base/index.js';
 import {
   DEAD_LETTERS_FLAG,
@@ -45,14 +46,13 @@ import { Listeners, type NonDurableBatch } from './listeners.js';
 import { arrivalMs, LogPositions } from './log-positions.js';
 import { LogTimeCorrector } from './log-time-corrector.js';
 import { listNamespaces, type NamespaceListing } from './namespace-list.js';
-import { type BatchOptions, type NamespaceCount, type SubmittedBatch, type TimeSlices, UNSLICED } from './ports.js';
+import { type BatchOptions, type NamespaceCount, type SubmittedBatch, UNSLICED } from './ports.js';
 import { Projections } from './projections.js';
 import { Retention } from './retention.js';
 import { maxAgeRejection, requireScheduling } from './schedule/schedule-checks.js';
 import { Scheduler } from './schedule/scheduler.js';
 import { firstOf, isOvertaken, retryIfOvertaken, type StreamGroup, type StreamOptions } from './stream-group.js';
 import { Subscribers } from './subscribers.js';
-import { runSliced } from './time-slicer.js';
 import { ValidationQueue } from './validation-queue.js';
 
 /** The identity that a named producer stamps on its batches. */

@@ -1,8 +1,9 @@
+import { SerialQueue } from '../async/index.js';
 import { FlotillaError, LIMITS } from '../base/index.js';
 
 /** Validates batches one at a time, in arrival order, and limits the total size of the queued batches. */
 export class ValidationQueue {
-  private last: Promise<unknown> = Promise.resolve();
+  private readonly queue = new SerialQueue();
   private waiting = 0;
   private waitingBytes = 0;
 
@@ -11,7 +12,7 @@ export class ValidationQueue {
   }
 
   /** Rejects with TOO_MANY_REQUESTS if the queue is full. */
-  async run<Result>(bytes: number, look: () => Promise<Result>): Promise<Result> {
+  async run<Result>(bytes: number, validate: () => Promise<Result>): Promise<Result> {
     if (this.waiting > 0 && this.waitingBytes + bytes > LIMITS.uncheckedBytes)
       throw new FlotillaError(
         'TOO_MANY_REQUESTS',
@@ -19,10 +20,8 @@ export class ValidationQueue {
       );
     this.waiting++;
     this.waitingBytes += bytes;
-    const looked = this.last.then(look);
-    this.last = looked.catch(() => undefined);
     try {
-      return await looked;
+      return await this.queue.run(validate);
     } finally {
       this.waiting--;
       this.waitingBytes -= bytes;

@@ -1,4 +1,5 @@
 import { inspect } from 'node:util';
+import { SerialQueue } from '../async/index.js';
 import { FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
 import type { FlotillaClient } from '../client/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
@@ -20,7 +21,7 @@ export class MemoryCluster {
   private readonly network: MemoryNetwork;
   private readonly timeline: Timeline;
   private readonly clients: LocalClients;
-  private lastChange: Promise<unknown> = Promise.resolve();
+  private readonly changes = new SerialQueue();
   private closing: Promise<void> | undefined;
 
   private constructor(hosts: readonly MemoryHost[]) {
@@ -96,7 +97,7 @@ export class MemoryCluster {
   private async shutDown(): Promise<void> {
     const { clients, network, timeline } = this;
     timeline.interrupt();
-    await this.lastChange;
+    await this.changes.settled;
     const closed = clients.close();
     // Appends that cannot commit, for lack of a majority, are rejected instead of waiting for their timeout.
     await timeline.idle();
@@ -112,9 +113,10 @@ export class MemoryCluster {
   private change(apply: () => unknown): Promise<void> {
     if (this.closing !== undefined) throw new FlotillaError('STORE_CLOSED', 'the test cluster is closed');
     requireRealTimers();
-    const change = this.lastChange.then(apply).then(() => this.timeline.stabilize());
-    this.lastChange = change.catch(() => undefined);
-    return change;
+    return this.changes.run(async () => {
+      await apply();
+      await this.timeline.stabilize();
+    });
   }
 
   private hostOf(actorId: unknown): MemoryHost {

@@ -1,7 +1,7 @@
 import http from 'node:http';
 import https from 'node:https';
+import { Semaphore } from '../async/index.js';
 import { LIMITS } from '../base/index.js';
-import { Semaphore } from '../raft-group/index.js';
 import { RequestSlots } from './request-slots.js';
 
 /**

@@ -4,7 +4,7 @@ import { connect } from 'node:http2';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { RawConnection, readCall } from '../../scripts/hostile/frames.js';
-import { CallScheduler } from '../../src/rpc/call-scheduler.js';
+import { CallScheduler } from '../../src/async/index.js';
 import { proto } from '../../src/wire/index.js';
 import { until } from '../support/until.js';
 import { framed, produceRequest, readResponse, startFixture } from './rpc-fixture.js';

@@ -3,10 +3,10 @@ import { test } from 'node:test';
 import { logIndex } from '../../src/base/index.js';
 import { BackupUseCases, type LogPart, type LogRequest } from '../../src/service/backup/backup.js';
 import { unrestricted } from '../../src/service/index.js';
+import { ReadResources } from '../../src/service/read/read-resources.js';
 import { decodeCheckpoint, type LogTail, openRecord, type proto, tailAfter } from '../../src/wire/index.js';
 import { singleNodeCalls } from '../support/fakes/calls.js';
 import { type PromiseState, trackPromise } from '../support/fakes/group-parts.js';
-import { newReadResources } from '../support/fakes/read-resources.js';
 import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 
 const CLUSTER_ID = 'c'.repeat(32);
@@ -41,7 +41,7 @@ async function readLog(cluster: TestCluster, actor: number, request: Partial<Log
     calls: singleNodeCalls(streams),
     clusterId: () => CLUSTER_ID,
     storage,
-    reading: newReadResources(),
+    reading: new ReadResources(),
   });
   const { signal } = new AbortController();
   const fate = trackPromise(backups.readLog(unrestricted('test'), { stream: '', ...request }, sink, signal));

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
-import { WeightedSemaphore } from '../../src/rpc/index.js';
 import { unrestricted } from '../../src/service/index.js';
 import { AppendAdmission } from '../../src/service/produce/append-admission.js';
 import { ReadResources } from '../../src/service/read/read-resources.js';
@@ -25,7 +24,7 @@ test('counts rejected appends by error code, whichever step rejects them', async
     streams,
     calls: singleNodeCalls(streams),
     metrics,
-    reading: new ReadResources((amount) => new WeightedSemaphore(amount)),
+    reading: new ReadResources(),
     intake: new AppendAdmission({ limits: { eventDataBytes: LIMITS.eventDataBytes }, metrics }),
   });
   const append = (namespace: string): Promise<unknown> =>

@@ -1,4 +1,5 @@
 /** Tests the service operations for consumer groups. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, FlotillaError, LIMITS, present } from '../../src/base/index.js';
@@ -8,12 +9,12 @@ import type { MemberAnswer, MemberRequest } from '../../src/service/consumers/me
 import type { ParkedRequest, UnparkRequest } from '../../src/service/consumers/parked-events.js';
 import { type GroupStart, unrestricted } from '../../src/service/index.js';
 import { AppendAdmission } from '../../src/service/produce/append-admission.js';
+import { ReadResources } from '../../src/service/read/read-resources.js';
 import { callsOver } from '../../src/service/routing/calls.js';
 import { createMetrics } from '../../src/telemetry/index.js';
 import { packBody } from '../../src/wire/index.js';
 import { singleNodeCalls } from '../support/fakes/calls.js';
 import { trackPromise } from '../support/fakes/group-parts.js';
-import { newReadResources } from '../support/fakes/read-resources.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
 const ANYBODY = unrestricted('test');
@@ -42,7 +43,7 @@ class Node {
       streams,
       intake,
       calls: singleNodeCalls(streams),
-      reading: newReadResources(),
+      reading: new ReadResources(),
     });
   }
 
@@ -297,7 +298,7 @@ test('a consumer on a follower gets NOT_LEADER when that replica is removed', as
       streams,
       intake,
       calls,
-      reading: newReadResources(),
+      reading: new ReadResources(),
     }).consume(ANYBODY, {
       address: '',
       answer: () => undefined,

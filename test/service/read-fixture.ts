@@ -1,12 +1,11 @@
 import { readBatch } from '../../src/event/index.js';
 import type { ReadPart } from '../../src/service/read/read-request.js';
 import { planRead, type ReadRequest } from '../../src/service/read/read-request.js';
-import { Reader } from '../../src/service/read/read-resources.js';
+import { Reader, ReadResources } from '../../src/service/read/read-resources.js';
 import { ReadSession } from '../../src/service/read/read-session.js';
 import { SharedTails } from '../../src/service/read/shared-tails.js';
 import type { Stream } from '../../src/stream/index.js';
 import { eventsOf, GatheredEvents, packBody } from '../../src/wire/index.js';
-import { newReadResources } from '../support/fakes/read-resources.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
 /** An event in the reference model, which is a plain array of all events. */
@@ -69,7 +68,7 @@ export async function readWith(
   parts: ReadPart[] = [],
   /** Called for each part. Return a promise to simulate a slow reader. */
   onPart: () => Promise<void> | undefined = () => undefined,
-  reading = newReadResources(),
+  reading = new ReadResources(),
   whenOpen: () => Promise<void> | undefined = () => undefined,
 ): Promise<ReadResult> {
   const stop = new AbortController();

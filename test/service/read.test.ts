@@ -3,10 +3,9 @@ import { test } from 'node:test';
 import { counter, type ErrorCode, FlotillaError, LIMITS, logIndex } from '../../src/base/index.js';
 import { compileGlob, type Event } from '../../src/event/index.js';
 import type { ReadRequest } from '../../src/service/read/read-request.js';
-import { Reader } from '../../src/service/read/read-resources.js';
+import { Reader, ReadResources } from '../../src/service/read/read-resources.js';
 import { getEvent } from '../../src/service/streams/events.js';
 import { packBody } from '../../src/wire/index.js';
-import { newReadResources } from '../support/fakes/read-resources.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 import { fc } from '../support/fast-check.js';
 import { eventsIn, type ModelBatch, type ModelEvent, type ReadResult, readWith, streamOf } from './read-fixture.js';
@@ -318,7 +317,7 @@ test('get returns an event by id, and rejects unknown or malformed ids', async (
     { namespaces: ['/c'], movesMs: 0, joins: false },
   ]);
   const get = (id: string, incarnation = ''): Promise<Event> =>
-    getEvent({ stream: '', id, incarnation }, stream, new Reader(newReadResources(), new AbortController().signal));
+    getEvent({ stream: '', id, incarnation }, stream, new Reader(new ReadResources(), new AbortController().signal));
   assert.equal((await get('2.1')).namespace, '/b');
   assert.equal((await get('0000000000000000000300001')).namespace, '/c');
   await assert.rejects(get('4.1'), code('NOT_FOUND', /^id: the stream has no event/));
@@ -345,7 +344,7 @@ test('a stalled reader releases its memory and still gets every event once', asy
   await Promise.all(
     asks.flatMap((ask) =>
       (['sent', 'to be sent'] as const).map(async (held) => {
-        const reading = newReadResources();
+        const reading = new ReadResources();
         let steps = 0;
         const pace = (): Promise<void> | undefined => {
           if (steps++ === 0 || steps > 4) return undefined;

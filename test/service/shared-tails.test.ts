@@ -4,11 +4,10 @@ import { LIMITS } from '../../src/base/index.js';
 import { compileNamespaces, type Event } from '../../src/event/index.js';
 import { ResponseSender, UnsentResponses } from '../../src/rpc/server.js';
 import { planRead } from '../../src/service/read/read-request.js';
-import { Reader } from '../../src/service/read/read-resources.js';
+import { Reader, ReadResources } from '../../src/service/read/read-resources.js';
 import { ReadSession } from '../../src/service/read/read-session.js';
 import { SharedTails } from '../../src/service/read/shared-tails.js';
 import { packBody } from '../../src/wire/index.js';
-import { newReadResources } from '../support/fakes/read-resources.js';
 import { until } from '../support/until.js';
 import { streamOf } from './read-fixture.js';
 
@@ -25,7 +24,7 @@ interface TailOptions {
  */
 async function tailedStream(context: TestContext) {
   const { cluster, stream } = await streamOf([], 2 ** 24);
-  const [tails, reading] = [new SharedTails(), newReadResources()];
+  const [tails, reading] = [new SharedTails(), new ReadResources()];
   const tail = ({ globs, scope, onEvents = () => undefined, whenOpen = () => undefined }: TailOptions = {}) => {
     const arrays: (readonly Event[])[] = [];
     const stop = new AbortController();

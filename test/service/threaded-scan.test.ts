@@ -3,7 +3,7 @@ import { before, describe, it } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import { BATCH_HEADER_BYTES, compileNamespaces, type Event, readBatch } from '../../src/event/index.js';
 import { planRead, type ReadPart, type ReadRequest } from '../../src/service/read/read-request.js';
-import { Reader, type ScanThreads } from '../../src/service/read/read-resources.js';
+import { Reader, ReadResources, type ScanThreads } from '../../src/service/read/read-resources.js';
 import { ReadSession } from '../../src/service/read/read-session.js';
 import { SharedTails } from '../../src/service/read/shared-tails.js';
 import type { Stream } from '../../src/stream/index.js';
@@ -17,7 +17,6 @@ import {
   type ScanResult,
   type ScanTask,
 } from '../../src/wire/index.js';
-import { newReadResources } from '../support/fakes/read-resources.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
 type Behavior = (task: ScanTask, number: number) => ScanResult | undefined;
@@ -86,7 +85,7 @@ async function read(stream: Stream, request: Read, threads?: ScanThreads): Promi
       send: (part) => add(eventsToText('ndjson', eventsIn(part))),
       encoded: takesEncoded ? { format: 'ndjson', send: ({ bytes }) => add(Buffer.from(bytes).toString()) } : undefined,
     },
-    reader: new Reader(newReadResources(threads), new AbortController().signal),
+    reader: new Reader(new ReadResources(threads), new AbortController().signal),
     tails: new SharedTails(),
     onSent: (count) => {
       result.count += count;

@@ -1,13 +1,14 @@
 /** Tests tracing an event's descendants and ancestors through the parent ids that producers set. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, type Caller, counter, LIMITS } from '../../src/base/index.js';
 import type { NewEvent } from '../../src/event/index.js';
 import { unrestricted } from '../../src/service/index.js';
+import { ReadResources } from '../../src/service/read/read-resources.js';
 import { type TraceRequest, TraceUseCases } from '../../src/service/read/traces.js';
 import { packBody } from '../../src/wire/index.js';
 import { singleNodeCalls } from '../support/fakes/calls.js';
-import { newReadResources } from '../support/fakes/read-resources.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
 /**
@@ -48,7 +49,7 @@ async function traceOf(
     leaderAddress: () => undefined,
     memberAddresses: () => [],
   };
-  const traces = new TraceUseCases(streams, newReadResources(), singleNodeCalls(streams));
+  const traces = new TraceUseCases(streams, new ReadResources(), singleNodeCalls(streams));
   const events: string[] = [];
   let [parts, truncated] = [0, false];
   const asked = { stream: '', id: '1.1', ...request };

@@ -1,3 +1,4 @@
+import { CoalescedTask } from '../../async/index.js';
 import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
 import type { ClientDuplex } from '../../rpc/index.js';
 import { failureFromProto, type proto } from '../../wire/index.js';
@@ -22,7 +23,9 @@ export class Multiplexer implements CallCarrier {
   private readonly idleTimer: NodeJS.Timeout;
   private lastId = 0;
   private isWritable = false;
-  private isFlushScheduled = false;
+  private readonly flushTask = new CoalescedTask(() => {
+    if (this.isWritable && !this.isClosed) this.flush();
+  });
   private isRetired = false;
   private isClosed = false;
 
@@ -55,19 +58,19 @@ export class Multiplexer implements CallCarrier {
     if (!this.backlog.push(call))
       throw new FlotillaError('TOO_MANY_REQUESTS', 'too many reads are waiting; await some before starting more');
     this.calls.add(call);
-    this.scheduleFlush();
+    this.flushTask.schedule();
     return call;
   }
 
   addCredit({ id }: MultiplexedCall, creditBytes: number): void {
     this.commands.push({ callId: id, action: undefined, creditBytes });
-    this.scheduleFlush();
+    this.flushTask.schedule();
   }
 
   cancel(call: MultiplexedCall): void {
     if (call.id > 0) {
       this.commands.push({ callId: call.id, action: { $case: 'cancel', value: {} }, creditBytes: 0 });
-      this.scheduleFlush();
+      this.flushTask.schedule();
     }
     this.clearTimeoutOf(call);
     this.remove(call);
@@ -101,7 +104,7 @@ export class Multiplexer implements CallCarrier {
     clearTimeout(this.unanswered.get(id));
     if (!this.unanswered.delete(id)) return;
     this.backlog.settled(stream);
-    if (this.backlog.length > 0) this.scheduleFlush();
+    if (this.backlog.length > 0) this.flushTask.schedule();
   }
 
   private remove(call: MultiplexedCall): void {
@@ -127,16 +130,7 @@ export class Multiplexer implements CallCarrier {
 
   private resume(): void {
     this.isWritable = true;
-    this.scheduleFlush();
-  }
-
-  private scheduleFlush(): void {
-    if (this.isFlushScheduled) return;
-    this.isFlushScheduled = true;
-    setImmediate(() => {
-      this.isFlushScheduled = false;
-      if (this.isWritable && !this.isClosed) this.flush();
-    });
+    this.flushTask.schedule();
   }
 
   private flush(): void {

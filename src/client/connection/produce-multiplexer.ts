@@ -1,3 +1,4 @@
+import { CoalescedTask } from '../../async/index.js';
 import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
 import { CLUSTER_HEADER, type ClientDuplex } from '../../rpc/index.js';
 import { failureFromProto, type proto } from '../../wire/index.js';
@@ -30,7 +31,9 @@ export class ProduceMultiplexer implements ProduceCarrier {
   /** The callbacks of the message that is being written. */
   private writing: Map<number, () => void> | undefined;
   private lastId = 0;
-  private isFlushScheduled = false;
+  private readonly flushTask = new CoalescedTask(() => {
+    if (this.writing === undefined) this.flush();
+  });
   private state: 'open' | 'retired' | 'closed' = 'open';
 
   constructor(address: string, stream: Stream) {
@@ -137,12 +140,7 @@ export class ProduceMultiplexer implements ProduceCarrier {
   }
 
   private scheduleFlush(): void {
-    if (this.isFlushScheduled || this.writing !== undefined) return;
-    this.isFlushScheduled = true;
-    setImmediate(() => {
-      this.isFlushScheduled = false;
-      if (this.writing === undefined) this.flush();
-    });
+    if (this.writing === undefined) this.flushTask.schedule();
   }
 
   private flush(): void {

@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { CoalescedTask } from '../../async/index.js';
 import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
 import { type NewEvent, parseEventId } from '../../event/index.js';
 import { type ClientDuplex, RpcClient } from '../../rpc/index.js';
@@ -61,7 +62,7 @@ export class ConsumerSession {
   private credit = 0;
   private wanted = 0;
   private creditCancelled: Promise<unknown> | undefined;
-  private isFlushPlanned = false;
+  private readonly flushTask = new CoalescedTask(() => this.flush());
   private lastRequest = 0;
 
   constructor(context: ClientContext, address: string) {
@@ -109,7 +110,7 @@ export class ConsumerSession {
   /** Sets the number of additional events that the worker can accept. */
   want(count: number): void {
     this.wanted = count;
-    if (count > this.credit) this.planFlush();
+    if (count > this.credit) this.flushTask.schedule();
   }
 
   /** Stops requesting events. */
@@ -147,7 +148,7 @@ export class ConsumerSession {
       });
       batch = { ids: [], result, resolve };
       this.batches.set(verb, batch);
-      this.planFlush();
+      this.flushTask.schedule();
     }
     batch.ids.push(id);
     return batch.result;
@@ -250,14 +251,7 @@ export class ConsumerSession {
     void this.request({ answers: [] });
   }
 
-  private planFlush(): void {
-    if (this.isFlushPlanned) return;
-    this.isFlushPlanned = true;
-    setImmediate(() => this.flush());
-  }
-
   private flush(): void {
-    this.isFlushPlanned = false;
     for (const verb of VERBS) {
       const batch = this.batches.get(verb);
       batch?.resolve(this.sendBatch(verb, batch.ids));

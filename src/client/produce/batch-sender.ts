@@ -1,3 +1,4 @@
+import { CoalescedTask } from '../../async/index.js';
 import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
 import type { ConditionTerms, NewEvent } from '../../event/index.js';
 import type { proto } from '../../wire/index.js';
@@ -36,7 +37,7 @@ export class BatchSender implements ProduceLinkEvents {
   private readonly compression: CompressionGate | undefined;
   /** Set when batches lose their sequence numbers. To preserve order, sending pauses until none are in flight. */
   private awaitsAnswers = false;
-  private pumpScheduled = false;
+  private readonly pumpTask = new CoalescedTask(() => this.pump());
   /** Whether any call was abandoned since the last pump. */
   private hasAbandonedCalls = false;
   private lastError: FlotillaError | undefined;
@@ -201,12 +202,7 @@ export class BatchSender implements ProduceLinkEvents {
    * reaction to earlier receipts.
    */
   private schedule(): void {
-    if (this.pumpScheduled) return;
-    this.pumpScheduled = true;
-    setImmediate(() => {
-      this.pumpScheduled = false;
-      this.pump();
-    });
+    this.pumpTask.schedule();
   }
 
   private pump(): void {

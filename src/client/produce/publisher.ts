@@ -1,3 +1,4 @@
+import { SerialQueue } from '../../async/index.js';
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import type { NewEvent } from '../../event/index.js';
 import { packBody, proto } from '../../wire/index.js';
@@ -14,7 +15,7 @@ const EVENT = proto.EventServiceDefinition;
  */
 export class Publisher {
   private readonly context: ClientContext;
-  private last: Promise<unknown> = Promise.resolve();
+  private readonly queue = new SerialQueue();
   private waitingBytes = 0;
 
   constructor(context: ClientContext) {
@@ -37,8 +38,7 @@ export class Publisher {
       );
     this.waitingBytes += bytes;
     const request = { stream: this.context.stream, events: [], packed: packBody(events) };
-    const published = this.last.then(() => this.send(request, signal));
-    this.last = published.catch(() => undefined);
+    const published = this.queue.run(() => this.send(request, signal));
     try {
       return await published;
     } finally {
@@ -48,7 +48,7 @@ export class Publisher {
 
   /** Waits for the call in flight. Calls still queued are cancelled. */
   async close(): Promise<void> {
-    await this.last;
+    await this.queue.settled;
   }
 
   /** Retries only if the attempt definitely had no effect, so that no listener receives an event twice. */

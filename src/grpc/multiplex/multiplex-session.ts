@@ -1,4 +1,5 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { SerialQueue } from '../../async/index.js';
 import { type Caller, FlotillaError, LIMITS } from '../../base/index.js';
 import type { CallContext, Handlers, NestedCalls, ResponseStream } from '../../rpc/index.js';
 import { encodeMessage, failureToProto, proto } from '../../wire/index.js';
@@ -56,7 +57,7 @@ class MultiplexSession {
   private readonly calls = new Map<number, CreditedCall>();
   /** Controllers of calls that succeeded. Creating an AbortSignal is a large part of the cost of a get. */
   private readonly spareControllers: AbortController[] = [];
-  private lastRepeat: Promise<void> = Promise.resolve();
+  private readonly repeats = new SerialQueue();
   private lastId = 0;
   private commandsSinceYield = 0;
   private isClosed = false;
@@ -155,14 +156,12 @@ class MultiplexSession {
 
   /** Dropped gets are retried one at a time, or most would be dropped again. The rate limit counts each call once. */
   private repeatGet(call: CreditedCall, request: proto.GetRequest, context: ReadContext): Promise<void> {
-    const repeated = this.lastRepeat.then(async () => {
+    return this.repeats.run(async () => {
       do {
         await this.answers.whenOpen();
         context.signal.throwIfAborted();
       } while (!this.isClosed && !(await this.tryGet(call, request, context)));
     });
-    this.lastRepeat = repeated.catch(() => undefined);
-    return repeated;
   }
 
   private finish({ id }: CreditedCall, response: Uint8Array, failure?: proto.Failure): void {

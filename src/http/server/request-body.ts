@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { TimeSlicer } from '../../async/index.js';
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { excerpt } from '../../event/index.js';
-import type { TimeSlicer } from '../../stream/index.js';
 import { decodeText, jsonSyntaxProblem, repeatedKey, Utf8Converter } from '../../wire/index.js';
 import {
   JSON_TYPE,

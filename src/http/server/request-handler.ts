@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import { TimeSlicer } from '../../async/index.js';
 import {
   type Caller,
   ERRORS,
@@ -12,7 +13,6 @@ import {
 import type { Logger } from '../../raft-group/index.js';
 import { type OnConnected, UnsentResponses, whenExpired } from '../../rpc/server.js';
 import type { Service } from '../../service/index.js';
-import { TimeSlicer } from '../../stream/index.js';
 import { acceptsEventStream } from '../events/read.js';
 import { type Request, type Route, Router, type Upgrade } from '../routes/route.js';
 import { credentialIn } from '../websocket/json-socket.js';
@@ -78,7 +78,7 @@ export class RequestHandler {
   private readonly options: RequestHandlerOptions;
   private readonly router: Router;
   private readonly origins: Origins;
-  private readonly turns = new TimeSlicer({ nowMs: () => performance.now(), soon: (run) => setImmediate(run) });
+  private readonly turns = new TimeSlicer();
   private readonly memory = new BodyMemory();
   private readonly unsent = new UnsentResponses(LIMITS.httpUnsentBytes);
   /** When each connection was opened or finished its last response. */

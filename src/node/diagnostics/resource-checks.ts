@@ -1,6 +1,6 @@
+import { withTimeout } from '../../async/index.js';
 import { type BudgetUse, type Finding, messageOf, shellCommand } from '../../base/index.js';
 import { descriptorUsage, diskSpaceOf, type SpaceGuard, type SyncProbe } from '../../storage/index.js';
-import { withTimeout } from '../with-timeout.js';
 
 const MIB = 1024 * 1024;
 const DAY_MS = 24 * 60 * 60 * 1000;

@@ -1,5 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Tinypool } from 'tinypool';
+import { SerialQueue } from '../../async/index.js';
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import { type BatchResult, type BatchTask, runBatchTask } from '../../grpc/decode-batch.js';
 import type { ScanThreads } from '../../service/index.js';
@@ -35,7 +36,7 @@ export class ThreadPool implements ScanThreads {
   private restartAtMs = 0;
   private scans = 0;
   private batches = 0;
-  private lastBatch: Promise<unknown> = Promise.resolve();
+  private readonly decodes = new SerialQueue();
   private stopped: Promise<unknown> = Promise.resolve();
 
   constructor(options: ThreadPoolOptions) {
@@ -79,10 +80,7 @@ export class ThreadPool implements ScanThreads {
    */
   decode(task: BatchTask): Promise<BatchResult> {
     this.batches++;
-    const result = this.lastBatch.then(() => this.decodeNow(task));
-    const leave = (): number => this.batches--;
-    this.lastBatch = result.then(leave, leave);
-    return result;
+    return this.decodes.run(() => this.decodeNow(task).finally(() => this.batches--));
   }
 
   async close(): Promise<void> {

@@ -1,3 +1,4 @@
+import { CoalescedTask } from '../../async/index.js';
 import { counter, FlotillaError, LIMITS, type LogIndex, type Term } from '../../base/index.js';
 import { type Command, type Proposed, rejectionOfKind, type StateMachine, traitsOf } from '../../machine/index.js';
 import { isVoter } from '../../raft/index.js';
@@ -21,7 +22,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
   /** The number of unsettled commands, whether queued or in the log. */
   private openCommands = 0;
   private openBytes = 0;
-  private flushPlanned = false;
+  private readonly flushTask: CoalescedTask;
   private isTransferringLeadership = false;
   /** Set while local commands wait for the next leader, after a leadership transfer or while the leader is overdue. */
   private awaitsSuccessor = false;
@@ -33,6 +34,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
   constructor(parts: Proposer<C, M>['parts'], queue: AdmissionQueue<C, M>) {
     this.parts = parts;
     this.queue = queue;
+    this.flushTask = new CoalescedTask(() => parts.inbox.post(), parts.clock);
   }
 
   /** Whether local commands should go to {@link propose} instead of being forwarded. */
@@ -54,7 +56,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
     try {
       return await new Promise((resolve, reject) => {
         this.queue.push({ command, isConfirmed: false, arrivedMs: this.parts.clock.nowMs(), resolve, reject });
-        this.planFlush();
+        this.flushTask.schedule();
       });
     } finally {
       this.openCommands--;
@@ -85,7 +87,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
     const refusal = this.parts.core.eventRejection();
     if (refusal === undefined) return undefined;
     // Run a turn, because the check may have started a leadership transfer or woken the leader to poll the disks.
-    this.planFlush();
+    this.flushTask.schedule();
     if (refusal === 'yielding') return notLeader();
     const disks =
       refusal === 'own disk'
@@ -95,15 +97,6 @@ export class Proposer<C extends Command, M extends StateMachine> {
       'DISK_NEARLY_FULL',
       `${disks}: nothing was proposed; appends resume automatically when you free disk space`,
     );
-  }
-
-  private planFlush(): void {
-    if (this.flushPlanned) return;
-    this.flushPlanned = true;
-    this.parts.clock.soon(() => {
-      this.flushPlanned = false;
-      this.parts.inbox.post();
-    });
   }
 
   /**
@@ -118,7 +111,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
     this.isTransferringLeadership = core.isTransferringLeadership;
     if (this.isTransferringLeadership) return;
     if (wasHandingOver && this.isLeaving) this.rejectQueued(nothingProposed());
-    if (this.flushPlanned) return;
+    if (this.flushTask.isScheduled) return;
     // Records stay in memory until they are durable, so limit their total size.
     while (!queue.isEmpty && log.bytesAfter(core.durableIndex) < LIMITS.unpersistedBytes) {
       const first = queue.next();
@@ -181,7 +174,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
 
   /** Called when the log is applied up to `index`, which may unblock deferred commands. */
   applied(index: LogIndex): void {
-    if (this.queue.applied(index)) this.planFlush();
+    if (this.queue.applied(index)) this.flushTask.schedule();
   }
 
   committed(index: LogIndex): void {
@@ -280,7 +273,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
         continue;
       }
       this.queue.push(proposal);
-      this.planFlush();
+      this.flushTask.schedule();
     }
   }
 }

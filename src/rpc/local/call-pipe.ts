@@ -1,6 +1,7 @@
 import { type ChannelInterface, status as GrpcStatus, Metadata, type StatusObject } from '@grpc/grpc-js';
+import { callerGone } from '../../base/index.js';
 import type { OnMessage } from '../flow-control.js';
-import { callerGone, statusFromError } from '../status.js';
+import { statusFromError } from '../status.js';
 
 type GrpcCall = ReturnType<ChannelInterface['createCall']>;
 type Listener = Parameters<GrpcCall['start']>[1];

@@ -1,11 +1,11 @@
 import { status as GrpcStatus, Metadata } from '@grpc/grpc-js';
-import { type Caller, FlotillaError, present } from '../../base/index.js';
+import { type Caller, callerGone, FlotillaError, present } from '../../base/index.js';
 import { MESSAGE_BYTES_MAX } from '../connections.js';
 import { type OnMessage, Outgoing, ResponseSender, type UnsentResponses } from '../flow-control.js';
 import type { Nesting } from '../inbound.js';
 import type { AnyHandler, CallContext, CallSupport, DuplexStream, NestedCalls } from '../server-call.js';
 import type { RpcMethod } from '../service.js';
-import { callerGone, metadataOf, publicError, statusFromError, textOf } from '../status.js';
+import { metadataOf, publicError, statusFromError, textOf } from '../status.js';
 import type { CallPipe } from './call-pipe.js';
 
 export interface LocalMethod extends Omit<CallSupport, 'inbound'> {

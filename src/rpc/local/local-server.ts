@@ -1,6 +1,6 @@
 import type { Metadata } from '@grpc/grpc-js';
+import { CallScheduler } from '../../async/index.js';
 import { ByteBudget, FlotillaError, LIMITS, present, unrestricted } from '../../base/index.js';
-import { CallScheduler } from '../call-scheduler.js';
 import { CLUSTER_HEADER } from '../cluster-pin.js';
 import { UnsentResponses } from '../flow-control.js';
 import type { Nesting } from '../inbound.js';

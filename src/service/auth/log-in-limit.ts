@@ -1,5 +1,5 @@
+import { Semaphore } from '../../async/index.js';
 import { FlotillaError, LIMITS } from '../../base/index.js';
-import { Semaphore } from '../../raft-group/index.js';
 
 const WINDOW_MS = 60_000;
 

@@ -1,6 +1,7 @@
+import { runSliced } from '../../async/index.js';
 import { counter, LIMITS } from '../../base/index.js';
 import { type Event, sizeOf } from '../../event/index.js';
-import { type LastBatch, retryIfOvertaken, runSliced, type Stream } from '../../stream/index.js';
+import { type LastBatch, retryIfOvertaken, type Stream } from '../../stream/index.js';
 import { removed } from './read-position.js';
 import type { ReadRange } from './read-request.js';
 import type { Reader } from './read-resources.js';

@@ -1,6 +1,6 @@
+import { runSliced, type TimeSlices } from '../../async/index.js';
 import { LIMITS } from '../../base/index.js';
 import { type Event, plainLengthOf, type StoredBatch, sizeOf } from '../../event/index.js';
-import { runSliced, type TimeSlices } from '../../stream/index.js';
 import {
   type EncodedEvents,
   eventsIn,

@@ -1,6 +1,7 @@
+import type { TimeSlices } from '../../async/index.js';
 import { type Counter, counter, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
 import { type Event, type EventId, formatEventId } from '../../event/index.js';
-import { type LocatedEvent, retryIfOvertaken, type Stream, type TimeSlices, UNSLICED } from '../../stream/index.js';
+import { type LocatedEvent, retryIfOvertaken, type Stream, UNSLICED } from '../../stream/index.js';
 
 /** The start position of a read. */
 export interface ReadPosition {

@@ -1,6 +1,7 @@
+import { runSliced } from '../../async/index.js';
 import { FlotillaError, type LogIndex, logIndex, type TimeBound, type Work } from '../../base/index.js';
 import type { Event, StoredBatch } from '../../event/index.js';
-import { type LogMatches, runSliced, type Search, type Stream, selected } from '../../stream/index.js';
+import { type LogMatches, type Search, type Stream, selected } from '../../stream/index.js';
 import {
   batchesOf,
   type EncodedEvents,

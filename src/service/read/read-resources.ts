@@ -1,26 +1,6 @@
+import { TimeSlicer, type TimeSlices, WeightedSemaphore } from '../../async/index.js';
 import { FlotillaError, LIMITS } from '../../base/index.js';
-import { TimeSlicer, type TimeSlices } from '../../stream/index.js';
 import type { ScanResult, ScanTask } from '../../wire/index.js';
-
-const clock = {
-  nowMs: () => performance.now(),
-  soon: (run: () => void) => setImmediate(run),
-};
-
-/** A weighted semaphore for a shared resource such as memory. */
-export interface Allowance {
-  /**
-   * Acquires `amount`. Returns undefined if it is available immediately. Otherwise returns a promise, which rejects
-   * with TOO_MANY_REQUESTS if the wait fails, or with CANCELLED if `signal` is aborted first.
-   */
-  take(amount: number, signal?: AbortSignal): Promise<void> | undefined;
-  /** Acquires an additional amount without waiting, to correct an underestimate. */
-  takeMore(amount: number): void;
-  release(amount: number): void;
-}
-
-/** `refusal` is the error message for callers whose wait fails. */
-export type NewAllowance = (options: { readonly amount: number; readonly refusal: string }) => Allowance;
 
 /** Worker threads that filter and encode events. */
 export interface ScanThreads {
@@ -32,21 +12,21 @@ export interface ScanThreads {
 
 /** The resources that all reads on a node share: CPU time slices, memory and worker threads. */
 export class ReadResources {
-  readonly turns = new TimeSlicer(clock);
+  readonly turns = new TimeSlicer();
   /** The memory budget for log records, in bytes. */
-  readonly records: Allowance;
+  readonly records: WeightedSemaphore;
   /** Slots for concurrent namespace listings and traces. */
-  readonly lists: Allowance;
+  readonly lists: WeightedSemaphore;
   readonly threads: ScanThreads | undefined;
   private open = 0;
 
-  constructor(newAllowance: NewAllowance, threads?: ScanThreads) {
+  constructor(threads?: ScanThreads) {
     this.threads = threads;
-    this.records = newAllowance({
+    this.records = new WeightedSemaphore({
       amount: LIMITS.readRecordsBytes,
       refusal: 'this node has reached its memory limit for reads; try again or use another node',
     });
-    this.lists = newAllowance({
+    this.lists = new WeightedSemaphore({
       amount: LIMITS.namespaceLists,
       refusal:
         `this node has reached its limit of ${LIMITS.namespaceLists} concurrent listings ` +

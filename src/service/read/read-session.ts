@@ -1,7 +1,8 @@
+import { runSliced } from '../../async/index.js';
 import { advanced, FlotillaError, type LogIndex, logIndex } from '../../base/index.js';
 import { BATCH_HEADER_BYTES, type EventId, plainLengthOf, sizeOf } from '../../event/index.js';
 import { hasRetention } from '../../machine/stream/index.js';
-import { type Listener, type LogMatches, runSliced, type Search, type Stream } from '../../stream/index.js';
+import type { Listener, LogMatches, Search, Stream } from '../../stream/index.js';
 import { type LogRecord, plainSizeOf } from '../../wire/index.js';
 import type { SnapshotAccess } from '../derived/snapshot-access.js';
 import { LatestEvents, lastOfLatest } from './latest-events.js';

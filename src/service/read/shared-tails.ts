@@ -1,7 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { runSliced } from '../../async/index.js';
 import { assert, BoundedQueue, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
 import { type Event, sizeOf } from '../../event/index.js';
-import { runSliced, type Stream, selected } from '../../stream/index.js';
+import { type Stream, selected } from '../../stream/index.js';
 import { type Filter, plainSizeOf } from '../../wire/index.js';
 import type { Reader } from './read-resources.js';
 

@@ -1,5 +1,6 @@
 import { access, constants, mkdir, readdir, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
+import { SerialQueue } from '../../async/index.js';
 import {
   type ActorId,
   assert,
@@ -115,8 +116,7 @@ export class NodeDirectory {
   private readonly hasPeers: boolean;
   readonly disk: Disk;
   private current: NodeIdentity;
-  /** Settles when the latest identity update has finished. */
-  private changing: Promise<unknown> = Promise.resolve();
+  private readonly identityUpdates = new SerialQueue();
 
   /** @internal Use {@link openNodeDirectory}. */
   constructor(path: string, identity: NodeIdentity, { lock, guard, known, hasPeers, disk }: DirectoryParts) {
@@ -203,7 +203,7 @@ export class NodeDirectory {
    * no other member is known.
    */
   async resync(why: FlotillaError): Promise<string | undefined> {
-    await this.changing;
+    await this.identityUpdates.settled;
     const { current: found, hasPeers } = this;
     const former = { actor: found.actor, found, known: this.known.cluster, hasPeers };
     this.guard?.check();
@@ -219,10 +219,10 @@ export class NodeDirectory {
   /** Verifies `identity` and `known-members`, and rewrites them from memory if they differ. */
   async scrub(observer: FileObserver): Promise<void> {
     const expected = this.current;
-    const pending = this.changing;
+    const pending = this.identityUpdates.settled;
     await pending;
     const found = await unlessCorrupt(readIdentity(this.path, this.disk));
-    if (pending === this.changing && expected === this.current && !isStoredAs(found, expected)) {
+    if (pending === this.identityUpdates.settled && expected === this.current && !isStoredAs(found, expected)) {
       observer.fileDamaged?.(identityPath(this.path), 'it is corrupt, missing or outdated');
       await this.change((identity) => ({ ...identity }));
       observer.fileRepaired?.(identityPath(this.path));
@@ -232,7 +232,7 @@ export class NodeDirectory {
 
   /** Waits for pending writes and releases the lock. */
   async close(): Promise<void> {
-    await Promise.allSettled([this.changing, this.known.settled]);
+    await Promise.allSettled([this.identityUpdates.settled, this.known.settled]);
     this.guard?.stop();
     await this.lock?.release();
   }
@@ -243,13 +243,11 @@ export class NodeDirectory {
 
   /** Updates run one at a time, so that none of them reverts a format upgrade. */
   private change(update: (identity: NodeIdentity) => NodeIdentity): Promise<void> {
-    const changed = this.changing.then(async () => {
+    return this.identityUpdates.run(async () => {
       const identity = update(this.current);
       if (identity !== this.current) await writeIdentity(this.path, identity, this.disk);
       this.current = identity;
     });
-    this.changing = changed.catch(() => undefined);
-    return changed;
   }
 }
 

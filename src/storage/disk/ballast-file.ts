@@ -1,7 +1,8 @@
 import { open, readdir, rm, stat, statfs, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
+import { Semaphore, SerialQueue } from '../../async/index.js';
 import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
-import { Semaphore, systemClock } from '../../raft-group/index.js';
+import { systemClock } from '../../raft-group/index.js';
 import { lacksDescriptors, retrying } from './budgeted-disk.js';
 import { type DatabaseEntry, type Disk, type DiskDatabase, type DiskFile, isDiskFull, systemCodeOf } from './disk.js';
 
@@ -57,8 +58,7 @@ export class BallastFile {
   private freedForReplay = 0;
   private used = false;
   private isScarce = false;
-  /** Serializes size changes. */
-  private changing: Promise<unknown> = Promise.resolve();
+  private readonly sizeChanges = new SerialQueue();
 
   private constructor({ nodePath, onUsed, measure = diskSpaceOf }: BallastFileOptions, size: number) {
     this.nodePath = nodePath;
@@ -137,13 +137,13 @@ export class BallastFile {
    * added. Keeps the previous size if another program takes the space first.
    */
   refill(): Promise<number> {
-    return this.exclusively(() => this.reclaim(this.wanted));
+    return this.sizeChanges.run(() => this.reclaim(this.wanted));
   }
 
   /** Shrinks the ballast until `bytes` are free on the disk, or until it is used up. */
   async ensureFree(bytes: number): Promise<void> {
     if (this.size === 0 || (await this.freeBytes()) >= bytes) return;
-    await this.exclusively(() => this.shrinkFor(bytes));
+    await this.sizeChanges.run(() => this.shrinkFor(bytes));
   }
 
   /**
@@ -156,7 +156,7 @@ export class BallastFile {
     } catch (error) {
       if (!isDiskFull(error)) throw error;
     }
-    return await this.exclusively(async () => {
+    return await this.sizeChanges.run(async () => {
       const before = this.size;
       await this.shrinkFor(bytes);
       try {
@@ -241,13 +241,6 @@ export class BallastFile {
     } finally {
       await file.close();
     }
-  }
-
-  private exclusively<Result>(action: () => Promise<Result>): Promise<Result> {
-    const done = this.changing.then(action);
-    // The next action only waits for this one. Its failure is reported to its own caller.
-    this.changing = done.catch(() => undefined);
-    return done;
   }
 }
 

@@ -1,5 +1,6 @@
+import { Semaphore } from '../../async/index.js';
 import { type DescriptorBudget, FlotillaError, LIMITS, messageOf } from '../../base/index.js';
-import { type Clock, Semaphore, systemClock } from '../../raft-group/index.js';
+import { type Clock, systemClock } from '../../raft-group/index.js';
 import type { Disk, DiskBudget } from './disk.js';
 import { HandlePool } from './handle-pool.js';
 

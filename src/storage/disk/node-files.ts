@@ -1,7 +1,7 @@
 import { readSync, writeSync } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, readFile, rename, rm } from 'node:fs/promises';
 import { performance } from 'node:perf_hooks';
-import { Semaphore } from '../../raft-group/index.js';
+import { Semaphore } from '../../async/index.js';
 import { type DiskFile, type FileSystem, systemCodeOf } from './disk.js';
 import { InlineReads } from './inline-reads.js';
 

@@ -1,5 +1,5 @@
+import { Semaphore } from '../../async/index.js';
 import { LIMITS } from '../../base/index.js';
-import { Semaphore } from '../../raft-group/index.js';
 import type { Disk, DiskFile } from '../disk/index.js';
 
 interface OpenFile {

@@ -1,7 +1,7 @@
 import { readdir } from 'node:fs/promises';
 import { ClassicLevel } from 'classic-level';
+import { Semaphore } from '../../async/index.js';
 import { FlotillaError, isError, LIMITS, messageOf } from '../../base/index.js';
-import { Semaphore } from '../../raft-group/index.js';
 import {
   type DatabaseEntry,
   type DatabaseOptions,

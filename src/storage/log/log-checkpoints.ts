@@ -1,3 +1,4 @@
+import { SerialQueue } from '../../async/index.js';
 import { FlotillaError, LIMITS, type LogIndex, logIndex, messageOf, present } from '../../base/index.js';
 import type { GroupLog, IndexedState, StateMachine, StoredMachine } from '../../raft-group/index.js';
 import type { Checkpoint } from '../../wire/index.js';
@@ -25,7 +26,7 @@ export class LogCheckpoints {
   private first: IndexedState | undefined;
   /** The indexes whose checkpoint has been written or read. Others may not exist yet. */
   private readonly stored = new Set<LogIndex>();
-  private lastWrite: Promise<void> = Promise.resolve();
+  private readonly writes = new SerialQueue();
 
   constructor(parts: LogParts, machine: StoredMachine, read: GroupLog['read']) {
     this.parts = parts;
@@ -209,10 +210,7 @@ export class LogCheckpoints {
   /** Writes are serialized, because two writes of the same checkpoint would share a temporary file. */
   private async write(place: CheckpointPlace, state: Uint8Array): Promise<void> {
     const { removals, settings } = this.parts;
-    const write = this.lastWrite.then(() => removals.runWrite(() => writeCheckpoint(settings.disk, place, state)));
-    // The next write only waits for this one, and ignores its failure.
-    this.lastWrite = write.catch(() => undefined);
-    await write;
+    await this.writes.run(() => removals.runWrite(() => writeCheckpoint(settings.disk, place, state)));
     this.stored.add(place.before.index);
   }
 }

@@ -1,3 +1,4 @@
+import { SerialQueue } from '../../async/index.js';
 import { assert, FlotillaError, firstWhere, type LogIndex, present } from '../../base/index.js';
 import type { LogTail } from '../../wire/index.js';
 import type { DatabaseSettings, Segment } from '../segment/index.js';
@@ -90,23 +91,20 @@ export function positionRemovedError(index: LogIndex, before: LogTail): Flotilla
 export class RemovalBarrier {
   /** The number of removals so far. A failed read is retried if this changed while it ran. */
   private count = 0;
-  private last: Promise<void> = Promise.resolve();
+  private readonly queue = new SerialQueue();
 
   /** Runs a removal. Removals are serialized. */
   async run(remove: () => Promise<void>): Promise<void> {
-    const removal = this.last.then(() => {
+    await this.queue.run(() => {
       this.count++;
       return remove();
     });
-    // Readers only wait for the removal. Its failure is reported to the writer.
-    this.last = removal.catch(() => undefined);
-    await removal;
   }
 
   /** Runs a read, concurrently with other reads. Retries it if it fails during a removal. */
   async runRead<Result>(read: () => Promise<Result>): Promise<Result> {
     for (;;) {
-      await this.last;
+      await this.queue.settled;
       const { count } = this;
       try {
         return await read();

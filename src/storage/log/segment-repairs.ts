@@ -1,4 +1,5 @@
 import { basename, dirname, join } from 'node:path';
+import { SerialQueue } from '../../async/index.js';
 import { FlotillaError, LIMITS, logIndex } from '../../base/index.js';
 import { follows, isSamePosition, type LogRecord, type LogTail, tailAfter } from '../../wire/index.js';
 import { bytesToOpen, type Disk, isRemoved, removedPath, replaceFile, unlessDataLoss } from '../disk/index.js';
@@ -44,7 +45,7 @@ export class SegmentRepairs {
   private readonly inFlight = new Map<string, Promise<boolean>>();
   /** Segments whose last repair failed. They are not retried if there is no other member. */
   private readonly failedRepairs = new Set<string>();
-  private last: Promise<unknown> = Promise.resolve();
+  private readonly queue = new SerialQueue();
   private closed = false;
 
   constructor(parts: LogParts) {
@@ -108,9 +109,8 @@ export class SegmentRepairs {
     const { directory } = damage.segment;
     let attempt = this.inFlight.get(directory);
     if (attempt === undefined) {
-      attempt = this.last.then(() => this.repair(damage)).finally(() => this.inFlight.delete(directory));
+      attempt = this.queue.run(() => this.repair(damage)).finally(() => this.inFlight.delete(directory));
       this.inFlight.set(directory, attempt);
-      this.last = attempt;
     }
     return attempt;
   }

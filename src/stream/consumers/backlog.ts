@@ -1,5 +1,6 @@
+import { withTimeout } from '../../async/index.js';
 import { type ConsumerGroup, lagOf, type StoredFilter, without } from '../../machine/stream/index.js';
-import type { Clock, Timer } from '../../raft-group/index.js';
+import type { Clock } from '../../raft-group/index.js';
 import { firstOf } from '../stream-group.js';
 import { parkedNamespaces } from './parked.js';
 import { groupFilter } from './selected.js';
@@ -56,12 +57,7 @@ export class Backlog {
     const counting = (['unsettled', 'replays', 'parked'] as const).map(async (part) => {
       if (sets[part].extent.length > 0) counts[part] = await this.tallies[part].count(sets[part]);
     });
-    let timer: Timer | undefined;
-    const timeout = new Promise<void>((resolve) => {
-      timer = this.clock.after(waitMs, resolve);
-    });
-    await Promise.race([Promise.all(counting), timeout]);
-    timer?.cancel();
+    await withTimeout(waitMs, Promise.all(counting), this.clock);
     return figures(counts);
   }
 

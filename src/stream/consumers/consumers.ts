@@ -1,3 +1,4 @@
+import { SerialQueue } from '../../async/index.js';
 import { FlotillaError, LIMITS, type Term } from '../../base/index.js';
 import {
   type ConsumerGroup,
@@ -53,7 +54,7 @@ export class Consumers {
   private readonly writing = new Map<string, number>();
   private readonly counts = new Map<string, Counts>();
   private runs = 0;
-  private unparking: Promise<unknown> = Promise.resolve();
+  private readonly unparks = new SerialQueue();
 
   constructor(options: Consumers['options'], append: AppendProgress) {
     this.options = options;
@@ -134,9 +135,7 @@ export class Consumers {
    * selected twice. Rejects with NOT_READY, without any effect, if the consumer group changed concurrently.
    */
   unpark(name: string, choose: ChooseParked): Promise<void> {
-    const done = this.unparking.then(() => this.unparkNow(name, choose));
-    this.unparking = done.catch(() => undefined);
-    return done;
+    return this.unparks.run(() => this.unparkNow(name, choose));
   }
 
   private async unparkNow(name: string, choose: ChooseParked): Promise<void> {

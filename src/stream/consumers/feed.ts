@@ -1,10 +1,10 @@
+import { runSliced } from '../../async/index.js';
 import { advanced, counter, type LogIndex, logIndex } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
 import { type ConsumerGroup, type CounterRange, isIn } from '../../machine/stream/index.js';
 import { Search } from '../event-index/index.js';
 import type { GroupFilter } from '../schedule/due-copies.js';
 import { firstOf, isOvertaken } from '../stream-group.js';
-import { runSliced } from '../time-slicer.js';
 import { lastCounterOf, type ScannedLog } from './log-scan.js';
 import { EventCopier, type OpenEvent } from './open-event.js';
 import { groupFilter, selectedAs } from './selected.js';

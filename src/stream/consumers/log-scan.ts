@@ -1,11 +1,11 @@
+import { runSliced, type TimeSlices } from '../../async/index.js';
 import { counter, type LogIndex, logIndex } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
 import type { CounterRange } from '../../machine/stream/index.js';
 import { type EventIndex, Search } from '../event-index/index.js';
-import type { LogMatches, TimeSlices } from '../ports.js';
+import type { LogMatches } from '../ports.js';
 import type { GroupFilter } from '../schedule/due-copies.js';
 import { firstOf, indexKeptFrom, isOvertaken, type StreamGroup } from '../stream-group.js';
-import { runSliced } from '../time-slicer.js';
 import { selected } from './selected.js';
 
 export interface ScannedLog {

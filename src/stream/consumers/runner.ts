@@ -1,3 +1,4 @@
+import { CoalescedTask } from '../../async/index.js';
 import { FlotillaError, invalidArgument, LIMITS, type Term, toFlotillaError } from '../../base/index.js';
 import type { Proposed } from '../../machine/index.js';
 import type { AttemptReport, ConsumerGroup, FailedEvent } from '../../machine/stream/index.js';
@@ -59,16 +60,21 @@ export class Runner {
   private positionTimer: Timer | undefined;
   private idleTimer: Timer | undefined;
   private isPaused: boolean;
-  private isPlanned = false;
+  /** Sends all events that become ready in one event loop iteration together. */
+  private readonly dispatchTask: CoalescedTask;
 
   constructor(options: RunnerOptions) {
     const { group, clock } = options;
     this.options = options;
+    this.dispatchTask = new CoalescedTask(() => this.dispatch(), clock);
     this.lanes = new Lanes(group.settings.order);
     this.progress = new ProgressCommitter(group, options.term, options.append);
     this.leases = new Leases(options.firstDelivery);
     const { lanes, leases, progress } = this;
-    this.dispatcher = new Dispatcher({ clock, lanes, leases, plan: () => this.scheduleDispatch() }, group.settings);
+    this.dispatcher = new Dispatcher(
+      { clock, lanes, leases, plan: () => this.dispatchTask.schedule() },
+      group.settings,
+    );
     this.failed = new Map(group.failed.map((event) => [event[0], event]));
     this.isPaused = group.isPaused === true;
     this.readAhead = new ReadAhead({
@@ -97,7 +103,7 @@ export class Runner {
     return {
       grant: (credit) => {
         member.credit = Math.min(member.credit + credit, LIMITS.groupMemberEvents);
-        this.scheduleDispatch();
+        this.dispatchTask.schedule();
       },
       settle: (settlement) => this.settle(member, settlement),
       leave: (isDismissed = false) => this.leave(member, isDismissed),
@@ -112,7 +118,7 @@ export class Runner {
     dispatcher.settings = settings;
     this.isPaused = isPaused;
     for (const { port } of dispatcher.members) port.changed?.(settings.ackTimeoutMs);
-    this.scheduleDispatch();
+    this.dispatchTask.schedule();
   }
 
   /** Disconnects all consumers. The next runner redelivers the unsettled events. */
@@ -138,21 +144,15 @@ export class Runner {
       const [, , retryMs, pauseMs] = failure;
       this.redeliverAfter(Math.min(retryMs - this.options.clock.utcMs(), pauseMs), open);
     }
-    this.scheduleDispatch();
+    this.dispatchTask.schedule();
     this.schedulePositionCommit();
   }
 
-  /** Schedules a dispatch, so that all events that become ready in one event loop iteration are sent together. */
-  private scheduleDispatch(): void {
-    if (this.isPlanned) return;
-    this.isPlanned = true;
-    this.options.clock.soon(() => {
-      this.isPlanned = false;
-      if (this.ending.signal.aborted || this.isPaused) return;
-      this.dispatcher.dispatch();
-      this.readAhead.wake();
-      this.scheduleExpiry();
-    });
+  private dispatch(): void {
+    if (this.ending.signal.aborted || this.isPaused) return;
+    this.dispatcher.dispatch();
+    this.readAhead.wake();
+    this.scheduleExpiry();
   }
 
   private async settle(member: ConsumerState, settlement: Settlement): Promise<Proposed | undefined> {
@@ -161,7 +161,7 @@ export class Runner {
     if (hasDuplicates(ids))
       throw invalidArgument('settlement.answers: duplicate answers for one delivery; none were applied');
     if (settlement.cancelsCredit === true) member.credit = 0;
-    if (member.lostInSilence > 0) this.scheduleDispatch();
+    if (member.lostInSilence > 0) this.dispatchTask.schedule();
     member.lostInSilence = 0;
     const expired: number[] = [];
     const find = (id: number): OpenEvent | undefined => {
@@ -222,7 +222,7 @@ export class Runner {
   private closed(settled: readonly OpenEvent[]): void {
     for (const open of settled) this.lanes.settled(open);
     this.readAhead.closed(settled);
-    this.scheduleDispatch();
+    this.dispatchTask.schedule();
     this.schedulePositionCommit();
   }
 
@@ -244,7 +244,7 @@ export class Runner {
     const { backoffMs, backoffMaxMs, maxDeliveries, ackTimeoutMs } = this.dispatcher.settings;
     const { member } = leaseOf(open);
     this.leases.end(open);
-    this.scheduleDispatch();
+    this.dispatchTask.schedule();
     const history = open.requireHistory();
     history.lastMember = member;
     // A consumer that cannot start an isolated event must get time for other work before it is drained again.
@@ -272,7 +272,7 @@ export class Runner {
       // If the write fails, the event is still redelivered, and the next leader counts one attempt less.
       (isLast ? this.park(open, parkingReason) : this.retry(open, 0)).catch(() => undefined);
     }
-    this.scheduleDispatch();
+    this.dispatchTask.schedule();
   }
 
   private retry(open: OpenEvent, pauseMs: number, report?: AttemptReport): Promise<void> {
@@ -287,7 +287,7 @@ export class Runner {
     const again = (): void => {
       this.pauses.delete(open);
       this.dispatcher.again(open);
-      this.scheduleDispatch();
+      this.dispatchTask.schedule();
     };
     if (open.key < firstOf(this.options.log.group).firstCounter) this.skip([open], []);
     else if (pauseMs <= 0) again();
@@ -335,7 +335,7 @@ export class Runner {
     member.credit = 0;
     if (isDismissed) for (const open of held) void this.nack(open, { id: this.leases.idOf(open), isReleased: true });
     else this.lose(held, 'disconnect');
-    this.scheduleDispatch();
+    this.dispatchTask.schedule();
     this.scheduleIdleStop();
   }
 

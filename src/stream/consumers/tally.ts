@@ -1,7 +1,7 @@
+import type { Semaphore } from '../../async/index.js';
 import { FlotillaError, firstWhere } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
 import { type ConsumerGroup, type CounterRange, isIn, mergeRanges, without } from '../../machine/stream/index.js';
-import type { Semaphore } from '../../raft-group/index.js';
 import type { GroupFilter } from '../schedule/due-copies.js';
 import { type ScannedLog, type ScanStep, scanLog } from './log-scan.js';
 

@@ -1,6 +1,6 @@
+import { Semaphore, TimeSlicer } from '../../async/index.js';
 import { LIMITS } from '../../base/index.js';
-import { type Clock, Semaphore, type Timer } from '../../raft-group/index.js';
-import { TimeSlicer } from '../time-slicer.js';
+import type { Clock, Timer } from '../../raft-group/index.js';
 import type { BlockBudget, Run } from './run.js';
 
 /** An index that is in use. */

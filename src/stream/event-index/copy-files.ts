@@ -1,6 +1,5 @@
+import { runSliced, type TimeSlices } from '../../async/index.js';
 import { firstWhere, type Work } from '../../base/index.js';
-import type { TimeSlices } from '../ports.js';
-import { runSliced } from '../time-slicer.js';
 import { IndexFault, type IndexFolder, type IndexOutput, type IndexReader } from './folder.js';
 import type { MemoryTable } from './memory-table.js';
 

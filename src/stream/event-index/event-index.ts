@@ -1,8 +1,8 @@
+import { runSliced } from '../../async/index.js';
 import { FlotillaError, LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.js';
 import type { Clock, GroupLog, Timer } from '../../raft-group/index.js';
 import { isSamePosition, type LogRecord, type LogTail, plainSizeOf } from '../../wire/index.js';
 import type { CommittedLog } from '../ports.js';
-import { runSliced } from '../time-slicer.js';
 import type { BudgetUser, IndexBudget } from './budget.js';
 import { IndexFault, type IndexFolder, type IndexReader } from './folder.js';
 import { findIndexFault } from './index-check.js';

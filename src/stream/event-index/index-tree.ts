@@ -1,8 +1,8 @@
 import { crc32 } from 'node:zlib';
+import { runSliced } from '../../async/index.js';
 import { present } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
 import type { LogTail } from '../../wire/index.js';
-import { runSliced } from '../time-slicer.js';
 import { verified } from './block.js';
 import type { IndexBudget } from './budget.js';
 import { CopyFiles } from './copy-files.js';

@@ -1,5 +1,6 @@
+import type { TimeSlices } from '../../async/index.js';
 import { present } from '../../base/index.js';
-import { type TimeSlices, UNSLICED } from '../ports.js';
+import { UNSLICED } from '../ports.js';
 import type { Block } from './block.js';
 import type { IndexFolder, MergeJob } from './folder.js';
 import { Run } from './run.js';

@@ -1,6 +1,7 @@
+import type { TimeSlices } from '../../async/index.js';
 import { actorId, counter, LIMITS } from '../../base/index.js';
 import type { NamespaceFilter } from '../../event/index.js';
-import type { NamespaceCount, TimeSlices } from '../ports.js';
+import type { NamespaceCount } from '../ports.js';
 import type { IndexTree } from './index-tree.js';
 import { compareKeys, keyAfter, keyOf, keyRangesOf, textOf } from './keys.js';
 import type { KeyCursor, KeySummary, Span } from './posting.js';

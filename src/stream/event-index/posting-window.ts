@@ -1,5 +1,5 @@
+import type { TimeSlices } from '../../async/index.js';
 import type { NamespaceFilter } from '../../event/index.js';
-import type { TimeSlices } from '../ports.js';
 import type { IndexTree } from './index-tree.js';
 import { type KeyRange, keyAfter, textOf } from './keys.js';
 import type { KeyCursor, Posting, Span } from './posting.js';

@@ -1,8 +1,9 @@
+import type { TimeSlices } from '../../async/index.js';
 import { firstWhere, LIMITS, logIndex } from '../../base/index.js';
 import { SCHEDULE_FLAG, type ScheduleKey, scheduledIn, schedulePartsIn } from '../../event/index.js';
 import { decodeScheduleUpdate } from '../../machine/stream/index.js';
 import type { LogRecord } from '../../wire/index.js';
-import type { CommittedLog, TimeSlices } from '../ports.js';
+import type { CommittedLog } from '../ports.js';
 import { KEY_KINDS, keyAfter } from './keys.js';
 import type { KeyCursor, Span } from './posting.js';
 

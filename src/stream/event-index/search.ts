@@ -1,7 +1,8 @@
+import type { TimeSlices } from '../../async/index.js';
 import { firstWhere, LIMITS, type LogIndex, logIndex, present } from '../../base/index.js';
 import { type Event, type NamespaceFilter, readBatch } from '../../event/index.js';
 import { type LogRecord, namespacesIn } from '../../wire/index.js';
-import { type LogMatches, type TimeSlices, UNSLICED } from '../ports.js';
+import { type LogMatches, UNSLICED } from '../ports.js';
 import { BackwardScan } from './backward-scan.js';
 import type { EventIndex } from './event-index.js';
 import { ForwardScan } from './forward-scan.js';

@@ -1,3 +1,4 @@
+import type { TimeSlices } from '../../async/index.js';
 import { counter, LIMITS, type LogIndex } from '../../base/index.js';
 import { type Event, type NamespaceFilter, type ScheduleKey, sizeOf } from '../../event/index.js';
 import { END_OF_SCHEDULE } from '../../machine/stream/index.js';
@@ -10,7 +11,6 @@ import {
   schedulePage,
 } from '../event-index/index.js';
 import type { EventLookup, LastBatch } from '../event-lookup.js';
-import type { TimeSlices } from '../ports.js';
 import { firstOf, retryIfOvertaken, type StreamGroup } from '../stream-group.js';
 
 export interface ScheduleSource {

@@ -1,3 +1,4 @@
+import { Semaphore, type TimeSlices } from '../../async/index.js';
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import type { Event, ScheduleKey } from '../../event/index.js';
 import type { Proposed } from '../../machine/index.js';
@@ -11,9 +12,8 @@ import {
   NO_EVENTS,
   type ScheduleUpdate,
 } from '../../machine/stream/index.js';
-import { type Deadline, Semaphore } from '../../raft-group/index.js';
+import type { Deadline } from '../../raft-group/index.js';
 import { type PackedBody, packBody } from '../../wire/index.js';
-import type { TimeSlices } from '../ports.js';
 import type { StreamOptions } from '../stream-group.js';
 import { dueCopy } from './due-copies.js';
 import { PendingEvents, type PendingPage, type PendingSelection, type ScheduleSource } from './pending-events.js';

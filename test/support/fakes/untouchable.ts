@@ -35,5 +35,5 @@ export function stubService(): Service {
     relay: untouchable('relay'),
     tokens: untouchable('tokens'),
   };
-  return new Service({ ...options, reading: new ReadResources(() => untouchable('allowance')) });
+  return new Service({ ...options, reading: new ReadResources() });
 }

@@ -1,6 +1,16 @@
 import { BoundedQueue, FlotillaError, LIMITS, type Work } from '../base/index.js';
-import type { Clock } from '../raft-group/index.js';
-import type { TimeSlices } from './ports.js';
+import { type EventLoop, systemLoop } from './event-loop.js';
+import { IterationBudget } from './iteration-budget.js';
+
+/** Cooperative time slicing, which limits the share of the event loop that reads can use. */
+export interface TimeSlices {
+  /** Whether the time slice is used up. If so, await {@link next} before continuing. */
+  readonly isDue: boolean;
+  /** Resolves when the next time slice starts. */
+  next(): Promise<void>;
+  /** Waits for memory before a read that may be large. Absent if the caller limits its memory in another way. */
+  reserve?(): Promise<void> | undefined;
+}
 
 /** The time that all readers together may use per event loop iteration. */
 const TURN_MS = 10;
@@ -13,21 +23,20 @@ const SLICE_MS = 2;
  * work. Waiting readers resume in FIFO order.
  */
 export class TimeSlicer implements TimeSlices {
-  private readonly clock: Pick<Clock, 'nowMs' | 'soon'>;
+  private readonly clock: Pick<EventLoop, 'nowMs' | 'soon'>;
   private readonly waiting = new BoundedQueue<() => void>(LIMITS.waitingReaders);
-  /** When the first reader started in this event loop iteration, or undefined if none has. */
-  private turnSinceMs: number | undefined;
+  private readonly budget: IterationBudget;
   /** When a waiting reader last resumed. */
   private sliceSinceMs = 0;
 
-  constructor(clock: Pick<Clock, 'nowMs' | 'soon'>) {
+  constructor(clock: Pick<EventLoop, 'nowMs' | 'soon'> = systemLoop) {
     this.clock = clock;
+    this.budget = new IterationBudget(TURN_MS, clock);
   }
 
   get isDue(): boolean {
     const nowMs = this.clock.nowMs();
-    const sinceMs = this.turnSinceMs ?? this.begin(nowMs);
-    return nowMs - sinceMs >= TURN_MS || (this.waiting.length > 0 && nowMs - this.sliceSinceMs >= SLICE_MS);
+    return !this.budget.hasTime(nowMs) || (this.waiting.length > 0 && nowMs - this.sliceSinceMs >= SLICE_MS);
   }
 
   next(): Promise<void> {
@@ -43,20 +52,10 @@ export class TimeSlicer implements TimeSlices {
     });
   }
 
-  private begin(nowMs: number): number {
-    this.turnSinceMs = nowMs;
-    // Runs before the `admit` callbacks of the next iteration.
-    this.clock.soon(() => {
-      this.turnSinceMs = undefined;
-    });
-    return nowMs;
-  }
-
   /** Scheduled once per waiting reader. The resumed reader runs until it waits again, before the next callback. */
   private admit(): void {
     const nowMs = this.clock.nowMs();
-    const sinceMs = this.turnSinceMs ?? this.begin(nowMs);
-    if (nowMs - sinceMs >= TURN_MS) {
+    if (!this.budget.hasTime(nowMs)) {
       this.clock.soon(() => this.admit());
       return;
     }

@@ -1,4 +1,6 @@
 import { BoundedQueue, LIMITS } from '../base/index.js';
+import { systemLoop } from './event-loop.js';
+import { IterationBudget } from './iteration-budget.js';
 
 /** The time budget for call starts, messages and call ends in one event loop iteration. */
 const TURN_MS = 5;
@@ -11,8 +13,7 @@ const TURN_MS = 5;
 export class CallScheduler {
   /** Queued steps per connection, in round-robin order. */
   private readonly waiting = new Map<object, BoundedQueue<() => void>>();
-  /** When the first step of this iteration ran, or undefined if none has. */
-  private turnSinceMs: number | undefined;
+  private readonly budget = new IterationBudget(TURN_MS, systemLoop);
 
   /** Runs `step` immediately if there is time and nothing is queued. Otherwise queues it. */
   run(connection: object, step: () => void): void {
@@ -55,14 +56,6 @@ export class CallScheduler {
   };
 
   private hasTime(): boolean {
-    const nowMs = performance.now();
-    if (this.turnSinceMs === undefined) {
-      this.turnSinceMs = nowMs;
-      // Runs before the queued steps of the next iteration.
-      setImmediate(() => {
-        this.turnSinceMs = undefined;
-      });
-    }
-    return nowMs - this.turnSinceMs < TURN_MS;
+    return this.budget.hasTime(performance.now());
   }
 }

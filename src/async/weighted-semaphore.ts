@@ -1,5 +1,4 @@
-import { FlotillaError, LIMITS } from '../base/index.js';
-import { callerGone } from './status.js';
+import { callerGone, FlotillaError, LIMITS } from '../base/index.js';
 
 interface Waiter {
   readonly amount: number;

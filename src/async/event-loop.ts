@@ -1,0 +1,20 @@
+/** A source of time and callbacks. Code that runs in the simulator must pass its own clock instead of the default. */
+export interface EventLoop {
+  /** Monotonic time in milliseconds. */
+  nowMs(): number;
+  after(delayMs: number, run: () => void): { cancel(): void };
+  /** Runs `run` after the I/O that has already arrived is processed. */
+  soon(run: () => void): void;
+}
+
+/** Node.js fires a timer with a longer delay immediately. */
+const LONGEST_DELAY_MS = 2 ** 31 - 1;
+
+export const systemLoop: EventLoop = {
+  nowMs: () => performance.now(),
+  after(delayMs, run) {
+    const timeout = setTimeout(run, Math.min(delayMs, LONGEST_DELAY_MS));
+    return { cancel: () => clearTimeout(timeout) };
+  },
+  soon: (run) => setImmediate(run),
+};

@@ -1,0 +1,18 @@
+import { type EventLoop, systemLoop } from './event-loop.js';
+
+/** Resolves to the result of `work`, or to undefined after `timeoutMs`. The timer keeps the process alive. */
+export async function withTimeout<T>(
+  timeoutMs: number,
+  work: Promise<T>,
+  loop: Pick<EventLoop, 'after'> = systemLoop,
+): Promise<T | undefined> {
+  let timer: { cancel(): void } | undefined;
+  const expired = new Promise<undefined>((resolve) => {
+    timer = loop.after(timeoutMs, () => resolve(undefined));
+  });
+  try {
+    return await Promise.race([work, expired]);
+  } finally {
+    timer?.cancel();
+  }
+}
