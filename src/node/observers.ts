@@ -1,4 +1,4 @@
-import type { ActorId, GroupId } from '../base/index.js';
+import { type ActorId, BUDGET_NAMES, type BudgetName, type BudgetUse, type GroupId, LIMITS } from '../base/index.js';
 import type { Replication } from '../cluster/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
 import { forwardedBatchOf, type StreamSettings, settingsAreEqual } from '../machine/stream/index.js';
@@ -15,7 +15,6 @@ import {
 } from '../stream/index.js';
 import { type Metrics, RAFT_ROLES } from '../telemetry/index.js';
 import { mirrorDeprecated } from './compat/deprecated-metrics.js';
-import { mirrorConsumerGroups } from './consumer-metrics.js';
 
 /** Records a Raft group's events in the node-wide metrics and logs the important ones. */
 export function observeGroup(
@@ -252,4 +251,43 @@ export function logIgnoredRetention({ state }: Stream, given: StreamSettings, lo
     '--max-events, --max-bytes and --max-age apply only when the stream is created and have no effect ' +
       'now; change retention with flotilla stream set',
   );
+}
+
+/** Updates the usage and limit gauges of each budget on every scrape. */
+export function mirrorBudgets(metrics: Metrics, budgets: Readonly<Record<BudgetName, BudgetUse>>): void {
+  metrics.onCollect(() => {
+    for (const name of BUDGET_NAMES) {
+      metrics.budgetUsed.set(name, budgets[name].used);
+      metrics.budgetLimit.set(name, budgets[name].limit);
+    }
+  });
+}
+
+/** Refreshes the metrics of the consumer groups of the streams that this node leads. */
+async function mirrorConsumerGroups(
+  streams: ReadonlyMap<string, Stream>,
+  { consumerGroups: metrics }: Metrics,
+): Promise<void> {
+  const led = [...streams].filter(([, { group }]) => group.role === 'leader');
+  const counting = led.flatMap(([stream, { state, consumers }]) =>
+    state.groups.all().map(async (group) => ({
+      labels: { stream, group: group.name },
+      redelivered: group.redelivered,
+      end: state.nextCounter - 1,
+      figures: await consumers.count(group, LIMITS.backlogScrapeMs),
+    })),
+  );
+  const groups = await Promise.all(counting);
+  // Resetting after the wait keeps concurrent scrapes from adding to the same counters.
+  for (const metric of Object.values(metrics)) metric.reset();
+  for (const { labels, redelivered, end, figures } of groups) {
+    metrics.lag.set(labels, figures.lag);
+    metrics.backlog.set(labels, figures.backlog);
+    metrics.backlogAge.set(labels, figures.backlogAgeMs / 1000);
+    metrics.uncounted.set(labels, Math.max(0, end - figures.backlogCountedThrough));
+    metrics.inFlight.set(labels, figures.inFlight);
+    metrics.parked.set(labels, figures.parked);
+    metrics.redelivered.inc(labels, redelivered);
+    metrics.skipped.inc(labels, figures.skipped);
+  }
 }

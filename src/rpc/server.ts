@@ -1,8 +1,9 @@
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import type { Server as NetServer, Socket } from 'node:net';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { Server, ServerCredentials, type UntypedHandleCall } from '@grpc/grpc-js';
 import { ReflectionService } from '@grpc/reflection';
 import { HealthImplementation } from 'grpc-health-check';
@@ -23,7 +24,6 @@ import { http2ServersOf, raiseStreamWindows } from './grpc-internals/index.js';
 import { Inbound } from './inbound.js';
 import { keepAlive } from './keepalive.js';
 import { LocalServer } from './local/local-server.js';
-import { packageFile } from './package-file.js';
 import type { PortConnections } from './port-connections.js';
 import { type Handlers, type OnInternalError, toGrpcHandler } from './server-call.js';
 import {
@@ -45,7 +45,6 @@ import {
 
 export { ResponseSender, UnsentResponses } from './flow-control.js';
 export { localChannel } from './local/local-channel.js';
-export { packageFile } from './package-file.js';
 export { budgetExhausted, ConnectionShare, PortConnections } from './port-connections.js';
 export { ServerCertificates } from './server-certificates.js';
 export { limitHandshakes, whenExpired } from './server-security.js';
@@ -298,4 +297,12 @@ function listenError(host: string, port: number, cause: unknown): FlotillaError 
 
 function hasCode(error: unknown, code: string): boolean {
   return isError(error) && Reflect.get(error, 'code') === code;
+}
+
+/** Resolves a path relative to the package root, which is two directories up in the source and three in a build. */
+export function packageFile(path: string): string {
+  for (let folder = dirname(fileURLToPath(import.meta.url)); ; folder = dirname(folder)) {
+    if (existsSync(join(folder, path))) return join(folder, path);
+    assert(folder !== dirname(folder), `the package lacks ${path}; install it again`);
+  }
 }

@@ -35,7 +35,7 @@ import { AggregateSnapshots } from './aggregate-snapshots.js';
 import { type NamespaceReads, namespaceReadsOf } from './compat/namespace-reads.js';
 import { ConditionLookup } from './condition-lookup.js';
 import { Consumers } from './consumers/consumers.js';
-import { parkedCopies } from './consumers/parked-copies.js';
+import { parkedCopies } from './consumers/parked.js';
 import { Webhooks } from './consumers/webhooks.js';
 import type { Descendant } from './descendant-search.js';
 import { type Ancestor, descendantsOf } from './descendants.js';

@@ -5,7 +5,6 @@ import type { LinkState } from '../raft-group/index.js';
 import { deprecatedMetrics } from './compat/deprecated-metrics.js';
 import { EventLoopMonitor } from './event-loop-delay.js';
 import { type Instruments, instrumentsOf } from './instruments.js';
-import { threadMetrics } from './thread-metrics.js';
 
 export const RAFT_ROLES = ['leader', 'follower', 'candidate', 'learner'] as const;
 
@@ -335,4 +334,22 @@ function addDefaultMetrics(registry: Registry): void {
     const misnamed = name.endsWith('_total') && String(type) !== 'counter';
     if (misnamed || name.startsWith('nodejs_eventloop_lag')) registry.removeSingleMetric(name);
   }
+}
+
+const THREAD_TASKS = ['scan', 'decode'] as const;
+
+function threadMetrics({ counter, counterBy, gauge }: Instruments) {
+  return {
+    running: gauge('flotilla_threads', 'Worker threads that are running.'),
+    limit: gauge('flotilla_threads_limit', 'Maximum number of worker threads.'),
+    pending: gauge('flotilla_thread_pending_tasks', 'Tasks that are running on a worker thread or waiting for one.'),
+    tasks: counterBy('flotilla_thread_tasks_total', 'Tasks completed by worker threads.', 'task', THREAD_TASKS),
+    fallbacks: counterBy(
+      'flotilla_thread_fallbacks_total',
+      'Tasks left to the main thread because the workers were not started, were busy or had failed.',
+      'task',
+      THREAD_TASKS,
+    ),
+    failures: counter('flotilla_thread_failures_total', 'Times that a worker thread crashed or failed to start.'),
+  };
 }

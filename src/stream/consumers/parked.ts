@@ -6,8 +6,10 @@ import {
   type NamespaceFilter,
   parseEventId,
 } from '../../event/index.js';
+import type { CounterRange } from '../../machine/stream/index.js';
 import { type PackedBody, packBody } from '../../wire/index.js';
 import { namespaceBelow, shortReason } from '../system-copy.js';
+import { type ScannedLog, scanLog } from './log-scan.js';
 import type { OpenEvent } from './open-event.js';
 
 /** An event that a consumer group failed to process. */
@@ -100,4 +102,13 @@ export function parkedEventOf(copy: Event): ParkedEvent {
     copyId: copy.id,
     parkedMs: copy.timestampMs,
   };
+}
+
+/** Yields the copies of a consumer group's parked events in a range of counters, one read at a time. */
+export async function* parkedCopies(
+  log: ScannedLog,
+  name: string,
+  range: CounterRange,
+): AsyncGenerator<readonly Event[], void, undefined> {
+  for await (const { events } of scanLog(log, { namespaces: parkedNamespaces(name) }, range)) yield events;
 }

@@ -1,8 +1,7 @@
 import type { Event } from '../../event/index.js';
 import { type CounterRange, mergeRanges, without } from '../../machine/stream/index.js';
 import type { ScannedLog } from './log-scan.js';
-import { parkedEventOf } from './parked.js';
-import { parkedCopies } from './parked-copies.js';
+import { parkedCopies, parkedEventOf } from './parked.js';
 
 /** A parked event to redeliver, and the counter range of parked copies that is settled with it. */
 export interface Replay {
