@@ -46,7 +46,7 @@ import { lostNode } from './faults/lost-node.js';
 import { mixedRun } from './faults/mixed/run.js';
 import { pauses } from './faults/pauses.js';
 import { slowSync } from './faults/slow-sync.js';
-import { streamLives } from './faults/stream-lives.js';
+import { streamLives } from './faults/stream-lifecycle.js';
 
 /**
  * The size of the small disk, which must hold the writes of all rounds. With `3-one`, the other two nodes keep

@@ -10,7 +10,7 @@ import {
   partsOf,
   serverOf,
   utcMsOf,
-} from './insides.js';
+} from './internals.js';
 import type { Planted } from './planted-bug.js';
 import { PLANTED_CONDITION_BUGS } from './planted-condition-bugs.js';
 import { PLANTED_GROUP_BUGS } from './planted-group-bugs.js';

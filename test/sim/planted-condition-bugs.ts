@@ -3,7 +3,7 @@ import { formatEventId } from '../../src/event/index.js';
 import type { Guard } from '../../src/machine/stream/index.js';
 import type { Stream } from '../../src/stream/index.js';
 import { batchesOf, eventsOf } from '../../src/wire/index.js';
-import { admissionOf, partsOf } from './insides.js';
+import { admissionOf, partsOf } from './internals.js';
 import type { Planted } from './planted-bug.js';
 
 /** Bugs in checking append conditions against the log. */

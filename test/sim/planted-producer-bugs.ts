@@ -1,7 +1,7 @@
 import { FlotillaError } from '../../src/base/index.js';
 import type { ProducerStamp } from '../../src/event/index.js';
 import type { Proposed } from '../../src/machine/index.js';
-import { admissionOf, coreOf, queueOf } from './insides.js';
+import { admissionOf, coreOf, queueOf } from './internals.js';
 import type { Planted } from './planted-bug.js';
 
 /** Bugs in producer deduplication and in the outcomes reported to producers. */

@@ -11,7 +11,7 @@ import type { ClusterNode } from '../../support/processes/cluster-node.js';
 import { COMMAND, CommandProcess } from '../../support/processes/command-process.js';
 import { until } from '../../support/until.js';
 
-const STAND_STILL = fileURLToPath(new URL('../../support/faults/stand-still.cjs', import.meta.url));
+const BLOCK_THREAD = fileURLToPath(new URL('../../support/faults/block-main-thread.cjs', import.meta.url));
 const TIMEOUT_MS = 2_000;
 
 const lastLine = v.object({
@@ -33,12 +33,12 @@ async function withNode(
   const cluster = await Cluster.plan({ nodes: 1, args });
   try {
     const node = cluster.node(1);
-    node.program = ['--require', STAND_STILL, ...node.program];
-    process.env['STAND_STILL'] = way;
+    node.program = ['--require', BLOCK_THREAD, ...node.program];
+    process.env['BLOCK_THREAD'] = way;
     await cluster.start();
     await body(node);
   } finally {
-    delete process.env['STAND_STILL'];
+    delete process.env['BLOCK_THREAD'];
     await cluster.close();
   }
 }
@@ -56,9 +56,9 @@ function finalLogOutput(node: ClusterNode): { readonly line: v.InferOutput<typeo
 const args = ['--watchdog-timeout', `${TIMEOUT_MS}ms`];
 
 for (const [way, place] of [
-  ['JavaScript', /^loopForEver \(file:.*stand-still\.cjs:\d+:\d+\)$/],
-  ['promises', /^turnMicrotasksForEver \(file:.*stand-still\.cjs:\d+:\d+\)$/],
-  ['waiting', /^waiting \(file:.*stand-still\.cjs:\d+:\d+\)$/],
+  ['JavaScript', /^loopForEver \(file:.*block-main-thread\.cjs:\d+:\d+\)$/],
+  ['promises', /^turnMicrotasksForEver \(file:.*block-main-thread\.cjs:\d+:\d+\)$/],
+  ['waiting', /^waiting \(file:.*block-main-thread\.cjs:\d+:\d+\)$/],
   ['native', undefined],
 ] as const) {
   test(`the watchdog terminates a node whose main thread hangs, and logs the location: ${way}`, async () => {
@@ -83,8 +83,8 @@ for (const [role, init] of [
 ] as const) {
   test(`the watchdog terminates a node that runs in a container ${role}`, { skip }, async (t) => {
     const serve = [COMMAND, '-p', '0', '--http-port', '0', '-d', await scratchDirectory(t), ...args];
-    const command = [...NEW_PID_NAMESPACE, ...init, process.execPath, '--require', STAND_STILL, ...serve];
-    const container = new CommandProcess('unshare', command, { env: { STAND_STILL: 'waiting' } });
+    const command = [...NEW_PID_NAMESPACE, ...init, process.execPath, '--require', BLOCK_THREAD, ...serve];
+    const container = new CommandProcess('unshare', command, { env: { BLOCK_THREAD: 'waiting' } });
     t.after(() => container.kill('SIGKILL'));
     await until('the node is ready', () => container.stdout.includes('"ready"'));
     const first = childOf(container.pid);

@@ -6,28 +6,28 @@ const TICK_MS = 1000;
 
 /** Returns the stall duration after each tick, for a thread that sends no heartbeat after its first. */
 function stoodThrough(activities: readonly (ThreadActivity | undefined)[]): number[] {
-  const standstill = new StallDetector(TICK_MS);
-  standstill.tick(1, () => undefined);
-  return activities.map((activity) => standstill.tick(1, () => activity));
+  const detector = new StallDetector(TICK_MS);
+  detector.tick(1, () => undefined);
+  return activities.map((activity) => detector.tick(1, () => activity));
 }
 
 describe('stall detection', () => {
   it('each heartbeat resets the stall duration', () => {
-    const standstill = new StallDetector(TICK_MS);
+    const detector = new StallDetector(TICK_MS);
     assert.equal(
-      standstill.tick(1, () => undefined),
+      detector.tick(1, () => undefined),
       0,
     );
     assert.equal(
-      standstill.tick(1, () => undefined),
+      detector.tick(1, () => undefined),
       1000,
     );
     assert.equal(
-      standstill.tick(2, () => undefined),
+      detector.tick(2, () => undefined),
       0,
     );
     assert.equal(
-      standstill.tick(2, () => undefined),
+      detector.tick(2, () => undefined),
       1000,
     );
   });

@@ -1,5 +1,5 @@
 /**
- * Preloaded into a node with `node --require`. On SIGUSR2, blocks the main thread in the way that STAND_STILL names.
+ * Preloaded into a node with `node --require`. On SIGUSR2, blocks the main thread in the way that BLOCK_THREAD names.
  * All modes block forever except `briefly`, which prints a line and then spins for one second of CPU time.
  */
 const { pbkdf2Sync } = require('node:crypto');
@@ -23,4 +23,4 @@ const WAYS = {
   },
 };
 
-process.on('SIGUSR2', WAYS[process.env.STAND_STILL]);
+process.on('SIGUSR2', WAYS[process.env.BLOCK_THREAD]);
