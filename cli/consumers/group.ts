@@ -1,13 +1,14 @@
 import { Command } from 'commander';
-import { LIMITS } from '../../src/base/index.js';
+import { GROUP_ORDERS, GROUP_SETTING_NAMES } from '../../src/base/index.js';
 import type { FlotillaClient, GroupInfo, GroupOptions } from '../../src/client/index.js';
 import { checkGroupName } from '../../src/event/index.js';
 import { addFilterOptions, FILTER_OPTIONS, filterOf, termsOf } from '../io/filter-options.js';
-import { clientCommand, durationOf, listingCommand, Settings, withClient, withReader } from '../io/options.js';
+import { clientCommand, listingCommand, Settings, withClient, withReader } from '../io/options.js';
 import { printResult, tableOf } from '../io/output.js';
 import { backlogAgeText, backlogText } from './backlog-text.js';
 import { type Family, NOUNS, parkedCommand } from './group-parked.js';
 import { parseGroupStart, warnIfExisting } from './group-start.js';
+import { addSettingFlags, readSettingFlags, settingFlags } from './setting-flags.js';
 
 /** `flotilla group …`: manages consumer groups. */
 export function groupCommand(): Command {
@@ -26,38 +27,20 @@ export function groupCommand(): Command {
 
 /** Adds the options that `create` and `set` share. */
 function addSettings(command: Command): Command {
-  return addFilterOptions(command)
-    .option('--order <order>', 'delivery order: namespace (per namespace; default), all (stream order) or none')
-    .option('--ack-timeout <duration>', 'redeliver events not acknowledged within this time (default: 30s)')
-    .option('--max-deliveries <n>', 'park an event after this many failed deliveries (default: 20)')
-    .option('--backoff <duration>', 'initial retry delay, doubled after each attempt (default: 1s)')
-    .option('--backoff-max <duration>', 'maximum retry delay (default: 5m)')
-    .option('--max-in-flight <n>', 'maximum unacknowledged events in total (default: 65536)')
-    .option('--max-in-flight-per-member <n>', 'maximum unacknowledged events per consumer (default: 1000)')
-    .option('--json', 'print the consumer group as JSON');
+  addFilterOptions(command).option(
+    '--order <order>',
+    'delivery order: namespace (per namespace; default), all (stream order) or none',
+  );
+  return addSettingFlags(command, GROUP_SETTING_NAMES, 'group').option('--json', 'print the consumer group as JSON');
 }
 
-const SETTINGS = [
-  ...FILTER_OPTIONS,
-  'order',
-  'ack-timeout',
-  'max-deliveries',
-  'backoff',
-  'backoff-max',
-  'max-in-flight',
-  'max-in-flight-per-member',
-] as const;
+const SETTINGS = [...FILTER_OPTIONS, 'order', ...settingFlags(GROUP_SETTING_NAMES)];
 
 async function settingsOf(settings: Settings): Promise<Omit<GroupOptions, 'start'>> {
   return {
     ...(await filterOf(settings, { isStored: true })),
-    order: settings.word('order', ORDERS),
-    ackTimeoutMs: settings.parsed('ack-timeout', durationOf),
-    maxDeliveries: settings.integer('max-deliveries', 1, 1_000_000),
-    backoffMs: settings.parsed('backoff', durationOf),
-    backoffMaxMs: settings.parsed('backoff-max', durationOf),
-    maxInFlight: settings.integer('max-in-flight', 1, LIMITS.groupEvents),
-    maxInFlightPerMember: settings.integer('max-in-flight-per-member', 1, LIMITS.groupMemberEvents),
+    order: settings.word('order', GROUP_ORDERS),
+    ...readSettingFlags(settings, GROUP_SETTING_NAMES),
   };
 }
 
@@ -236,5 +219,3 @@ async function print(settings: Settings, group: GroupInfo): Promise<void> {
 function checkName(settings: Settings, name: string): void {
   settings.checkedArgument('name', () => checkGroupName(name, 'name'));
 }
-
-export const ORDERS = ['namespace', 'all', 'none'] as const;

@@ -1,5 +1,5 @@
 import { Command } from 'commander';
-import { LIMITS, oneLine } from '../../src/base/index.js';
+import { GROUP_ORDERS, LIMITS, oneLine, SHARED_SETTING_NAMES } from '../../src/base/index.js';
 import type { FlotillaClient, WebhookAttempt, WebhookChanges, WebhookInfo } from '../../src/client/index.js';
 import { checkGroupName } from '../../src/event/index.js';
 import { addFilterOptions, FILTER_OPTIONS, filterOf, termsOf } from '../io/filter-options.js';
@@ -14,9 +14,10 @@ import {
 } from '../io/options.js';
 import { printResult, tableOf } from '../io/output.js';
 import { backlogAgeText, backlogText } from './backlog-text.js';
-import { ORDERS, resetCommand } from './group.js';
+import { resetCommand } from './group.js';
 import { parkedCommand } from './group-parked.js';
 import { parseGroupStart } from './group-start.js';
+import { addSettingFlags, readSettingFlags, settingFlags } from './setting-flags.js';
 import { addHeaderOptions, headersOf } from './webhook-headers.js';
 
 /** `flotilla webhook …`: manages webhooks, which send a stream's events to a URL. */
@@ -39,15 +40,13 @@ export function webhookCommand(): Command {
 
 /** Adds the options that `create` and `set` share. */
 function addSettings(command: Command): Command {
-  return addHeaderOptions(addFilterOptions(command))
+  addHeaderOptions(addFilterOptions(command))
     .option('--unique-ids', 'make webhook-id unique across streams (recommended)')
     .option('--no-unique-ids', 'send the event id as webhook-id (default)')
     .option('--order <order>', 'delivery order: all (stream order; default), namespace (per namespace) or none')
     .option('--format <format>', 'body format: json (default) or cloudevents')
-    .option('--timeout <duration>', 'timeout for each attempt (default: 10s)')
-    .option('--max-deliveries <n>', 'number of attempts before an event is undeliverable (default: 20)')
-    .option('--backoff <duration>', 'initial retry delay, doubled after each attempt (default: 1s)')
-    .option('--backoff-max <duration>', 'maximum retry delay (default: 5m)')
+    .option('--timeout <duration>', 'timeout for each attempt (default: 10s)');
+  return addSettingFlags(command, SHARED_SETTING_NAMES, 'webhook')
     .option('--on-undeliverable <what>', 'park (the event; default) or pause (the webhook)')
     .option('--max-redirects <n>', 'maximum redirects to follow (default: 0)')
     .option('--max-per-minute <n>', 'maximum requests per minute (default: 0, no limit)')
@@ -60,9 +59,7 @@ const SETTINGS = [
   'order',
   'format',
   'timeout',
-  'max-deliveries',
-  'backoff',
-  'backoff-max',
+  ...settingFlags(SHARED_SETTING_NAMES),
   'on-undeliverable',
   'max-redirects',
   'max-per-minute',
@@ -75,12 +72,10 @@ const SETTINGS = [
 async function settingsOf(settings: Settings): Promise<WebhookChanges> {
   return {
     ...(await filterOf(settings, { isStored: true })),
-    order: settings.word('order', ORDERS),
+    order: settings.word('order', GROUP_ORDERS),
     format: settings.word('format', ['json', 'cloudevents']),
     timeoutMs: settings.parsed('timeout', durationOf),
-    maxDeliveries: settings.integer('max-deliveries', 1, 1_000_000),
-    backoffMs: settings.parsed('backoff', durationOf),
-    backoffMaxMs: settings.parsed('backoff-max', durationOf),
+    ...readSettingFlags(settings, SHARED_SETTING_NAMES),
     onUndeliverable: settings.word('on-undeliverable', ['park', 'pause']),
     maxRedirects: settings.integer('max-redirects', 0, LIMITS.webhookRedirects),
     maxPerMinute: settings.integer('max-per-minute', 0, LIMITS.webhookPerMinuteMax),

@@ -16,6 +16,7 @@ export * from './dropping-queue.js';
 export * from './error-record.js';
 export * from './errors.js';
 export * from './finding.js';
+export * from './group-settings.js';
 export * from './identifiers.js';
 export * from './limits.js';
 export * from './min-heap.js';

@@ -1,4 +1,4 @@
-import { FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS, mapSettings, SHARED_SETTING_NAMES } from '../base/index.js';
 import { proto } from '../wire/index.js';
 import { checkText, wordOf } from './arguments.js';
 import { callWithRetry, idempotent } from './connection/call-with-retry.js';
@@ -221,13 +221,16 @@ export function webhooksOf(context: ClientContext, options: PageOptions): Promis
 
 function settingsOf(options: WebhookChanges): proto.WebhookSettings {
   const { url = '', timeoutMs = 0, maxRedirects = 0, maxPerMinute = 0 } = options;
-  const { filter, order, maxDeliveries, backoffMs, backoffMaxMs } = groupSettingsOf(options);
+  const group = groupSettingsOf(options);
   return {
     // The protocol uses 0 for an omitted setting, so an explicit 0 is sent as -1.
     maxRedirects: options.maxRedirects === 0 ? -1 : wholeNumberOf(maxRedirects, 'maxRedirects', -1),
     maxPerMinute: options.maxPerMinute === 0 ? -1 : wholeNumberOf(maxPerMinute, 'maxPerMinute', -1),
     timeoutMs: durationOf(timeoutMs, 'timeoutMs'),
-    ...{ url, filter, order, maxDeliveries, backoffMs, backoffMaxMs },
+    url,
+    filter: group.filter,
+    order: group.order,
+    ...mapSettings(SHARED_SETTING_NAMES, (name) => group[name]),
     format: numberOf('format', options.format, FORMATS),
     onUndeliverable: numberOf('onUndeliverable', options.onUndeliverable, UNDELIVERABLE),
     headers: options.headers === undefined ? undefined : headersOf(options.headers),

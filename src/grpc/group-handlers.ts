@@ -1,6 +1,5 @@
-import { invalidArgument, pageOf } from '../base/index.js';
+import { GROUP_ORDERS, GROUP_SETTING_NAMES, invalidArgument, mapSettings, pageOf } from '../base/index.js';
 import { formatEventId, isCompressed, parseEventId } from '../event/index.js';
-import { GROUP_ORDERS } from '../machine/stream/index.js';
 import type { CallContext, Handlers } from '../rpc/index.js';
 import type {
   GroupInfo,
@@ -84,18 +83,8 @@ const orderOf = (order: proto.GroupOrder): NewGroupSettings['order'] => {
 
 function settingsFromProto(settings: proto.GroupSettings | undefined): NewGroupSettings {
   if (settings === undefined) return {};
-  const { filter, order, ackTimeoutMs, maxDeliveries, backoffMs, backoffMaxMs } = settings;
-  const { maxInFlight, maxInFlightPerMember } = settings;
-  return {
-    filter,
-    order: orderOf(order),
-    ackTimeoutMs: ackTimeoutMs || undefined,
-    maxDeliveries: maxDeliveries || undefined,
-    backoffMs: backoffMs || undefined,
-    backoffMaxMs: backoffMaxMs || undefined,
-    maxInFlight: maxInFlight || undefined,
-    maxInFlightPerMember: maxInFlightPerMember || undefined,
-  };
+  const numbers = mapSettings(GROUP_SETTING_NAMES, (name) => settings[name] || undefined);
+  return { filter: settings.filter, order: orderOf(settings.order), ...numbers };
 }
 
 export function startFromProto(message: proto.GroupStart | undefined): GroupStart {

@@ -1,5 +1,5 @@
-import { invalidArgument, pageOf } from '../base/index.js';
-import { GROUP_ORDERS, UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../machine/stream/index.js';
+import { GROUP_ORDERS, invalidArgument, mapSettings, pageOf, SHARED_SETTING_NAMES } from '../base/index.js';
+import { UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../machine/stream/index.js';
 import type { Handlers } from '../rpc/index.js';
 import type { WebhookInfo, WebhookSettings, WebhookUseCases, WebhookWithSecret } from '../service/index.js';
 import { proto } from '../wire/index.js';
@@ -41,7 +41,7 @@ export function webhookHandlers(webhooks: WebhookUseCases): Handlers<typeof prot
 
 function settingsFromProto(settings: proto.WebhookSettings | undefined): WebhookSettings {
   if (settings === undefined) return {};
-  const { url, filter, order, format, timeoutMs, maxDeliveries, backoffMs, backoffMaxMs } = settings;
+  const { url, filter, order, format, timeoutMs } = settings;
   const ids = enumFromProto('ids', settings.ids, ['event', 'unique']);
   return {
     url: url || undefined,
@@ -49,9 +49,7 @@ function settingsFromProto(settings: proto.WebhookSettings | undefined): Webhook
     order: enumFromProto('order', order, GROUP_ORDERS),
     format: enumFromProto('format', format, WEBHOOK_FORMATS),
     timeoutMs: timeoutMs || undefined,
-    maxDeliveries: maxDeliveries || undefined,
-    backoffMs: backoffMs || undefined,
-    backoffMaxMs: backoffMaxMs || undefined,
+    ...mapSettings(SHARED_SETTING_NAMES, (name) => settings[name] || undefined),
     onUndeliverable: enumFromProto('on_undeliverable', settings.onUndeliverable, UNDELIVERABLE),
     maxRedirects: settings.maxRedirects === 0 ? undefined : Math.max(0, settings.maxRedirects),
     maxPerMinute: settings.maxPerMinute === 0 ? undefined : Math.max(0, settings.maxPerMinute),
@@ -73,11 +71,13 @@ function withSecret({ webhook, secret }: WebhookWithSecret): proto.CreateWebhook
 
 function webhookToProto(info: WebhookInfo): proto.Webhook {
   const { url, format, timeoutMs, maxRedirects, maxPerMinute, onUndeliverable, pausedFor, settings } = info;
-  const { filter, order, maxDeliveries, backoffMs, backoffMaxMs } = settings;
+  const { filter, order } = settings;
   return {
     name: info.name,
     settings: {
-      ...{ url, timeoutMs, maxDeliveries, backoffMs, backoffMaxMs },
+      url,
+      timeoutMs,
+      ...mapSettings(SHARED_SETTING_NAMES, (name) => settings[name]),
       maxRedirects: maxRedirects === 0 ? -1 : maxRedirects,
       maxPerMinute: maxPerMinute === 0 ? -1 : maxPerMinute,
       filter: filterToProto(filter),

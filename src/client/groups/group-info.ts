@@ -1,7 +1,6 @@
-import { FlotillaError } from '../../base/index.js';
+import { FlotillaError, GROUP_ORDERS } from '../../base/index.js';
 import type { proto } from '../../wire/index.js';
 import { type FilterInfo, filterInfoFrom } from '../read/filter-options.js';
-import { ORDERS } from './group-options.js';
 
 /** A connected consumer, as reported by the stream's leader. */
 export interface GroupMember {
@@ -52,7 +51,7 @@ export function infoOf({ group }: proto.GetGroupResponse): GroupInfo {
   const { settings, ...state } = group;
   const { filter, order, ...numbers } = settings;
   if (filter === undefined) throw incomplete();
-  return { ...state, ...filterInfoFrom(filter), order: ORDERS[order - 1] ?? 'namespace', ...numbers };
+  return { ...state, ...filterInfoFrom(filter), order: GROUP_ORDERS[order - 1] ?? 'namespace', ...numbers };
 }
 
 function incomplete(): FlotillaError {

@@ -1,4 +1,10 @@
-import { invalidArgument } from '../../base/index.js';
+import {
+  GROUP_ORDERS,
+  GROUP_SETTING_NAMES,
+  invalidArgument,
+  mapSettings,
+  SHARED_SETTING_NAMES,
+} from '../../base/index.js';
 import { formatEventId, parseEventId } from '../../event/index.js';
 import type { proto } from '../../wire/index.js';
 import { wordOf } from '../arguments.js';
@@ -43,11 +49,9 @@ export interface GroupOptions extends FilterOptions {
 export const DELIVERY_KINDS = {
   ...FILTER_KINDS,
   order: 'string',
-  maxDeliveries: 'any',
-  backoffMs: 'any',
-  backoffMaxMs: 'any',
+  ...mapSettings(SHARED_SETTING_NAMES, () => 'any'),
 } as const;
-const SETTINGS = { ...DELIVERY_KINDS, ackTimeoutMs: 'any', maxInFlight: 'any', maxInFlightPerMember: 'any' } as const;
+const SETTINGS = { ...DELIVERY_KINDS, ...mapSettings(GROUP_SETTING_NAMES, () => 'any') } as const;
 
 /** Keys of `info()` that are not settings. */
 export const PROGRESS_KEYS = [
@@ -66,9 +70,6 @@ export const checkGroupChanges = optionsCheck<Omit<GroupOptions, 'start'>>(SETTI
 
 const checkStart = optionsCheck<{ after: unknown; since: unknown }>({ after: 'string', since: 'any' });
 
-/** The protocol encodes each order as its index plus one. */
-export const ORDERS = ['namespace', 'all', 'none'] as const;
-
 const FILTER = ['glob', 'exclude', 'type', 'where', 'ignoreCase'] as const satisfies readonly (keyof FilterOptions)[];
 
 /**
@@ -76,21 +77,17 @@ const FILTER = ['glob', 'exclude', 'type', 'where', 'ignoreCase'] as const satis
  * in an existing one. The filter options together count as one setting.
  */
 export function settingsOf(options: GroupOptions): proto.GroupSettings {
-  const { ackTimeoutMs = 0, maxDeliveries = 0, backoffMs = 0, backoffMaxMs = 0 } = options;
-  const { maxInFlight = 0, maxInFlightPerMember = 0 } = options;
   // The protocol reads 0 as an absent setting.
   for (const [name, value] of Object.entries(options))
     if (value === 0 && name in SETTINGS) warnOnce(`${name}: 0 is ignored; the smallest value is 1`);
-  const order = wordOf(options.order, ORDERS, 'order');
+  const order = wordOf(options.order, GROUP_ORDERS, 'order');
   return {
     filter: FILTER.some((name) => options[name] !== undefined) ? storedFilterOf(options) : undefined,
-    order: order === undefined ? 0 : ORDERS.indexOf(order) + 1,
-    ackTimeoutMs: durationOf(ackTimeoutMs, 'ackTimeoutMs'),
-    maxDeliveries: wholeNumberOf(maxDeliveries, 'maxDeliveries'),
-    backoffMs: durationOf(backoffMs, 'backoffMs'),
-    backoffMaxMs: durationOf(backoffMaxMs, 'backoffMaxMs'),
-    maxInFlight: wholeNumberOf(maxInFlight, 'maxInFlight'),
-    maxInFlightPerMember: wholeNumberOf(maxInFlightPerMember, 'maxInFlightPerMember'),
+    order: order === undefined ? 0 : GROUP_ORDERS.indexOf(order) + 1,
+    ...mapSettings(GROUP_SETTING_NAMES, (name, { kind }) => {
+      const { [name]: value = 0 } = options;
+      return kind === 'duration' ? durationOf(value, name) : wholeNumberOf(value, name);
+    }),
   };
 }
 

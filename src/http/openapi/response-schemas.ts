@@ -1,6 +1,6 @@
 /** Response schemas for the OpenAPI document. test/cluster/api/http-properties.test.ts checks a node against them. */
-import { ACTIONS } from '../../base/index.js';
-import { GROUP_ORDERS, UNDELIVERABLE, WEBHOOK_FORMATS } from '../../machine/stream/index.js';
+import { ACTIONS, GROUP_ORDERS, GROUP_SETTING_NAMES, mapSettings, SHARED_SETTING_NAMES } from '../../base/index.js';
+import { UNDELIVERABLE, WEBHOOK_FORMATS } from '../../machine/stream/index.js';
 import { EVENT } from './event-json-schema.js';
 import type { Schema } from './schema.js';
 
@@ -109,7 +109,7 @@ export const CHANNELS = page('channels', CHANNEL);
 
 // Consumer groups and webhooks
 
-const DELIVERING = { filter: FILTER, order: ORDER, maxDeliveries: COUNT, backoffMs: COUNT, backoffMaxMs: COUNT };
+const DELIVERING = { filter: FILTER, order: ORDER, ...mapSettings(SHARED_SETTING_NAMES, () => COUNT) };
 const PROGRESS = {
   lag: count('events after the position, matching or not'),
   backlog: count('matching events that are not yet settled'),
@@ -124,7 +124,7 @@ const PROGRESS = {
 
 export const GROUP = object({
   name: TEXT,
-  settings: object({ ...DELIVERING, ackTimeoutMs: COUNT, maxInFlight: COUNT, maxInFlightPerMember: COUNT }),
+  settings: object({ ...DELIVERING, ...mapSettings(GROUP_SETTING_NAMES, () => COUNT) }),
   generation: count('incremented by each reset'),
   paused: FLAG,
   ...PROGRESS,

@@ -1,6 +1,5 @@
-import { invalidArgument, LIMITS } from '../../base/index.js';
+import { GROUP_ORDERS, GROUP_SETTING_NAMES, invalidArgument, LIMITS, mapSettings } from '../../base/index.js';
 import { formatEventId, parseEventId } from '../../event/index.js';
-import { GROUP_ORDERS } from '../../machine/stream/index.js';
 import { backlogOf, type GroupInfo, type GroupStart, type Service } from '../../service/index.js';
 import type { ParkedEvent } from '../../stream/index.js';
 import { eventToJson } from '../../wire/index.js';
@@ -36,12 +35,7 @@ export const START = {
 const SETTINGS = {
   filter: FILTER,
   order: { type: 'string', enum: GROUP_ORDERS },
-  ackTimeoutMs: COUNT,
-  maxDeliveries: COUNT,
-  backoffMs: COUNT,
-  backoffMaxMs: COUNT,
-  maxInFlight: COUNT,
-  maxInFlightPerMember: COUNT,
+  ...mapSettings(GROUP_SETTING_NAMES, () => COUNT),
 } as const;
 
 const NEW_GROUP = {

@@ -1,5 +1,5 @@
-import { LIMITS } from '../../base/index.js';
-import { GROUP_ORDERS, UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../../machine/stream/index.js';
+import { GROUP_ORDERS, LIMITS, mapSettings, SHARED_SETTING_NAMES } from '../../base/index.js';
+import { UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../../machine/stream/index.js';
 import type { Service, WebhookInfo } from '../../service/index.js';
 import { backlogOf } from '../../service/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
@@ -17,9 +17,7 @@ const SETTINGS = {
   order: { type: 'string', enum: GROUP_ORDERS },
   format: { type: 'string', enum: WEBHOOK_FORMATS },
   timeoutMs: COUNT,
-  maxDeliveries: COUNT,
-  backoffMs: COUNT,
-  backoffMaxMs: COUNT,
+  ...mapSettings(SHARED_SETTING_NAMES, () => COUNT),
   onUndeliverable: { type: 'string', enum: UNDELIVERABLE },
   maxRedirects: { type: 'integer', minimum: 0 },
   maxPerMinute: { type: 'integer', minimum: 0, description: 'request rate limit; 0 for no limit' },
@@ -196,10 +194,11 @@ function actionRoutes(webhooks: Service['webhooks']): Route[] {
 
 function webhookToJson({ settings, ...info }: WebhookInfo): Record<string, unknown> {
   const { name, url, format, timeoutMs, maxRedirects, maxPerMinute, onUndeliverable, pausedFor } = info;
-  const { filter, order, maxDeliveries, backoffMs, backoffMaxMs } = settings;
+  const { filter, order } = settings;
   const { lag, acknowledged, redelivered, parked, skipped } = info;
   return {
-    ...{ name, url, pausedFor, filter, order, format, timeoutMs, maxDeliveries, backoffMs, backoffMaxMs },
+    ...{ name, url, pausedFor, filter, order, format, timeoutMs },
+    ...mapSettings(SHARED_SETTING_NAMES, (setting) => settings[setting]),
     ...{ onUndeliverable, maxRedirects, maxPerMinute, lag, acknowledged, redelivered, parked, skipped },
     ...backlogOf(info),
     headerNames: info.headerNames ?? [],

@@ -1,27 +1,12 @@
-import { type Counter, firstWhere, LIMITS } from '../../base/index.js';
+import { type Counter, firstWhere, type GroupOrder, type GroupSettingName, LIMITS } from '../../base/index.js';
 import { decodeContent, encodeContent, unknownContent } from '../content.js';
 import type { FilterOrigin, StoredFilter } from './channels.js';
 import { type AttemptReport, afterAttempts, type Webhook, type WebhookAttempt, type WebhookState } from './webhooks.js';
 
-/** The delivery orders of a consumer group. See proto/flotilla/v1/group_service.proto. */
-export const GROUP_ORDERS = ['namespace', 'all', 'none'] as const;
-export type GroupOrder = (typeof GROUP_ORDERS)[number];
-
-export interface GroupSettings {
+/** `GROUP_SETTINGS` defines the numeric settings. */
+export interface GroupSettings extends Readonly<Record<GroupSettingName, number>> {
   readonly filter: StoredFilter;
   readonly order: GroupOrder;
-  /** A consumer loses an event if it does not acknowledge it within this time. */
-  readonly ackTimeoutMs: number;
-  /** The number of failed attempts after which an event is parked. */
-  readonly maxDeliveries: number;
-  /** The delay before the second attempt. It doubles with each further attempt. */
-  readonly backoffMs: number;
-  /** The maximum delay between attempts. */
-  readonly backoffMaxMs: number;
-  /** The maximum number of unsettled events held by all consumers together. */
-  readonly maxInFlight: number;
-  /** The maximum number of unsettled events held by one consumer. */
-  readonly maxInFlightPerMember: number;
 }
 
 /** An inclusive range of event counters. */

@@ -1,6 +1,14 @@
-import { invalidArgument, LIMITS, logIndex } from '../../base/index.js';
+import {
+  GROUP_ORDERS,
+  GROUP_SETTING_NAMES,
+  type GroupOrder,
+  invalidArgument,
+  LIMITS,
+  logIndex,
+  mapSettings,
+} from '../../base/index.js';
 import type { EventId } from '../../event/index.js';
-import { type ConsumerGroup, GROUP_ORDERS, type GroupOrder, type GroupSettings } from '../../machine/stream/index.js';
+import type { ConsumerGroup, GroupSettings } from '../../machine/stream/index.js';
 import { type BacklogStats, type ConsumerGroupStats, type Stream, unknownGroup } from '../../stream/index.js';
 import type { FilterTerms } from '../../wire/index.js';
 import { firstPosition, lastCounterAt, startPosition } from '../read/read-position.js';
@@ -96,16 +104,6 @@ export async function positionOf(stream: Stream, start: GroupStart): Promise<num
   return Math.max(afterCounter, await lastCounterAt(stream, logIndex(index - 1)));
 }
 
-const DEFAULTS: Omit<GroupSettings, 'filter'> = {
-  order: 'namespace',
-  ackTimeoutMs: 30_000,
-  maxDeliveries: 20,
-  backoffMs: 1000,
-  backoffMaxMs: 5 * 60_000,
-  maxInFlight: LIMITS.groupEvents,
-  maxInFlightPerMember: LIMITS.groupMemberEvents,
-};
-
 /** Applies the changes in `given` to `settings`. Throws INVALID_ARGUMENT if the result is invalid. */
 export function changedSettings(settings: GroupSettings, given: NewGroupSettings): GroupSettings {
   const changes = Object.entries(given).filter(([, value]) => value !== undefined);
@@ -115,34 +113,15 @@ export function changedSettings(settings: GroupSettings, given: NewGroupSettings
 /** Fills in all defaults, so that equivalent settings compare equal. Throws INVALID_ARGUMENT for invalid settings. */
 export function settingsOf({ filter = {}, ...given }: NewGroupSettings, existing?: GroupSettings): GroupSettings {
   const stored = storedFilter(filter, existing?.filter);
-  const order = given.order ?? DEFAULTS.order;
+  const order = given.order ?? 'namespace';
   if (!isOrder(order)) throw invalidArgument(`order: ${String(order)} is not one of ${GROUP_ORDERS.join(', ')}`);
-  const numberOf = (name: Exclude<keyof typeof DEFAULTS, 'order'>): number => {
-    const value = given[name] ?? DEFAULTS[name];
-    if (Number.isSafeInteger(value) && value >= 1 && value <= MOST[name]) return value;
-    throw invalidArgument(`${name}: ${value} is not a whole number from 1 to ${MOST[name]}`);
-  };
-  return {
-    filter: stored,
-    order,
-    ackTimeoutMs: numberOf('ackTimeoutMs'),
-    maxDeliveries: numberOf('maxDeliveries'),
-    backoffMs: numberOf('backoffMs'),
-    backoffMaxMs: numberOf('backoffMaxMs'),
-    maxInFlight: numberOf('maxInFlight'),
-    maxInFlightPerMember: numberOf('maxInFlightPerMember'),
-  };
+  const numbers = mapSettings(GROUP_SETTING_NAMES, (name, { default: fallback, max }) => {
+    const value = given[name] ?? fallback;
+    if (Number.isSafeInteger(value) && value >= 1 && value <= max) return value;
+    throw invalidArgument(`${name}: ${value} is not a whole number from 1 to ${max}`);
+  });
+  return { filter: stored, order, ...numbers };
 }
-
-const DAY_MS = 24 * 60 * 60 * 1000;
-const MOST = {
-  ackTimeoutMs: DAY_MS,
-  maxDeliveries: 1_000_000,
-  backoffMs: DAY_MS,
-  backoffMaxMs: DAY_MS,
-  maxInFlight: LIMITS.groupEvents,
-  maxInFlightPerMember: LIMITS.groupMemberEvents,
-} as const;
 
 function isOrder(order: string): order is GroupOrder {
   return GROUP_ORDERS.some((known) => known === order);

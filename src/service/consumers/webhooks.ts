@@ -6,6 +6,9 @@ import {
   hasControls,
   invalidArgument,
   LIMITS,
+  mapSettings,
+  SHARED_SETTING_NAMES,
+  type SharedSettingName,
   VERSION_4,
   VERSION_5,
 } from '../../base/index.js';
@@ -42,7 +45,7 @@ import type { GroupName } from './groups.js';
 import { changePause, isPausedIn } from './pause.js';
 
 /** The configurable settings of a webhook's consumer group. */
-type Choices = Pick<NewGroupSettings, 'filter' | 'order' | 'maxDeliveries' | 'backoffMs' | 'backoffMaxMs'>;
+type Choices = Pick<NewGroupSettings, 'filter' | 'order' | SharedSettingName>;
 
 /** The configurable settings of the webhook itself. */
 type Target = Pick<
@@ -339,8 +342,9 @@ async function withSecret(call: Call, name: string, { secret }: WebhookSecret): 
   throw new FlotillaError('ALREADY_EXISTS', `the secret of webhook "${name}" was changed by a concurrent request`);
 }
 
-function choicesOf({ filter, order, maxDeliveries, backoffMs, backoffMaxMs }: WebhookSettings): Choices {
-  return { filter, order, maxDeliveries, backoffMs, backoffMaxMs };
+function choicesOf(settings: WebhookSettings): Choices {
+  const { filter, order } = settings;
+  return { filter, order, ...mapSettings(SHARED_SETTING_NAMES, (name) => settings[name]) };
 }
 
 /** Applies `settings` to `before`. Throws INVALID_ARGUMENT if the result is invalid. */

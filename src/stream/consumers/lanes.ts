@@ -1,5 +1,4 @@
-import { BoundedQueue } from '../../base/index.js';
-import type { GroupOrder } from '../../machine/stream/index.js';
+import { BoundedQueue, type GroupOrder } from '../../base/index.js';
 import type { Lane, OpenEvent } from './open-event.js';
 
 /** Empty lanes are kept for reuse and dropped in bulk, because inserting into a large map is expensive. */

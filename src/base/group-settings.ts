@@ -1,0 +1,93 @@
+import { LIMITS } from './limits.js';
+
+/** The delivery orders of a consumer group. The protocol encodes each as its index plus one. */
+export const GROUP_ORDERS = ['namespace', 'all', 'none'] as const;
+export type GroupOrder = (typeof GROUP_ORDERS)[number];
+
+export interface GroupSettingDefinition {
+  /** A duration is in milliseconds. */
+  readonly kind: 'duration' | 'count';
+  readonly default: number;
+  /** The minimum is 1, because the protocol reads 0 as an absent setting. */
+  readonly max: number;
+  readonly flag: string;
+  /** The help text of the flag. */
+  readonly summary: string;
+  /** Set if webhooks have the setting too. A string replaces the help text. */
+  readonly webhook?: true | string;
+}
+
+const DAY_MS = 24 * 60 * 60 * 1000;
+
+/**
+ * The numeric settings of a consumer group. The client, the CLI, gRPC, HTTP and validation all read this table. Names
+ * are stored in the log, in this order, so a new setting must not be stored until its cluster version is active.
+ */
+export const GROUP_SETTINGS = {
+  ackTimeoutMs: {
+    kind: 'duration',
+    default: 30_000,
+    max: DAY_MS,
+    flag: 'ack-timeout',
+    summary: 'redeliver events not acknowledged within this time',
+  },
+  maxDeliveries: {
+    kind: 'count',
+    default: 20,
+    max: 1_000_000,
+    flag: 'max-deliveries',
+    summary: 'park an event after this many failed deliveries',
+    webhook: 'number of attempts before an event is undeliverable',
+  },
+  backoffMs: {
+    kind: 'duration',
+    default: 1000,
+    max: DAY_MS,
+    flag: 'backoff',
+    summary: 'initial retry delay, doubled after each attempt',
+    webhook: true,
+  },
+  backoffMaxMs: {
+    kind: 'duration',
+    default: 5 * 60_000,
+    max: DAY_MS,
+    flag: 'backoff-max',
+    summary: 'maximum retry delay',
+    webhook: true,
+  },
+  maxInFlight: {
+    kind: 'count',
+    default: LIMITS.groupEvents,
+    max: LIMITS.groupEvents,
+    flag: 'max-in-flight',
+    summary: 'maximum unacknowledged events in total',
+  },
+  maxInFlightPerMember: {
+    kind: 'count',
+    default: LIMITS.groupMemberEvents,
+    max: LIMITS.groupMemberEvents,
+    flag: 'max-in-flight-per-member',
+    summary: 'maximum unacknowledged events per consumer',
+  },
+} as const satisfies Record<string, GroupSettingDefinition>;
+
+export type GroupSettingName = keyof typeof GROUP_SETTINGS;
+
+/** The settings that webhooks share with consumer groups. */
+export type SharedSettingName = {
+  [Name in GroupSettingName]: (typeof GROUP_SETTINGS)[Name] extends { readonly webhook: unknown } ? Name : never;
+}[GroupSettingName];
+
+export const GROUP_SETTING_NAMES = Object.keys(GROUP_SETTINGS) as readonly GroupSettingName[];
+
+export const SHARED_SETTING_NAMES = GROUP_SETTING_NAMES.filter(
+  (name): name is SharedSettingName => 'webhook' in GROUP_SETTINGS[name],
+);
+
+/** Builds an object with one property for each of the named settings. */
+export function mapSettings<Name extends GroupSettingName, const Value>(
+  names: readonly Name[],
+  convert: (name: Name, definition: GroupSettingDefinition) => Value,
+): Record<Name, Value> {
+  return Object.fromEntries(names.map((name) => [name, convert(name, GROUP_SETTINGS[name])])) as Record<Name, Value>;
+}
