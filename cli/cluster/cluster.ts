@@ -2,9 +2,8 @@ import { Command } from 'commander';
 import { LIMITS, oneLine } from '../../src/base/index.js';
 import type { NodeStatus } from '../../src/client/index.js';
 import { collect } from '../command-word.js';
-import { clientCommand, Settings, withClient, withReader } from '../io/options.js';
+import { authorityOf, clientCommand, Settings, withClient, withReader } from '../io/options.js';
 import { alignedLines, note, printColored, printResult, showsColours, sizeText, withProgress } from '../io/output.js';
-import { caCommand } from './cluster-ca.js';
 import { recoverCommand } from './cluster-recover.js';
 
 /** `flotilla cluster …`: shows the cluster status and changes its membership. */
@@ -151,6 +150,22 @@ function actorOf(settings: Settings, text: string): number {
   const actor = Number(text);
   if (/^\d{1,5}$/.test(text) && actor >= 1 && actor <= LIMITS.actorIdMax) return actor;
   return settings.fail(`actor ${JSON.stringify(text)} is not a valid actor id; use 1 to ${LIMITS.actorIdMax}`);
+}
+
+const CA_HELP = `Clients use this certificate to verify nodes. Pass it with --ca, or as the root
+certificate in other clients. It is derived from the cluster key and is not secret.
+
+Examples:
+  $ flotilla cluster ca --cluster-key cluster.key > ca.pem
+  $ flotilla consume --ca ca.pem --api-key "$KEY" -t`;
+
+/** `flotilla cluster ca`: derives the CA certificate from the cluster key, without contacting a node. */
+function caCommand(): Command {
+  const command = clientCommand('ca', "print the cluster's CA certificate", CA_HELP);
+  return command.action(async () => {
+    const { certificate } = await authorityOf(new Settings(command));
+    await printResult(certificate);
+  });
 }
 
 const STATUS_HELP = `Examples:

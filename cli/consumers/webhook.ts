@@ -2,6 +2,7 @@ import { Command } from 'commander';
 import { GROUP_ORDERS, LIMITS, oneLine, SHARED_SETTING_NAMES } from '../../src/base/index.js';
 import type { FlotillaClient, WebhookAttempt, WebhookChanges, WebhookInfo } from '../../src/client/index.js';
 import { checkGroupName } from '../../src/event/index.js';
+import { collect } from '../command-word.js';
 import { addFilterOptions, FILTER_OPTIONS, filterOf, termsOf } from '../io/filter-options.js';
 import {
   clientCommand,
@@ -13,12 +14,12 @@ import {
   withReader,
 } from '../io/options.js';
 import { printResult, tableOf } from '../io/output.js';
+import { readTextFile } from '../io/text-file.js';
 import { backlogAgeText, backlogText } from './backlog-text.js';
 import { resetCommand } from './group.js';
 import { parkedCommand } from './group-parked.js';
 import { parseGroupStart } from './group-start.js';
 import { addSettingFlags, readSettingFlags, settingFlags } from './setting-flags.js';
-import { addHeaderOptions, headersOf } from './webhook-headers.js';
 
 /** `flotilla webhook …`: manages webhooks, which send a stream's events to a URL. */
 export function webhookCommand(): Command {
@@ -82,6 +83,36 @@ async function settingsOf(settings: Settings): Promise<WebhookChanges> {
     headers: headersOf(settings),
     uniqueIds: settings.isGiven('unique-ids') ? settings.flag('unique-ids') : undefined,
   };
+}
+
+function addHeaderOptions(command: Command): Command {
+  return command
+    .option('--header <header>', 'request header as "Name: value"; repeatable; replaces all custom headers', collect)
+    .option('--header-file <file>', 'read request headers from a file, one per line');
+}
+
+/** Undefined if no headers are given. Errors never quote a header, because it may be a secret. */
+function headersOf(settings: Settings): Record<string, string> | undefined {
+  if (!settings.isGiven('header') && !settings.isGiven('header-file')) return undefined;
+  const headers = new Map<string, string>();
+  const add = (line: string): void => {
+    const colon = line.indexOf(':');
+    if (colon < 1) throw new Error('each header must have the form "Name: value"');
+    const name = line.slice(0, colon).trim();
+    if (headers.has(name)) throw new Error('a header name is specified twice');
+    headers.set(name, line.slice(colon + 1).trim());
+  };
+  settings.parsed('header-file', (path) => linesOf(readTextFile(path)).forEach(add));
+  // Values can contain commas, so the environment variable has one header per line.
+  if (settings.isFlagGiven('header')) settings.checked('header', () => settings.list('header')?.forEach(add));
+  else settings.parsed('header', (text) => linesOf(text).forEach(add));
+  return Object.fromEntries(headers);
+}
+
+function linesOf(text: string): string[] {
+  const lines = text.split('\n').filter((line) => line.trim() !== '');
+  if (lines.length === 0) throw new Error('it contains no header');
+  return lines;
 }
 
 const CREATE_HELP = `Requests are signed as specified at https://www.standardwebhooks.com. The signing

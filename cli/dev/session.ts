@@ -1,10 +1,10 @@
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { escapeControls, messageOf } from '../../src/base/index.js';
-import { EXIT } from '../io/output.js';
+import type { ServerConfig } from '../../src/node/config/index.js';
+import { alignedLines, EXIT } from '../io/output.js';
 import { onNpmGone } from '../server/stop-requests.js';
-import { readyMessage, restartCommand } from './instructions.js';
-import { type DevOptions, HOST, layoutsOf } from './layout.js';
+import { type DevOptions, HOST, layoutsOf, type NodeLayout, serveArguments } from './layout.js';
 import { LocalCluster, type LocalNode } from './local-cluster.js';
 import { preflight } from './preflight.js';
 import { credentialsOf } from './probe.js';
@@ -101,4 +101,27 @@ export class Session {
     this.stopping.abort();
     process.stderr.write(`error: ${escapeControls(message)}\n`);
   }
+}
+
+function readyMessage({ portBase }: DevOptions, config: ServerConfig): string {
+  const isSecure = config.clusterKeys.length > 0;
+  const flags = `${portBase === 3000 ? '' : ` -p ${portBase}`}${isSecure ? ' --cluster-key FILE' : ''}`;
+  const commands = alignedLines([
+    ['', `npx flotilla produce${flags} -n /hello -d "ahoy"`, '# append an event'],
+    ['', `npx flotilla consume${flags} --tail`, '# read and follow events'],
+    ['', `npx flotilla cluster status${flags}`, '# show the members'],
+  ]);
+  return `
+The cluster is ready. From another terminal, try:
+
+${commands.join('\n')}
+
+${config.console ? 'Web console' : 'HTTP API'}: ${isSecure ? 'https' : 'http'}://${HOST}:${config.httpPort}/
+
+Ctrl-C stops the cluster. The data is kept for the next start.`;
+}
+
+function restartCommand(layout: NodeLayout): string {
+  const quoted = (word: string): string => (/^[\w./:-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
+  return `npx flotilla ${serveArguments(layout).map(quoted).join(' ')}`;
 }

@@ -1,15 +1,15 @@
 import { isUtf8 } from 'node:buffer';
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
-import { FlotillaError, LIMITS } from '../../src/base/index.js';
+import { DURATION_UNITS, FlotillaError, LIMITS, parseQuantity } from '../../src/base/index.js';
 import type { EventInput } from '../../src/client/index.js';
-import { decodeText, hasByteOrderMark, isJsonType } from '../../src/wire/index.js';
+import type { Schedule } from '../../src/event/index.js';
+import { decodeText, hasByteOrderMark, isJsonType, parseAbsoluteTime, scheduleFrom } from '../../src/wire/index.js';
 import { collect } from '../command-word.js';
-import type { Settings } from '../io/options.js';
+import { durationOrZeroOf, type Settings } from '../io/options.js';
 import { warn } from '../io/output.js';
 import { pipedInput } from '../io/piped-input.js';
 import { openInput } from './lines.js';
-import { scheduleOf } from './schedule-options.js';
 
 /** The fields that flags set on every event. */
 export interface EventFields extends Pick<EventInput, 'type' | 'contentType' | 'deliverAt' | 'delayMs'> {
@@ -116,4 +116,26 @@ export class LineCheck {
 
 function isTextType(contentType: string): boolean {
   return isJsonType(contentType) || /^text\//i.test(contentType);
+}
+
+/** Reads `--deliver-at` and `--delay`. */
+function scheduleOf(settings: Settings): Schedule {
+  const [given, other] = ['deliver-at', 'delay'].filter((name) => settings.isGiven(name));
+  if (given === undefined) return {};
+  if (other !== undefined) settings.reject(other, `cannot be combined with --${given}`);
+  if (settings.flag('non-durable')) settings.reject(given, 'cannot be combined with --non-durable');
+  return settings.parsed(given, given === 'delay' ? parseDelay : parseTime) ?? {};
+}
+
+function parseDelay(text: string): Schedule {
+  return scheduleFrom(undefined, durationOrZeroOf(text), 'event');
+}
+
+function parseTime(text: string): Schedule {
+  if (text.toLowerCase() === 'now') return {};
+  const timeMs = parseAbsoluteTime(text.trim());
+  if (timeMs !== undefined) return scheduleFrom(timeMs, undefined, 'event');
+  // Other commands read a duration as a time in the past.
+  if (parseQuantity(text, DURATION_UNITS) !== undefined) throw new Error(`for a duration, use --delay ${text}`);
+  throw new Error(`${JSON.stringify(text)} is not a time, such as 2030-01-31T12:00:00Z or Unix milliseconds`);
 }

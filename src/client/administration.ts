@@ -12,7 +12,7 @@ import {
   streamInfoFrom,
 } from './admin.js';
 import { callWithRetry } from './connection/call-with-retry.js';
-import type { MemberDiscovery } from './connection/learned-members.js';
+import type { MemberDiscovery } from './connection/member-discovery.js';
 import { resumableRead } from './connection/resumable-read.js';
 import type { ClientContext } from './connection/retry-state.js';
 import { type CallOptions, signalOf } from './connection/signals.js';

@@ -10,7 +10,7 @@ import { Channel, type ChannelInfo, channelsOf } from './channel.js';
 import { type ClientOptions, contextForStream, contextOf } from './client-options.js';
 import { callWithRetry } from './connection/call-with-retry.js';
 import { ConnectionPool } from './connection/connection-pool.js';
-import { MemberDiscovery } from './connection/learned-members.js';
+import { MemberDiscovery } from './connection/member-discovery.js';
 import { resumableRead } from './connection/resumable-read.js';
 import { type ClientContext, clientClosed } from './connection/retry-state.js';
 import { type CallOptions, signalOf } from './connection/signals.js';

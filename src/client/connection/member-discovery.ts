@@ -4,11 +4,45 @@ import { proto } from '../../wire/index.js';
 import type { Hosts } from './hosts.js';
 
 /** How often the member list is refreshed, on new and long-lived connections alike. */
-export const MEMBER_REFRESH_MS = 10_000;
+const MEMBER_REFRESH_MS = 10_000;
+
+type Connection = Pick<RpcClient<RpcService>, 'unaryOf'>;
 
 interface DiscoveryContext {
   readonly hosts: Hosts;
   readonly closing: AbortSignal;
+}
+
+/** The pool is described here because it imports this file. */
+interface PooledContext extends DiscoveryContext {
+  readonly pool: {
+    connection(address: string, lane: 'calls'): Connection;
+    dropIfBroken(connection: Connection): void;
+  };
+}
+
+/** Fetches the member list from the nodes that the client connects to, so that it can fail over to other members. */
+export class MemberDiscovery {
+  private readonly context: PooledContext;
+  private learnAgainMs = 0;
+
+  constructor(context: PooledContext) {
+    this.context = context;
+  }
+
+  async connected(address: string): Promise<void> {
+    if (performance.now() < this.learnAgainMs) return;
+    this.learnAgainMs = performance.now() + MEMBER_REFRESH_MS;
+    const connection = this.context.pool.connection(address, 'calls');
+    if (await tryRefreshMembers(this.context, connection)) return;
+    this.context.pool.dropIfBroken(connection);
+    // Let the next call retry the discovery.
+    this.learnAgainMs = 0;
+  }
+
+  learn(nodes: readonly Pick<proto.NodeStatus, 'address'>[]): void {
+    for (const { address } of nodes) this.context.hosts.learn(address);
+  }
 }
 
 /**
@@ -20,11 +54,9 @@ export function refreshMembersDuring(
   connection: Connection,
   call: { readonly ended: Promise<unknown> },
 ): void {
-  const asking = setInterval(() => void tryRefreshMembers(context, connection), MEMBER_REFRESH_MS).unref();
-  void call.ended.then(() => clearInterval(asking));
+  const timer = setInterval(() => void tryRefreshMembers(context, connection), MEMBER_REFRESH_MS).unref();
+  void call.ended.then(() => clearInterval(timer));
 }
-
-type Connection = Pick<RpcClient<RpcService>, 'unaryOf'>;
 
 /** Fetches the member list and adds its addresses to `hosts`. Returns false if the request fails. */
 export async function tryRefreshMembers(

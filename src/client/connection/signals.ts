@@ -42,7 +42,7 @@ export async function abortable<Answer>(
   }
 }
 
-const STOPPED = 'the call was aborted by its signal';
+export const STOPPED = 'the call was aborted by its signal';
 
 type Signals = readonly (AbortSignal | undefined)[];
 

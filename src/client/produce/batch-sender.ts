@@ -4,18 +4,24 @@ import type { ConditionTerms, NewEvent } from '../../event/index.js';
 import type { proto } from '../../wire/index.js';
 import { applyOnUnknown } from '../compat/unknown-outcome.js';
 import { type ClientContext, clientClosed } from '../connection/retry-state.js';
-import { onAbort } from '../connection/signals.js';
-import { abortedBeforeSend, STOPPED, tooLateToSend, unknownOutcome } from './append-errors.js';
+import { onAbort, STOPPED } from '../connection/signals.js';
+import {
+  abortedBeforeSend,
+  isPermanentRejection,
+  LEADERSHIP_LOST,
+  NEVER_APPENDED,
+  OUT_OF_ORDER,
+  tooLateToSend,
+  UNKNOWN_PRODUCER,
+  unknownOutcome,
+} from './append-errors.js';
 import { type Batch, PendingCall } from './batch.js';
 import { CompressionGate } from './compression-gate.js';
 import { CongestionWindow } from './congestion-window.js';
-import { LeaderHints } from './leader-hints.js';
 import { type Deferred, deferred, PendingBatches } from './pending-batches.js';
-import { type ProduceLink, type ProduceLinkEvents, RpcProduceLink } from './produce-link.js';
+import { LeaderHints, type ProduceLink, type ProduceLinkEvents, RpcProduceLink } from './produce-link.js';
 import { ProducerConnection } from './producer-connection.js';
 import type { Receipt } from './receipt.js';
-import { isPermanentRejection, LEADERSHIP_LOST, NEVER_APPENDED, OUT_OF_ORDER, UNKNOWN_PRODUCER } from './rejections.js';
-import { ResponseTimer } from './response-timer.js';
 import type { Sequencer } from './sequencer.js';
 
 /**
@@ -401,5 +407,55 @@ export class BatchSender implements ProduceLinkEvents {
     clearTimeout(this.deadlineTimer);
     this.deadlineTimer = undefined;
     this.closing?.resolve();
+  }
+}
+
+/** Fires when batches are in flight and no response has arrived for too long. */
+class ResponseTimer {
+  private readonly overdueMs: () => number;
+  private readonly onOverdue: () => void;
+  private timer: NodeJS.Timeout | undefined;
+  private lateFromMs = Number.POSITIVE_INFINITY;
+
+  constructor(overdueMs: () => number, onOverdue: () => void) {
+    this.overdueMs = overdueMs;
+    this.onOverdue = onOverdue;
+  }
+
+  /** Whether half of the original timeout has elapsed, regardless of extensions. */
+  get isLate(): boolean {
+    return performance.now() >= this.lateFromMs;
+  }
+
+  /** Starts the timer, unless it is running. Called when a batch has been written to the connection. */
+  readonly begin = (ms = this.overdueMs()): void => {
+    if (this.timer !== undefined) return;
+    this.lateFromMs = performance.now() + ms / 2;
+    this.wait(ms);
+  };
+
+  /** Restarts a running timer, because the leader is still working on the batches in flight. */
+  extend(): void {
+    if (this.timer === undefined) return;
+    clearTimeout(this.timer);
+    this.wait(this.overdueMs());
+  }
+
+  /** Stops the timer when a response arrives or none is expected any longer. */
+  end(): void {
+    clearTimeout(this.timer);
+    this.lateFromMs = Number.POSITIVE_INFINITY;
+    this.timer = undefined;
+  }
+
+  private wait(ms: number): void {
+    this.timer = setTimeout(() => {
+      // Wait in two halves, so that responses that arrived while the event loop was blocked are read before the
+      // timeout.
+      this.timer = setTimeout(() => {
+        this.end();
+        this.onOverdue();
+      }, ms / 2);
+    }, ms / 2);
   }
 }
