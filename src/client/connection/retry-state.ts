@@ -196,7 +196,8 @@ export class RetryState {
 
   private final(failure: FlotillaError): FlotillaError {
     if (this.uncertainFailure === undefined || failure.uncertain) return failure;
-    const message = `an earlier attempt may have taken effect (${this.uncertainFailure.message}); last error: ${failure.message}`;
+    const earlier = this.uncertainFailure.message;
+    const message = `an earlier attempt may have taken effect (${earlier}); last error: ${failure.message}`;
     return new FlotillaError('OUTCOME_UNKNOWN', message, { cause: failure });
   }
 
