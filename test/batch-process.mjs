@@ -7,6 +7,8 @@ import { FILE_MARKER } from './batch-reporter.mjs';
 import { compiledPath } from './compile.mjs';
 
 const OUTPUT_CHARACTERS_MAX = 20_000;
+/** The least time that a file gets to load, which includes starting the process. */
+const LOADING_TIMEOUT_MS = 300_000;
 const NODE_ARGUMENTS = [
   '--enable-source-maps',
   '--require',
@@ -27,14 +29,20 @@ export async function runBatch(files, { timeoutMs, signal, onResult }) {
   const batch = new BatchProgress(files, onResult);
   for (const stream of [child.stdout, child.stderr]) stream.setEncoding('utf8').on('data', (text) => batch.print(text));
   let hasTimedOut = false;
-  const watchdog = setTimeout(() => {
-    hasTimedOut = true;
-    child.kill('SIGKILL');
-  }, timeoutMs);
+  let watchdog;
+  const limitMs = () => (batch.isLoading ? Math.max(timeoutMs, LOADING_TIMEOUT_MS) : timeoutMs);
+  const restartWatchdog = () => {
+    clearTimeout(watchdog);
+    watchdog = setTimeout(() => {
+      hasTimedOut = true;
+      child.kill('SIGKILL');
+    }, limitMs());
+  };
+  restartWatchdog();
   const messages = createInterface({ input: child.stdio[3] }).on('line', (line) => {
-    watchdog.refresh();
     // The last line of a killed process can be incomplete.
     if (line.endsWith('}')) batch.receive(JSON.parse(line));
+    restartWatchdog();
   });
   const stop = () => child.kill('SIGTERM');
   signal.addEventListener('abort', stop);
@@ -45,18 +53,18 @@ export async function runBatch(files, { timeoutMs, signal, onResult }) {
   await new Promise(setImmediate);
   for (const stream of child.stdio) stream.destroy();
   if (signal.aborted) return [];
-  if (hasTimedOut) return batch.abort(`timed out after ${timeoutMs / 1000} s`);
+  if (hasTimedOut) return batch.abort(`timed out after ${limitMs() / 1000} s`);
   return batch.finish(code, `the process exited with ${exitSignal ?? `code ${code}`}`);
 }
 
 /** Collects the messages of batch.mjs and batch-reporter.mjs into one result per file. */
 class BatchProgress {
+  isLoading = true;
   #results;
   #onResult;
   #reported = 0;
   /** The index of the file that is loading or running. */
   #current = 0;
-  #isLoading = true;
   #startMs = performance.now();
   /** The running test, after the tests that contain it. */
   #running = [];
@@ -74,7 +82,7 @@ class BatchProgress {
   receive({ type, index, name, ...rest }) {
     const result = this.#results[index];
     if (type === 'loading' || type === 'running') this.#switchTo(index);
-    else if (type === 'loaded') this.#isLoading = false;
+    else if (type === 'loaded') this.isLoading = false;
     else if (type === 'begin' && name !== FILE_MARKER) this.#running.push(name);
     else if (type === 'end') this.#running = this.#running.filter((other) => other !== name);
     else if (type === 'note') this.print(`${rest.text}\n`, index);
@@ -87,7 +95,7 @@ class BatchProgress {
 
   /** Handles the exit of the process. Returns the files that did not run. */
   finish(code, reason) {
-    const isComplete = !this.#isLoading && this.#running.length === 0 && this.#current === this.#results.length - 1;
+    const isComplete = !this.isLoading && this.#running.length === 0 && this.#current === this.#results.length - 1;
     const hasFailed = this.#results.some(({ failures }) => failures.length > 0);
     if (!isComplete || (code !== 0 && !(code === 1 && hasFailed))) return this.abort(reason);
     this.#switchTo(this.#current);
@@ -98,9 +106,7 @@ class BatchProgress {
   /** Fails the running test. Returns the files that did not run. */
   abort(message) {
     const failed = this.#results[this.#current];
-    const outside = this.#isLoading
-      ? 'the file loads'
-      : 'outside a test (a hook, a leaked handle or an uncaught error)';
+    const outside = this.isLoading ? 'the file loads' : 'outside a test (a hook, a leaked handle or an uncaught error)';
     const output = this.#running.length > 0 ? '' : this.#results.map((result) => result.output).join('');
     failed.output = output || failed.output;
     failed.failures.push({ name: this.#running.join(' > ') || outside, message, details: message });

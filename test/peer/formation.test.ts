@@ -4,7 +4,7 @@ import { type TestContext, test } from 'node:test';
 import { actorId, FlotillaError, type Member } from '../../src/base/index.js';
 import { Formation, type FormationStore, type Founded } from '../../src/peer/index.js';
 import { RpcServer } from '../../src/rpc/server.js';
-import { NodeKey, proto, SUPPORTED_VERSIONS } from '../../src/wire/index.js';
+import { memberFromProto, NodeKey, proto, SUPPORTED_VERSIONS } from '../../src/wire/index.js';
 import { freePort, freePorts } from '../support/processes/free-ports.js';
 import { recordingLogger, silentLogger, until } from './peer-fixture.js';
 
@@ -25,6 +25,8 @@ interface Founder {
   readonly formation: Formation;
   readonly founded: Promise<Founded>;
   readonly store: MemoryStore;
+  /** The number of introductions received from an actor, which sends one per round. */
+  roundsOf(actor: number): number;
   stop(): Promise<void>;
 }
 
@@ -53,8 +55,12 @@ async function start(context: TestContext, options: FounderOptions, logger = sil
   });
   const server = new RpcServer({ onInternalError: (error) => assert.fail(String(error)) });
   const missing = (): Promise<never> => Promise.reject(new FlotillaError('NOT_READY', 'not in this test'));
+  const callers: number[] = [];
   server.add(proto.PeerServiceDefinition, {
-    introduce: (request) => formation.introduce(request),
+    introduce: (request) => {
+      callers.push(memberFromProto(request.self).actor);
+      return formation.introduce(request);
+    },
     join: () => Promise.reject(new FlotillaError('FOREIGN_NODE', 'no node joins in this test')),
     deliver: missing,
     forward: missing,
@@ -71,7 +77,8 @@ async function start(context: TestContext, options: FounderOptions, logger = sil
     await server.close(0);
   };
   context.after(stop);
-  return { formation, founded, store, stop };
+  const roundsOf = (actor: number): number => callers.filter((caller) => caller === actor).length;
+  return { formation, founded, store, roundsOf, stop };
 }
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
@@ -138,7 +145,7 @@ test('a node that lists only one peer is included if the cluster is still formin
   // Node 1 waits for node 2, so node 3 has introduced itself long before any node can promise.
   const one = await start(context, { actor: 1, port: p1, peers: [`127.0.0.1:${p2}`] });
   const three = await start(context, { actor: 3, port: p3, peers: [`127.0.0.1:${p1}`] });
-  await pause(500);
+  await until(() => one.roundsOf(3) > 1, 'node 3 has introduced itself');
   const two = await start(context, { actor: 2, port: p2, peers: [`127.0.0.1:${p1}`] });
   assert.deepEqual((await clusterOf([one, two, three])).membership.voters, [1, 2, 3]);
 });
@@ -154,7 +161,8 @@ test('no node promises while a founder is missing, and each reports its address'
       'the missing address is named',
     );
   }
-  await pause(500);
+  const rounds = Math.max(one.roundsOf(2), two.roundsOf(1)) + 4;
+  await until(() => one.roundsOf(2) >= rounds && two.roundsOf(1) >= rounds, 'both have run four more rounds');
   assert.equal(one.store.promises + two.store.promises, 0);
   assert.ok(lines.length >= 1 && lines.length < 8, `${lines.length} lines while nothing changed`);
   const three = await start(context, { actor: 3, port: p3, peers: [`127.0.0.1:${p1}`] });
@@ -171,7 +179,12 @@ test('a founder that restarts after its promise rejoins the same cluster', async
   await until(() => store.promises === 1, 'node 2 has promised');
   // Node 1 may or may not have seen the promise yet. Formation must succeed in both cases.
   await two.stop();
-  await pause(300);
+  const isMissed = (): boolean => one.formation.waitingFor.some((sentence) => sentence.includes(`:${p2}`));
+  let hasFormed = false;
+  void one.founded.then(() => {
+    hasFormed = true;
+  });
+  await until(() => hasFormed || isMissed(), 'node 1 has formed the cluster or misses node 2');
   const again = await start(context, { actor: 2, port: p2, peers: [`127.0.0.1:${p1}`], instance, store });
   await clusterOf([one, again]);
   assert.equal(store.promises, 1);

@@ -27,6 +27,7 @@ import {
   type VersionRange,
 } from '../../src/wire/index.js';
 import { freePorts } from '../support/processes/free-ports.js';
+import { DEADLINE_MS } from '../support/until.js';
 
 export const GROUP = groupId(1);
 export const CLUSTER = 'c'.repeat(32);
@@ -46,7 +47,7 @@ export function recordingLogger(level: keyof Logger): { readonly logger: Logger;
 }
 
 /** Polls until `condition` holds. After `timeoutMs`, fails with a message that includes `what`. */
-export async function until(condition: () => boolean, what: string, timeoutMs = 5000): Promise<void> {
+export async function until(condition: () => boolean, what: string, timeoutMs = DEADLINE_MS): Promise<void> {
   const deadline = performance.now() + timeoutMs;
   while (!condition()) {
     assert.ok(performance.now() < deadline, `timed out after ${timeoutMs} ms waiting until ${what}`);

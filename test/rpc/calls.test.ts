@@ -112,7 +112,8 @@ test("a duplex call's headers arrive before any message is sent", async (context
     },
   });
   const call = client.duplex('produce');
-  await new Promise<void>((resolve) => call.onHeaders(() => resolve()));
+  const value = await new Promise((resolve) => call.onHeaders((header) => resolve(header('flotilla-test'))));
+  assert.equal(value, 'yes');
   call.end();
   await call.receive(() => undefined);
 });

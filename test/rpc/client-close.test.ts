@@ -50,6 +50,18 @@ async function startMute(
   return { server, sockets, taken: () => taken, address: `127.0.0.1:${(server.address() as AddressInfo).port}` };
 }
 
+/** Waits until a new client's backoff has grown to the maximum and elapsed, and with it that of any older client. */
+async function outlastBackoff(): Promise<void> {
+  const rejecting = await startMute();
+  rejecting.server.on('connection', (socket) => socket.destroy());
+  const client = new RpcClient(SERVICE, rejecting.address);
+  const waiting = assert.rejects(client.waitForReady(60_000));
+  await until('an open client has reconnected six times', () => rejecting.taken() > 6);
+  client.close();
+  await waiting;
+  rejecting.server.close();
+}
+
 test('a client closed in the same iteration as its first call never connects', async () => {
   const mute = await startMute();
   const all = openResources();
@@ -77,8 +89,7 @@ test('a client closed while waiting for a connection does not reconnect when the
   }
   await Promise.all(waits);
   const mute = await startMute(port);
-  // Wait longer than the maximum backoff.
-  await pause(700);
+  await outlastBackoff();
   assert.equal(mute.taken(), 0);
   mute.server.close();
   await untilReleased(before);
@@ -93,12 +104,8 @@ test('close does not wait for a peer that accepts connections but never responds
   await call;
   client.close();
   // The peer's socket may stay half-open until it writes or receives a reset.
-  await until(
-    'the peer has seen the close',
-    () => [...mute.sockets].every((socket) => socket.readableEnded || socket.destroyed),
-    {
-      timeoutMs: 5000,
-    },
+  await until('the peer has seen the close', () =>
+    [...mute.sockets].every((socket) => socket.readableEnded || socket.destroyed),
   );
   for (const socket of mute.sockets) socket.destroy();
   await untilReleased(all);

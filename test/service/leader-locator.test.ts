@@ -128,7 +128,7 @@ test('trusts an unresponsive leader if the other replicas keep reporting it', as
   await nodes.cluster.elect(2);
   nodes.silent.add(2);
   const leader = trackPromise(nodes.at(OUTSIDE).calls.elsewhere.leaderOf(CALLER, ELSEWHERE));
-  await until('the leader is found', () => leader.state !== 'pending', { timeoutMs: 10_000 });
+  await until('the leader is found', () => leader.state !== 'pending');
   assert.equal(leader.value, 2);
 });
 

@@ -22,7 +22,6 @@ export async function untilReleased(before: Readonly<Record<string, number>>): P
     'all resources are released',
     () => Object.entries(openResources()).every(([kind, count]) => count <= (before[kind] ?? 0)),
     {
-      timeoutMs: 5000,
       state: () => `before: ${JSON.stringify(before)}, now: ${JSON.stringify(openResources())}`,
     },
   );

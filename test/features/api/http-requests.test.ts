@@ -3,15 +3,15 @@ import assert from 'node:assert/strict';
 import { on, once } from 'node:events';
 import { type OutgoingHttpHeaders, request } from 'node:http';
 import { text } from 'node:stream/consumers';
-import { after, before, test } from 'node:test';
+import { after, test } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import { WebSocket } from 'ws';
 import { Cluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
 
 const cluster = await Cluster.plan({ isEmbedded: true, nodes: 1, args: ['--cors-origin', 'https://shop.example'] });
-before(() => cluster.start());
 after(() => cluster.close());
+await cluster.start();
 
 const port = cluster.node(1).port + 1000;
 const EVENTS = '/v1/streams/default/events';

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import { after, before, test } from 'node:test';
+import { after, test } from 'node:test';
 import { WebSocket } from 'ws';
 import type { Event, FlotillaClient } from '../../../src/client/index.js';
 import { type CliOptions, runCli, startCli } from '../../support/processes/cli.js';
@@ -12,15 +12,10 @@ import { Cluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
 import { captureWarnings } from '../../support/warnings.js';
 
-let cluster: Cluster;
-let client: FlotillaClient;
-
-before(async () => {
-  cluster = await Cluster.plan({ isEmbedded: true, nodes: 1 });
-  await cluster.start();
-  client = cluster.client();
-});
 after(() => cluster.close());
+const cluster = await Cluster.plan({ isEmbedded: true, nodes: 1 });
+await cluster.start();
+const client = cluster.client();
 
 const utf16 = (text: string): Buffer => Buffer.from(`\ufeff${text}`, 'utf16le');
 const eventsIn = (glob: string): Promise<Event[]> => Readable.from(client.read({ glob })).toArray();

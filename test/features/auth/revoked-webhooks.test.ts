@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { after, test } from 'node:test';
 import type { ClientOptions, FlotillaClient } from '../../../src/client/index.js';
 import { NODE_NAME } from '../../../src/rpc/index.js';
 import { Cluster } from '../../support/processes/cluster.js';
@@ -11,16 +11,13 @@ const MANAGER = [{ actions: ['manage'] }] as const;
 const cluster = await Cluster.plan({ isEmbedded: true, nodes: 1, isSecure: true });
 const { ca, identity } = cluster.key;
 const connect = (options: ClientOptions): FlotillaClient => cluster.client({ ca, ...options });
-let admin: FlotillaClient;
 
-before(async () => {
-  await cluster.start();
-  admin = connect({ identity });
-  await admin.createStream('other');
-  // This waits until the new cluster has activated its version.
-  await admin.projections();
-});
 after(() => cluster.close());
+await cluster.start();
+const admin = connect({ identity });
+await admin.createStream('other');
+// This waits until the new cluster has activated its version.
+await admin.projections();
 
 async function keyWithWebhook(key: string, name: string, stream = 'default'): Promise<string> {
   const { secret } = await admin.access.createKey(key, MANAGER);

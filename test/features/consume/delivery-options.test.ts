@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { after, test } from 'node:test';
 import type { Event, FlotillaClient } from '../../../src/client/index.js';
 import { RpcClient } from '../../../src/rpc/index.js';
 import { type EventJson, proto } from '../../../src/wire/index.js';
@@ -17,8 +17,8 @@ const LATER = '2090-01-31T12:00:00.000Z';
 
 const cluster: Cluster = await Cluster.plan({ isEmbedded: true, nodes: 1, args: ['--webhook-allow', '127.0.0.1'] });
 const node = cluster.node(1);
-before(() => cluster.start());
 after(() => cluster.close());
+await cluster.start();
 
 async function newStream(stream: string): Promise<FlotillaClient> {
   const client = cluster.client({ stream });

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { after, before, type TestContext } from 'node:test';
+import { after, type TestContext } from 'node:test';
 import type {
   CheckpointStore,
   ClientOptions,
@@ -30,8 +30,8 @@ export async function securedNode(): Promise<
   const cluster = await Cluster.plan({ isEmbedded: true, nodes: 1, isSecure: true });
   const { ca, identity } = cluster.key;
   let names = 0;
-  before(() => cluster.start());
   after(() => cluster.close());
+  await cluster.start();
   return (body) => async (context) => {
     const stream = `test-${++names}`;
     const open = (options: ClientOptions): FlotillaClient => {

@@ -1,10 +1,45 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { WebSocket } from 'ws';
+import type { FlotillaClient, ReadOptions } from '../../../src/client/index.js';
 import { outputOf } from '../../support/docs.js';
 import { readRequest } from '../../support/fakes/read-request.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
+
+test(
+  'non-durable events reach only the subscribers that match and may read them, and are not stored',
+  withEmbeddedCluster({ nodes: 1, isSecure: true }, async (cluster) => {
+    const { ca, identity } = cluster.key;
+    const admin = cluster.client({ ca, identity });
+    const grants = [{ actions: ['read', 'append'], namespaces: ['/a/**'] }] as const;
+    const limited = cluster.client({ ca, apiKey: (await admin.access.createKey('part', grants)).secret });
+    assert.equal(await admin.publish([{ namespace: '/a/0' }]), 0);
+
+    let subscribed = 0;
+    const receive = async (client: FlotillaClient, options: ReadOptions): Promise<string[]> => {
+      const namespaces: string[] = [];
+      for await (const { namespace } of client.tail({ ...options, onCaughtUp: () => void subscribed++ })) {
+        if (namespace === '/a/end') break;
+        namespaces.push(namespace);
+      }
+      return namespaces;
+    };
+    const received = Promise.all([
+      receive(admin, { nonDurable: true }),
+      receive(admin, { nonDurable: true, glob: ['/b/*', '/a/end'] }),
+      receive(limited, { nonDurable: true }),
+    ]);
+    const durableOnly = receive(admin, {});
+    await until('all tails have caught up', () => subscribed === 4);
+    assert.equal(await admin.publish(['/a/1', '/b/1', '/a/end'].map((namespace) => ({ namespace }))), 1);
+    assert.deepEqual(await received, [['/a/1', '/b/1'], ['/b/1'], ['/a/1']]);
+    await admin.produce({ namespace: '/a/end' });
+    assert.deepEqual(await durableOnly, []);
+    assert.equal((await admin.stream()).events, 1);
+    await assert.rejects(limited.publish([{ namespace: '/b/1' }]), { code: 'PERMISSION_DENIED' });
+  }),
+);
 
 test(
   'a slow subscriber receives the newest events and the number of dropped ones',

@@ -34,7 +34,6 @@ class Endpoint {
 
   async waitForData(text: string): Promise<void> {
     await until(`it receives ${text.length} characters`, () => this.heard === text, {
-      timeoutMs: 10_000,
       state: () => this.heard,
     });
   }

@@ -10,7 +10,7 @@ import { scaled } from '../scale.js';
 import { until } from '../until.js';
 import { ClusterNode, type DumpedEvent } from './cluster-node.js';
 import { type CommandOptions, type CommandResult, flotilla, killCommands } from './command-process.js';
-import { EmbeddedNode } from './embedded-node.js';
+import { EmbeddedNode, loadServer } from './embedded-node.js';
 import { freePorts } from './free-ports.js';
 import { TestKey } from './secure-cluster.js';
 
@@ -49,6 +49,8 @@ export class Cluster {
   /** Allocates ports and directories without starting any node. */
   static async plan(options: ClusterOptions = {}): Promise<Cluster> {
     const { nodes: count = 3, args = [], spell = (port) => `127.0.0.1:${port}` } = options;
+    // Loading must not count toward the deadline for becoming ready.
+    if (options.isEmbedded === true) await loadServer();
     const folder = mkdtempSync(join(tmpdir(), 'flotilla-cluster-'));
     const ports = await freePorts(count);
     const proxies =

@@ -5,6 +5,9 @@ import { type Flags, OPTION_NAMES, optionOf, resolveConfig } from '../../../src/
 import { ClusterNode } from './cluster-node.js';
 import type { Exit } from './command-process.js';
 
+/** Imported lazily, because the tests that start processes do not need the server's code. */
+export const loadServer = () => import('../../../src/node/index.js');
+
 /**
  * A node with real ports and files that runs in the test's own process. It can be stopped and restarted, but it cannot
  * crash or be paused.
@@ -56,8 +59,7 @@ export class EmbeddedNode extends ClusterNode {
   }
 
   private async serve(stopRequest: Promise<void>): Promise<void> {
-    // Imported lazily, because the tests that start processes do not need the server's code.
-    const { createLogging, createMetrics, startNode } = await import('../../../src/node/index.js');
+    const { createLogging, createMetrics, startNode } = await loadServer();
     // The watchdog would kill the test process.
     const flags = { ...flagsOf(this.args), 'watchdog-timeout': '0' };
     const resolved = await resolveConfig({ flags, env: {}, readFile: (path) => readFileSync(path, 'utf8') });
