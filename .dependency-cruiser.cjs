@@ -28,6 +28,7 @@ const LAYERS = [
   'src/async',
   'src/machine',
   'src/raft',
+  'src/operations',
   'src/event',
   'src/base',
 ];
@@ -40,7 +41,7 @@ const SIBLINGS = [
 ];
 
 /** Deterministic folders, which use no I/O, clock or async code. */
-const PURE = '^src/(base|event|raft|machine)/';
+const PURE = '^src/(base|event|operations|raft|machine)/';
 
 /** Maps each third-party package to the folders that may import it. */
 const OWNERS = {
@@ -158,7 +159,7 @@ module.exports = {
     },
     {
       name: 'pure-imports-pure',
-      comment: 'base, event, raft and machine may import only each other, not Node.js modules or packages',
+      comment: 'base, event, operations, raft and machine may import only each other, not Node.js modules or packages',
       severity: 'error',
       from: { path: PURE },
       to: { pathNot: PURE },
@@ -172,10 +173,10 @@ module.exports = {
     },
     {
       name: 'client-imports',
-      comment: 'users bundle src/client, so it may import only rpc, wire, async, event and base',
+      comment: 'users bundle src/client, so it may import only rpc, wire, async, operations, event and base',
       severity: 'error',
       from: { path: '^src/client/' },
-      to: { path: '^src/', pathNot: '^src/(client|rpc|wire|async|event|base)/' },
+      to: { path: '^src/', pathNot: '^src/(client|rpc|wire|async|operations|event|base)/' },
     },
     {
       name: 'client-loads-no-server',

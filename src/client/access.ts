@@ -1,9 +1,10 @@
 import type { Action, Permission, Role } from '../base/index.js';
 import { checkRange, FlotillaError, invalidArgument, knownPermission, LIMITS, namesGroups } from '../base/index.js';
+import { OPERATIONS, requirementOf } from '../operations/index.js';
 import { type ChannelSecurity, channelSecurity, type Identity, NO_SECURITY, ROUTED_CHANNEL } from '../rpc/index.js';
 import { proto } from '../wire/index.js';
 import { checkOptions, checkText, checkTexts, wordOf } from './arguments.js';
-import { callWithRetry, idempotent } from './connection/call-with-retry.js';
+import { callWithRetry, unsupported } from './connection/call-with-retry.js';
 import type { ClientContext } from './connection/retry-state.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
 import { listPage, type PageOptions } from './list-page.js';
@@ -155,7 +156,7 @@ export class Access {
     checkText(name, 'name');
     const rateLimits = rateLimitsOf(options);
     const request = { name, permissions: checked(permissions), rateLimits };
-    const asking = { signal: options.signal, feature: featureOf(request) };
+    const asking = { signal: options.signal };
     const answer = await callWithRetry(this.context, ACCESS, 'createApiKey', request, asking);
     await requireGroupsKept(request, answer.apiKey, () => this.revokeKey(name));
     return { ...infoOf(answer.apiKey), secret: answer.secret };
@@ -172,7 +173,7 @@ export class Access {
   /** Returns an API key, or rejects with NOT_FOUND. */
   async key(name: string, options: CallOptions = {}): Promise<AccountInfo> {
     checkText(name, 'name');
-    const call = { isRead: true, signal: signalOf(options) };
+    const call = { signal: signalOf(options) };
     return infoOf((await callWithRetry(this.context, ACCESS, 'getApiKey', { name }, call)).apiKey);
   }
 
@@ -213,7 +214,7 @@ export class Access {
     checkText(password, 'password');
     const rateLimits = rateLimitsOf(options);
     const request = { name, password, permissions: checked(permissions), rateLimits };
-    const asking = { signal: options.signal, feature: featureOf(request) };
+    const asking = { signal: options.signal };
     const { user } = await callWithRetry(this.context, ACCESS, 'createUser', request, asking);
     await requireGroupsKept(request, user, () => this.deleteUser(name));
     return infoOf(user);
@@ -230,7 +231,7 @@ export class Access {
   /** Returns a user, or rejects with NOT_FOUND. */
   async user(name: string, options: CallOptions = {}): Promise<AccountInfo> {
     checkText(name, 'name');
-    const call = { isRead: true, signal: signalOf(options) };
+    const call = { signal: signalOf(options) };
     return infoOf((await callWithRetry(this.context, ACCESS, 'getUser', { name }, call)).user);
   }
 
@@ -276,23 +277,16 @@ export class Access {
     const { user = '', password = '', permissions = [], lifetimeMs = 0 } = options;
     const request = { user, password, permissions: checked(permissions), lifetimeMs };
     // Not sent as a read, whose attempts time out quickly: a busy node can take seconds to verify a password.
-    const answer = await callWithRetry(
-      this.context,
-      ACCESS,
-      'createToken',
-      request,
-      idempotent({ signal: options.signal }),
-    );
+    const answer = await callWithRetry(this.context, ACCESS, 'createToken', request, {
+      signal: signalOf({ signal: options.signal }),
+      skipsVersionCheck: true,
+    });
     await requireGroupsKept(request, answer);
     return { token: answer.token, expiresMs: answer.expiresMs };
   }
 }
 
 type WithPermissions = Pick<proto.ApiKey, 'permissions'>;
-
-function featureOf({ permissions }: WithPermissions): string | undefined {
-  return permissions.some(namesGroups) ? 'limiting a permission to consumer groups' : undefined;
-}
 
 /**
  * Throws instead of returning a credential if an old node ignored its consumer group restrictions. Checking the node's
@@ -304,9 +298,9 @@ async function requireGroupsKept(
   created: WithPermissions | undefined,
   undo?: () => Promise<void>,
 ): Promise<void> {
-  const feature = featureOf(request);
-  if (feature === undefined || created?.permissions.some(namesGroups) === true) return;
-  const problem = `the node does not support ${feature}; upgrade to 0.2.0 or later`;
+  const needed = requirementOf(OPERATIONS.createToken, request);
+  if (needed === undefined || created?.permissions.some(namesGroups) === true) return;
+  const problem = `the node ${unsupported(needed)}`;
   try {
     await undo?.();
   } catch (cause) {
@@ -354,10 +348,12 @@ async function removeAccount(
   const signal = signalOf(options, checkRevocation);
   const mode = wordOf(options.webhooks, ['list', 'pause'], 'webhooks');
   const pauseWebhooks = mode === 'pause';
-  const asking = {
-    signal,
-    ...(pauseWebhooks && { feature: 'pausing the webhooks of an account', since: '0.3.0' as const }),
-  };
-  const { webhooks, uncheckedStreams } = await callWithRetry(context, ACCESS, method, { name, pauseWebhooks }, asking);
+  const { webhooks, uncheckedStreams } = await callWithRetry(
+    context,
+    ACCESS,
+    method,
+    { name, pauseWebhooks },
+    { signal },
+  );
   return mode === undefined ? undefined : { webhooks, uncheckedStreams };
 }

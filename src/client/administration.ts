@@ -55,7 +55,7 @@ export abstract class Administration {
 
   /** Returns the status of each cluster member according to the responding node. */
   async status(options: CallOptions = {}): Promise<NodeStatus[]> {
-    const asking = { isRead: true, signal: signalOf(options) };
+    const asking = { signal: signalOf(options) };
     const { nodes } = await callWithRetry(this.context, CLUSTER, 'getStatus', { localOnly: false }, asking);
     this.members.learn(nodes);
     return nodes.map(nodeStatusFrom);
@@ -126,7 +126,7 @@ export abstract class Administration {
   async stream(options: CallOptions = {}): Promise<StreamInfo> {
     const { stream } = this.context;
     return streamInfoFrom(
-      await callWithRetry(this.context, STREAM, 'getStream', { stream }, { isRead: true, signal: signalOf(options) }),
+      await callWithRetry(this.context, STREAM, 'getStream', { stream }, { signal: signalOf(options) }),
     );
   }
 

@@ -1,7 +1,7 @@
 import { FlotillaError } from '../base/index.js';
 import { checkChannelName } from '../event/index.js';
 import { proto } from '../wire/index.js';
-import { callWithRetry, idempotent } from './connection/call-with-retry.js';
+import { callWithRetry } from './connection/call-with-retry.js';
 import type { ClientContext } from './connection/retry-state.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
 import { listPage, type PageOptions } from './list-page.js';
@@ -45,12 +45,12 @@ export class Channel {
   async create(filter: FilterOptions = {}, options: CallOptions = {}): Promise<ChannelInfo> {
     checkFilter(filter, 'filter', this.context.stream);
     const request = { ...this.named(), filter: storedFilterOf(filter) };
-    return infoOf(await callWithRetry(this.context, CHANNEL, 'createChannel', request, idempotent(options)));
+    return infoOf(await callWithRetry(this.context, CHANNEL, 'createChannel', request, { signal: signalOf(options) }));
   }
 
   /** Returns the channel's filter, or rejects with NOT_FOUND. */
   async info(options: CallOptions = {}): Promise<ChannelInfo> {
-    const asking = { isRead: true, signal: signalOf(options) };
+    const asking = { signal: signalOf(options) };
     return infoOf(await callWithRetry(this.context, CHANNEL, 'getChannel', this.named(), asking));
   }
 

@@ -27,7 +27,7 @@ export async function diagnose(context: ClientContext, options: DiagnoseOptions)
     proto.DiagnosticsServiceDefinition,
     'getDiagnostics',
     request,
-    { signal, shouldRetry: ({ uncertain }) => uncertain },
+    { signal, isRead: false },
   ).catch((cause: unknown) => {
     if (!isUnknownMethod(toFlotillaError(cause))) throw cause;
     throw new FlotillaError('UPGRADE_NEEDED', 'this node has no health checks; use one that runs 0.2.0 or later');

@@ -31,5 +31,5 @@ export async function listPage<Item extends { readonly name: string }>(
   if (!Number.isSafeInteger(limit) || limit < 0) throw invalidArgument('limit: must be a whole number, 0 or more');
   const page = { limit: Math.min(limit, UINT32_MAX), after };
   // Nodes older than 0.2.0 return the whole list.
-  return [...pageOf(await ask(page, { isRead: true, signal }), page).items];
+  return [...pageOf(await ask(page, { signal }), page).items];
 }

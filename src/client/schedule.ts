@@ -11,7 +11,6 @@ import { type Event, plainEvent } from './read/event.js';
 import { filterOf } from './read/filter-options.js';
 
 const SCHEDULE = proto.ScheduleServiceDefinition;
-const FEATURE = 'scheduled delivery';
 
 /** Selects scheduled events. By default, all are selected. */
 export interface ScheduledOptions extends CallOptions {
@@ -27,7 +26,7 @@ export async function* scheduledEvents(
   context: ClientContext,
   options: ScheduledOptions,
 ): AsyncGenerator<Event, void, undefined> {
-  const asking = { isRead: true, feature: FEATURE, signal: signalOf(options, checkScheduledOptions) };
+  const asking = { signal: signalOf(options, checkScheduledOptions) };
   const { globs } = filterOf({ glob: options.glob });
   let left = countOf(options.limit, 'limit') || Number.POSITIVE_INFINITY;
   let after = '';
@@ -44,5 +43,5 @@ export async function cancelScheduled(context: ClientContext, id: string, option
   checkText(id, 'id');
   parseEventId(id, 'id');
   const request = { stream: context.stream, id, incarnation: context.incarnation.first };
-  await callWithRetry(context, SCHEDULE, 'cancelScheduled', request, { feature: FEATURE, signal: signalOf(options) });
+  await callWithRetry(context, SCHEDULE, 'cancelScheduled', request, { signal: signalOf(options) });
 }

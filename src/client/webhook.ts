@@ -1,7 +1,7 @@
 import { FlotillaError, invalidArgument, LIMITS, mapSettings, SHARED_SETTING_NAMES } from '../base/index.js';
 import { proto } from '../wire/index.js';
 import { checkText, wordOf } from './arguments.js';
-import { callWithRetry, idempotent } from './connection/call-with-retry.js';
+import { callWithRetry } from './connection/call-with-retry.js';
 import type { ClientContext } from './connection/retry-state.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
 import { type GroupInfo, infoOf as groupInfoOf } from './groups/group-info.js';
@@ -142,14 +142,14 @@ export class Webhook {
     const { secret = '', start } = options;
     checkText(secret, 'secret');
     const request = { ...this.named(), settings, start: startOf(start, this.context.incarnation.first), secret };
-    const asking = { signal: signalOf(call), feature: newFeatureOf(settings) };
+    const asking = { signal: signalOf(call), checkedAs: featuresOf(settings) };
     const answer = await callWithRetry(this.context, WEBHOOK, 'createWebhook', request, asking);
     return { ...infoOf(answer), secret: answer.secret };
   }
 
   /** Returns the webhook's settings and progress. */
   async info(options: CallOptions = {}): Promise<WebhookInfo> {
-    const asking = { isRead: true, signal: signalOf(options) };
+    const asking = { signal: signalOf(options) };
     return infoOf(await callWithRetry(this.context, WEBHOOK, 'getWebhook', this.named(), asking));
   }
 
@@ -157,18 +157,22 @@ export class Webhook {
   async set(changes: WebhookChanges, options: CallOptions = {}): Promise<WebhookInfo> {
     checkChanges(changes, 'changes', this.context.stream);
     const request = { ...this.named(), settings: settingsOf(changes) };
-    const asking = { ...idempotent(options), feature: newFeatureOf(request.settings) };
+    const asking = { signal: signalOf(options), checkedAs: featuresOf(request.settings) };
     return infoOf(await callWithRetry(this.context, WEBHOOK, 'setWebhook', request, asking));
   }
 
   /** Pauses delivery. Requests in flight are completed. */
   async pause(options: CallOptions = {}): Promise<WebhookInfo> {
-    return infoOf(await callWithRetry(this.context, WEBHOOK, 'pauseWebhook', this.named(), idempotent(options)));
+    return infoOf(
+      await callWithRetry(this.context, WEBHOOK, 'pauseWebhook', this.named(), { signal: signalOf(options) }),
+    );
   }
 
   /** Resumes delivery with the pending event, whose attempt count is reset. */
   async resume(options: CallOptions = {}): Promise<WebhookInfo> {
-    return infoOf(await callWithRetry(this.context, WEBHOOK, 'resumeWebhook', this.named(), idempotent(options)));
+    return infoOf(
+      await callWithRetry(this.context, WEBHOOK, 'resumeWebhook', this.named(), { signal: signalOf(options) }),
+    );
   }
 
   /** Deletes the webhook. */
@@ -195,7 +199,7 @@ export class Webhook {
 
   /** Lists the last `limit` attempts (up to 1,000), newest first. */
   async attempts(options: CallOptions & { readonly limit?: number } = {}): Promise<WebhookAttempt[]> {
-    const asking = { isRead: true, signal: signalOf(options, checkAttemptsOptions) };
+    const asking = { signal: signalOf(options, checkAttemptsOptions) };
     const request = { ...this.named(), limit: countOf(Number(options.limit ?? 0), 'limit') };
     const { attempts } = await callWithRetry(this.context, WEBHOOK, 'listWebhookAttempts', request, asking);
     return attempts.map(attemptFrom);
@@ -247,9 +251,8 @@ function headersOf(headers: Readonly<Record<string, string>>): proto.WebhookHead
   throw invalidArgument('headers: every value must be a string');
 }
 
-function newFeatureOf({ headers, ids }: proto.WebhookSettings): string | undefined {
-  if (headers !== undefined && headers.values.size > 0) return 'custom webhook headers';
-  return ids === IDS.UNIQUE ? 'unique webhook ids' : undefined;
+function featuresOf({ headers, ids }: proto.WebhookSettings): object {
+  return { settings: { headers: Object.fromEntries(headers?.values ?? []), uniqueIds: ids === IDS.UNIQUE } };
 }
 
 function numberOf<Word extends string>(name: string, word: Word | undefined, words: readonly Word[]): number {

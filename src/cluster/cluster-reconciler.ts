@@ -117,7 +117,7 @@ export class ClusterReconciler extends LeaderLoop {
     const successor = successors[this.transferAttempts % successors.length];
     if (successor === undefined) return false;
     this.transferAttempts++;
-    await this.options.cluster.group.handOver(LIMITS.transferMs, successor.actor);
+    await this.options.cluster.group.transferLeadership(LIMITS.transferMs, successor.actor);
     return true;
   }
 }

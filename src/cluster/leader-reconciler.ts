@@ -54,7 +54,7 @@ export class LeaderReconciler extends ReconcilingLoop {
       // Keep new leadership for a while, so that it does not bounce between nodes.
       const sinceMs = this.led.get(group.id)?.sinceMs ?? nowMs;
       if (successor !== undefined && (leadsNothing || nowMs - sinceMs >= LIMITS.leaderReturnMs))
-        await group.handOver(LIMITS.transferMs, successor.actor);
+        await group.transferLeadership(LIMITS.transferMs, successor.actor);
     }
     return misplaced.length === 0 ? 'nothing' : 'later';
   }

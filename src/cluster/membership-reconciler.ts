@@ -11,7 +11,10 @@ import { isTrueInTime, LeaderLoop, type StepOutcome } from './reconciling-loop.j
 const FAULT_TOLERANT_VOTERS = 3;
 
 export interface MembershipReconcilerOptions {
-  readonly group: Pick<StreamGroup, 'id' | 'self' | 'role' | 'membership' | 'members' | 'roleChanged' | 'handOver'>;
+  readonly group: Pick<
+    StreamGroup,
+    'id' | 'self' | 'role' | 'membership' | 'members' | 'roleChanged' | 'transferLeadership'
+  >;
   readonly cluster: {
     readonly state: ClusterState;
     readonly group: Pick<StreamGroup, 'members' | 'confirmReadIndex'>;
@@ -128,7 +131,7 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
     const staying = group.membership.voters.filter((actor) => !leaving.includes(actor));
     const successor = group.members.successorsAmong(staying).find(isLinked);
     if (successor === undefined) return false;
-    await group.handOver(LIMITS.transferMs, successor.actor);
+    await group.transferLeadership(LIMITS.transferMs, successor.actor);
     return true;
   }
 

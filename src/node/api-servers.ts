@@ -122,7 +122,7 @@ export class ApiServers {
       databases: present(nodeDisk.budget, 'the host disk has no budget').databases,
       peer_connections: this.server.shares.peer,
       grpc_connections: this.server.shares.client,
-      append_bytes: this.service.intake.window,
+      append_bytes: this.service.admission.window,
       ...this.http.shares,
     };
   }
@@ -155,7 +155,7 @@ export class ApiServers {
 
   /** Rejects new appends. Resolves when those in flight have completed, or after a timeout. */
   async drain(refusal: FlotillaError): Promise<void> {
-    await withTimeout(LIMITS.drainMs, this.service.intake.drain(refusal));
+    await withTimeout(LIMITS.drainMs, this.service.admission.drain(refusal));
   }
 
   async close(graceMs: number): Promise<void> {

@@ -1,15 +1,9 @@
 import { LIMITS } from '../base/index.js';
 import { shorten } from '../event/index.js';
+import { operationOfRpc } from '../operations/index.js';
 import type { Logger } from '../raft-group/index.js';
 import type { OnCallCompleted } from '../rpc/server.js';
 import type { StatusLog } from './status-log.js';
-
-/** Matches calls that change configuration, copy all data or manage access. */
-const ADMINISTRATIVE =
-  /\.((Access|Backup)Service\/|(Channel|Cluster|Group|Schedule|Stream|Webhook)Service\/(?!Get|List|Consume))/;
-
-/** Only these projection and snapshot calls are audited. The others are routine client work. */
-const DERIVED_CHANGE = /\/((Reset|Delete)Projection|DiscardSnapshots)$/;
 
 /** The request fields to log. The rest of a request may be large or secret. */
 const SUBJECTS = ['stream', 'name', 'user', 'actorId', 'id'];
@@ -32,7 +26,7 @@ export class AuditLog {
 
   readonly answered: OnCallCompleted = (method, { caller, peer }, code, request) => {
     const isRefusal = code === 'UNAUTHENTICATED' || code === 'PERMISSION_DENIED' || code === 'TOO_MANY_REQUESTS';
-    if (!isRefusal && !ADMINISTRATIVE.test(method) && !DERIVED_CHANGE.test(method)) return;
+    if (!isRefusal && operationOfRpc(method)?.audit !== true) return;
     const { principal } = caller;
     const subject = subjectOf(request);
     const fields = { principal, call: method, ...subject, peer, code };
@@ -58,13 +52,14 @@ export class AuditLog {
   }
 }
 
-/** Extracts only numbers and truncated strings, because the request is untrusted. */
-function subjectOf(request: unknown): Record<string, string | number> {
-  const subject: Record<string, string | number> = {};
+/** Extracts only numbers, flags and truncated strings, because the request is untrusted. */
+function subjectOf(request: unknown): Record<string, string | number | boolean> {
+  const subject: Record<string, string | number | boolean> = {};
   for (const name of SUBJECTS) {
     const value: unknown = Reflect.get(new Object(request), name);
     if (typeof value === 'number') subject[name] = value;
     else if (typeof value === 'string' && value !== '') subject[name] = shorten(value, SUBJECT_LENGTH);
   }
+  if (Reflect.get(new Object(request), 'pauseWebhooks') === true) subject['pauseWebhooks'] = true;
   return subject;
 }

@@ -144,7 +144,7 @@ export class FlotillaNode implements NodeBackend {
     const streams = groups.filter(({ id }) => id !== CLUSTER_GROUP);
     const handedOver = await Promise.all(streams.map((group) => transferAndWait(group, electionTimeoutMs)));
     // Give producers time to switch to the new leaders, of which they were just notified.
-    if (handedOver.includes(true)) await withTimeout(LIMITS.changeOverMs, this.service.intake.settled());
+    if (handedOver.includes(true)) await withTimeout(LIMITS.changeOverMs, this.service.admission.settled());
     // Shutdown has an overall time limit. If the streams have used it up, group 0 gets only a short extension.
     const leftMs = Math.max(LIMITS.changeOverMs, Math.ceil(endMs - performance.now()));
     if (this.member !== undefined) await transferAndWait(this.member.replication.cluster.group, leftMs);

@@ -314,8 +314,13 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
 
   // Stopping
 
+  /** @deprecated Use {@link transferLeadership}. */
+  handOver(timeoutMs: number, to?: ActorId): Promise<boolean> {
+    return this.transferLeadership(timeoutMs, to);
+  }
+
   /** Transfers leadership to `to` or to the best successor. Resolves to whether this node stepped down in time. */
-  async handOver(timeoutMs: number, to?: ActorId): Promise<boolean> {
+  async transferLeadership(timeoutMs: number, to?: ActorId): Promise<boolean> {
     const { core, clock, inbox } = this.parts;
     if (this.stopped || !core.transferLeadership(to, clock.nowMs())) return false;
     const over = this.parts.roles.changed();

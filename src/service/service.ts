@@ -24,7 +24,7 @@ import { ChannelUseCases } from './read/channels.js';
 import type { ReadResources } from './read/read-resources.js';
 import type { OnSubscribed } from './read/subscriptions.js';
 import { TraceUseCases } from './read/traces.js';
-import { callsOver } from './routing/calls.js';
+import { Dispatcher } from './routing/dispatcher.js';
 import type { Relay, RelayedCalls } from './routing/relayed-calls.js';
 import { Catalogue } from './streams/catalogue.js';
 import { EventUseCases } from './streams/events.js';
@@ -79,36 +79,47 @@ export class Service {
   readonly activity: ActivityUseCases;
   readonly diagnostics: DiagnosticsUseCases;
   /** Accepts batches from producers until it is drained. */
+  readonly admission: AppendAdmission;
+  /** @deprecated Use {@link admission}. */
   readonly intake: AppendAdmission;
 
   constructor(options: ServiceOptions) {
     const { streams, limits, metrics, storage, view, askNode, reading, observer } = options;
-    this.intake = new AppendAdmission({ limits, metrics });
-    const calls = callsOver(options.relay, streams);
-    this.relayedCalls = calls.relayed;
-    this.events = new EventUseCases({ streams, metrics, reading, calls, view, intake: this.intake, ...observer });
-    const catalogue = new Catalogue(streams, calls.leader, view);
-    this.streams = new StreamUseCases({ streams, reading, calls, catalogue });
-    this.groups = new GroupUseCases({ streams, reading, calls, view, intake: this.intake, ...observer });
-    this.channels = new ChannelUseCases(streams, calls);
-    this.schedule = new ScheduleUseCases(calls.leader, reading, view);
-    this.aggregates = new AggregateUseCases(calls.leader, view);
-    this.traces = new TraceUseCases(streams, reading, calls);
-    this.cluster = new ClusterUseCases(view, askNode, calls.leader, catalogue);
-    this.activity = new ActivityUseCases(view, calls.leader, metrics, options.space);
+    this.admission = new AppendAdmission({ limits, metrics });
+    this.intake = this.admission;
+    const dispatcher = new Dispatcher(options.relay, streams, view);
+    this.relayedCalls = dispatcher.relayed;
+    this.events = new EventUseCases({
+      streams,
+      metrics,
+      reading,
+      dispatcher,
+      view,
+      admission: this.admission,
+      ...observer,
+    });
+    const catalogue = new Catalogue(streams, dispatcher, view);
+    this.streams = new StreamUseCases({ streams, reading, dispatcher, catalogue });
+    this.groups = new GroupUseCases({ streams, reading, dispatcher, admission: this.admission, ...observer });
+    this.channels = new ChannelUseCases(streams, dispatcher);
+    this.schedule = new ScheduleUseCases(dispatcher, reading);
+    this.aggregates = new AggregateUseCases(dispatcher);
+    this.traces = new TraceUseCases(streams, reading, dispatcher);
+    this.cluster = new ClusterUseCases(view, askNode, dispatcher, catalogue);
+    this.activity = new ActivityUseCases(view, dispatcher, metrics, options.space);
     this.diagnostics = new DiagnosticsUseCases(view, options.reports);
-    this.status = new StatusUseCases(calls.leader);
+    this.status = new StatusUseCases(dispatcher);
     const passwords = new Passwords();
     const logIn = new LogIn(() => confirmedAccounts(view()), passwords);
     const tokens = { ...options.tokens, logIn };
     const isSecured = tokens.keys !== undefined;
     this.tokens = new TokenUseCases(tokens, view);
-    this.projections = new ProjectionUseCases(calls.leader, { view, isSecured });
-    this.webhooks = new WebhookUseCases(calls, view, isSecured);
+    this.projections = new ProjectionUseCases(dispatcher, { view, isSecured });
+    this.webhooks = new WebhookUseCases(dispatcher, isSecured);
     const revocations = new Revocations(view, this.webhooks);
-    this.access = new AccessUseCases({ view, leader: calls.leader, passwords, logIn, revocations });
+    this.access = new AccessUseCases({ view, dispatcher, passwords, logIn, revocations });
     this.catalogueBackup = new CatalogueBackup(view);
     this.restores = new RestoreUseCases({ streams, catalogue, storage, view });
-    this.backups = new BackupUseCases({ streams, storage, reading, calls, clusterId: () => view().clusterId });
+    this.backups = new BackupUseCases({ streams, storage, reading, dispatcher, clusterId: () => view().clusterId });
   }
 }

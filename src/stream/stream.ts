@@ -212,7 +212,9 @@ export class Stream {
   /** Appends a consumer group's progress, atomically with a batch if there is one. */
   private settle(progress: Progress, batch: SubmittedBatch = { body: NO_EVENTS }): Promise<Proposed> {
     const { group } = this;
-    return this.append(batch.takenInBy ?? group.self, { progress, ...batch }, (command) => group.propose(command));
+    return this.append(batch.receivedBy ?? batch.takenInBy ?? group.self, { progress, ...batch }, (command) =>
+      group.propose(command),
+    );
   }
 
   private async append(

@@ -185,7 +185,7 @@ test('a stream leader that lags in group 0 does not remove a member that it does
   const member = memberOf(actorId(4));
   void clusterOn(cluster, leader).addMember(member, voucherOf(member));
   await cluster.advance(2000);
-  void cluster.stream(ofStream, STREAM).group.handOver(1000, actorId(lagging));
+  void cluster.stream(ofStream, STREAM).group.transferLeadership(1000, actorId(lagging));
   await cluster.advance(2000);
   const { group } = cluster.stream(lagging, STREAM);
   assert.equal(group.role, 'leader');
@@ -206,7 +206,7 @@ test('a leader of group 0 that has not joined a stream keeps members that the st
   await cluster.advanceUntil('it votes in group 0', 5000, () =>
     groupOn(cluster, leader, CLUSTER_GROUP).membership.voters.includes(member.actor),
   );
-  void clusterOn(cluster, leader).group.handOver(1000, member.actor);
+  void clusterOn(cluster, leader).group.transferLeadership(1000, member.actor);
   await cluster.advanceUntil('it leads group 0', 5000, () => clusterOn(cluster, 4).group.role === 'leader');
   // Block all of the stream's messages for a while.
   cluster.loses = (letter) => letter.message !== undefined && letter.group === STREAM;
@@ -224,7 +224,7 @@ test('a node stays in group 0 while an uncommitted configuration of a stream lis
   const leader = await led(cluster);
   void cluster
     .stream(present(cluster.leaders()[0], 'the stream has a leader'), STREAM)
-    .group.handOver(1000, actorId(leader));
+    .group.transferLeadership(1000, actorId(leader));
   await cluster.advanceUntil('one node leads both', 5000, () => cluster.leaders()[0] === leader);
   // The stream keeps its leader but cannot commit anything.
   cluster.loses = (letter) =>
@@ -252,7 +252,7 @@ test('a node added to a stream after its removal from group 0 does not stay its 
   const lagging = (leader % 3) + 1;
   void cluster
     .stream(present(cluster.leaders()[0], 'the stream has a leader'), STREAM)
-    .group.handOver(1000, actorId(lagging));
+    .group.transferLeadership(1000, actorId(lagging));
   await cluster.advanceUntil('another node leads the stream', 5000, () => cluster.leaders()[0] === lagging);
   const votes = (): boolean => groupOn(cluster, leader, CLUSTER_GROUP).membership.voters.includes(actorId(4));
   cluster.loses = (letter) => letter.message !== undefined && letter.group === CLUSTER_GROUP && letter.to === lagging;
@@ -271,7 +271,7 @@ test('a node added to a stream after its removal from group 0 does not stay its 
   await cluster.advanceUntil('it votes in the stream', 5000, () => group.members.committed.voters.length === 4);
   await cluster.advance(200);
   const { term } = group;
-  void group.handOver(1000, member.actor);
+  void group.transferLeadership(1000, member.actor);
   await cluster.advanceUntil('it has been elected', 5000, () => cluster.stream(4, STREAM).group.term > term);
   cluster.loses = () => false;
   await cluster.advanceUntil('the member is removed', 9000, () => removed.state !== 'pending');
@@ -284,7 +284,7 @@ test('a stream leader retries its read of group 0 if it gets no response', async
   const asking = (leader % 3) + 1;
   void cluster
     .stream(present(cluster.leaders()[0], 'the stream has a leader'), STREAM)
-    .group.handOver(1000, actorId(asking));
+    .group.transferLeadership(1000, actorId(asking));
   await cluster.advanceUntil('another node leads the stream', 5000, () => cluster.leaders()[0] === asking);
   const never = (): Promise<never> => new Promise(() => undefined);
   const { mock } = context.mock.method(clusterOn(cluster, asking).group, 'confirmReadIndex', never, { times: 1 });

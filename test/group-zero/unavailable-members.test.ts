@@ -143,7 +143,7 @@ test('a new leader restarts the replacement timer for an unreachable member', as
   const [gone = 0, next = 0] = [1, 2, 3, 4].filter((actor) => actor !== leader.group.self);
   cluster.crash(gone, 'refused');
   await cluster.advance(REPLACE_AFTER_MS - 5000);
-  void leader.group.handOver(1000, actorId(next));
+  void leader.group.transferLeadership(1000, actorId(next));
   await cluster.advance(REPLACE_AFTER_MS - 5000);
   assert.equal(leaderOf(cluster)?.group.self, next);
   assert.equal(heldBy(cluster, gone), 3);

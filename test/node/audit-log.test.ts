@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { unrestricted } from '../../src/base/index.js';
 import { AuditLog } from '../../src/node/audit-log.js';
+import { OPERATIONS, type Operation } from '../../src/operations/index.js';
 import { proto } from '../../src/wire/index.js';
 
 /** Returns an audit log and the entries that it has logged. */
@@ -23,23 +24,24 @@ test('logs an administrative call with its principal and target, but no other re
   assert.deepEqual(told, [['info', { principal: 'ann', call, stream: 'orders', peer: '10.0.0.7:5000', code: 'OK' }]]);
 });
 
-test('logs every call that changes or copies administered resources, or concerns API keys', () => {
+test('logs exactly the calls that the table marks for auditing', () => {
   const { audit, told } = auditLog();
   for (const service of Object.values(proto)) {
     if (typeof service !== 'object' || !('fullName' in service)) continue;
     for (const { name } of Object.values(service.methods)) audit.answered(`/${service.fullName}/${name}`, ANN, 'OK');
   }
-  const calls = told.map(([, { call }]) => String(call).replace(/.*\//, ''));
-  assert.deepEqual(calls.sort(), [
-    ...'BalanceStreams CancelScheduled'.split(' '),
-    ...'ChangePassword CreateApiKey CreateChannel CreateGroup CreateStream CreateToken CreateUser'.split(' '),
-    ...'CreateWebhook DeleteChannel DeleteGroup DeleteProjection'.split(' '),
-    ...'DeleteStream DeleteUser DeleteWebhook DiscardSnapshots DrainMember'.split(' '),
-    ...'DropParked FormCluster GetApiKey GetUser ListApiKeys ListUsers PauseGroup PauseWebhook'.split(' '),
-    ...'ReadCatalogue ReadLog RemoveMember ReplayParked ResetGroup ResetProjection'.split(' '),
-    ...'RestoreLog ResumeGroup ResumeWebhook RevokeApiKey RotateApiKey RotateWebhookSecret'.split(' '),
-    ...'SetGroup SetPassword SetStream SetWebhook TestWebhook TransferLeadership'.split(' '),
-  ]);
+  const audited = Object.values<Operation>(OPERATIONS).filter(({ audit }) => audit);
+  assert.deepEqual(told.map(([, { call }]) => call).sort(), audited.map(({ rpc }) => `/flotilla.v1.${rpc}`).sort());
+});
+
+test("logs that a revocation also pauses the account's webhooks", () => {
+  const { audit, told } = auditLog();
+  for (const pauseWebhooks of [true, false])
+    audit.answered('/flotilla.v1.AccessService/RevokeApiKey', ANN, 'OK', { name: 'shop', pauseWebhooks });
+  assert.deepEqual(
+    told.map(([, { pauseWebhooks }]) => pauseWebhooks),
+    [true, undefined],
+  );
 });
 
 test('logs repeated denials once, regardless of the source port', () => {

@@ -2,13 +2,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError } from '../../src/base/index.js';
 import { compileConditions, compileNamespaces } from '../../src/event/index.js';
+import { OPERATIONS, type Operation } from '../../src/operations/index.js';
 import { requireWithin } from '../../src/service/auth/authorize.js';
 import { authorize, type Caller, type Service, unrestricted } from '../../src/service/index.js';
 import { isUntouchable, stubService } from '../support/fakes/untouchable.js';
 
 /** Lists the public use cases of every part of the service, whether they are methods or fields. */
 function useCasesOf(service: Service): { readonly name: string; readonly run: (caller: Caller) => unknown }[] {
-  const { relayedCalls: _, intake: __, ...useCaseGroups } = service;
+  const { relayedCalls: _, admission: __, intake: ___, ...useCaseGroups } = service;
   return Object.entries(useCaseGroups).flatMap(([group, useCases]) =>
     [...Object.getOwnPropertyNames(Object.getPrototypeOf(useCases)), ...Object.keys(useCases)]
       .filter((name) => typeof Reflect.get(useCases, name) === 'function')
@@ -25,13 +26,18 @@ function useCasesOf(service: Service): { readonly name: string; readonly run: (c
 const PRIVATE: ReadonlySet<string> = new Set([
   'access.creationTime',
   'access.hashed',
+  'events.getHere',
+  'events.readHere',
   'events.submit',
   'restores.begin',
   'restores.finish',
   'restores.giveUp',
   'restores.replicated',
+  'streams.namespacesHere',
+  'streams.showHere',
   'tokens.lifetimeOf',
   'tokens.logIn',
+  'traces.traceHere',
 ]);
 
 async function outcomeOf(result: unknown): Promise<unknown> {
@@ -43,10 +49,20 @@ async function outcomeOf(result: unknown): Promise<unknown> {
   );
 }
 
+test('the service handles every relayed call in the table, and rejects a caller without permissions', async () => {
+  const { relayedCalls } = stubService();
+  for (const { relayName: name, permission } of Object.values<Operation>(OPERATIONS)) {
+    if (name === undefined || permission === 'peer') continue;
+    const call = { name, principal: 'nobody', permissions: [], request: { stream: '' } };
+    await assert.rejects(relayedCalls.answer({ call } as never), { code: 'PERMISSION_DENIED' }, name);
+  }
+});
+
 test('every use case rejects a caller without permissions before it does any work', async () => {
   const nobody: Caller = { principal: 'nobody', permissions: [] };
   const useCases = useCasesOf(stubService());
-  assert.ok(useCases.length >= 14, `${useCases.length} use cases`);
+  const rpcs = Object.values<Operation>(OPERATIONS).filter(({ rpc, permission }) => rpc && permission !== 'peer');
+  assert.ok(useCases.length >= rpcs.length, `${useCases.length} use cases for ${rpcs.length} RPCs`);
   for (const { name, run } of useCases) {
     const outcome = await outcomeOf(run(nobody));
     const code = outcome instanceof FlotillaError ? outcome.code : String(outcome);

@@ -5,7 +5,7 @@ import { BackupUseCases, type LogPart, type LogRequest } from '../../src/service
 import { unrestricted } from '../../src/service/index.js';
 import { ReadResources } from '../../src/service/read/read-resources.js';
 import { decodeCheckpoint, type LogTail, openRecord, type proto, tailAfter } from '../../src/wire/index.js';
-import { singleNodeCalls } from '../support/fakes/calls.js';
+import { singleNodeDispatcher } from '../support/fakes/calls.js';
 import { type PromiseState, trackPromise } from '../support/fakes/group-parts.js';
 import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 
@@ -38,7 +38,7 @@ async function readLog(cluster: TestCluster, actor: number, request: Partial<Log
   };
   const backups = new BackupUseCases({
     streams,
-    calls: singleNodeCalls(streams),
+    dispatcher: singleNodeDispatcher(streams),
     clusterId: () => CLUSTER_ID,
     storage,
     reading: new ReadResources(),

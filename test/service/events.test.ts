@@ -6,7 +6,7 @@ import { AppendAdmission } from '../../src/service/produce/append-admission.js';
 import { ReadResources } from '../../src/service/read/read-resources.js';
 import { EventUseCases } from '../../src/service/streams/events.js';
 import { createMetrics } from '../../src/telemetry/index.js';
-import { singleNodeCalls } from '../support/fakes/calls.js';
+import { singleNodeDispatcher } from '../support/fakes/calls.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
 test('counts rejected appends by error code, whichever step rejects them', async (context) => {
@@ -22,10 +22,10 @@ test('counts rejected appends by error code, whichever step rejects them', async
   const events = new EventUseCases({
     view: () => ({ cluster: undefined }),
     streams,
-    calls: singleNodeCalls(streams),
+    dispatcher: singleNodeDispatcher(streams),
     metrics,
     reading: new ReadResources(),
-    intake: new AppendAdmission({ limits: { eventDataBytes: LIMITS.eventDataBytes }, metrics }),
+    admission: new AppendAdmission({ limits: { eventDataBytes: LIMITS.eventDataBytes }, metrics }),
   });
   const append = (namespace: string): Promise<unknown> =>
     events.append(unrestricted('test'), {

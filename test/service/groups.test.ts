@@ -10,10 +10,9 @@ import type { ParkedRequest, UnparkRequest } from '../../src/service/consumers/p
 import { type GroupStart, unrestricted } from '../../src/service/index.js';
 import { AppendAdmission } from '../../src/service/produce/append-admission.js';
 import { ReadResources } from '../../src/service/read/read-resources.js';
-import { callsOver } from '../../src/service/routing/calls.js';
 import { createMetrics } from '../../src/telemetry/index.js';
 import { packBody } from '../../src/wire/index.js';
-import { singleNodeCalls } from '../support/fakes/calls.js';
+import { dispatcherOver, singleNodeDispatcher } from '../support/fakes/calls.js';
 import { trackPromise } from '../support/fakes/group-parts.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
@@ -23,7 +22,7 @@ const NAMED = { stream: '', name: 'billing' };
 /** A single-node stream with its consumer group use cases. */
 class Node {
   readonly cluster = new TestCluster({ founders: [1], cacheBytes: 400 });
-  readonly intake: AppendAdmission;
+  readonly admission: AppendAdmission;
   private readonly groups: GroupUseCases;
 
   constructor() {
@@ -36,13 +35,12 @@ class Node {
     };
     const metrics = createMetrics();
     metrics.close();
-    const intake = new AppendAdmission({ limits: { eventDataBytes: LIMITS.eventDataBytes }, metrics });
-    this.intake = intake;
+    const admission = new AppendAdmission({ limits: { eventDataBytes: LIMITS.eventDataBytes }, metrics });
+    this.admission = admission;
     this.groups = new GroupUseCases({
-      view: () => ({ cluster: undefined }),
       streams,
-      intake,
-      calls: singleNodeCalls(streams),
+      admission,
+      dispatcher: singleNodeDispatcher(streams),
       reading: new ReadResources(),
     });
   }
@@ -255,7 +253,7 @@ test("a consumer's response counts towards the node's append limit, and is rejec
     assert.ok(answer?.kind === 'settled');
     return answer.outcome;
   };
-  const { window } = node.intake;
+  const { window } = node.admission;
   let commit = (): void => undefined;
   const backlog = window.track(node.cluster.stream(1), window.limit, new Promise<void>((done) => (commit = done)));
 
@@ -282,7 +280,7 @@ test('a consumer on a follower gets NOT_LEADER when that replica is removed', as
   const stream = cluster.stream(2);
   const streams = { find: () => stream, seek: async () => stream, leaderAddress: () => '', memberAddresses: () => [] };
   const never = (): Promise<void> => new Promise(() => undefined);
-  const calls = callsOver(
+  const dispatcher = dispatcherOver(
     {
       addressOf: () => undefined,
       open: () => ({ send: never, receive: never, hasGoneOut: () => true, cancel: () => undefined }),
@@ -291,13 +289,12 @@ test('a consumer on a follower gets NOT_LEADER when that replica is removed', as
   );
   const metrics = createMetrics();
   metrics.close();
-  const intake = new AppendAdmission({ limits: { eventDataBytes: LIMITS.eventDataBytes }, metrics });
+  const admission = new AppendAdmission({ limits: { eventDataBytes: LIMITS.eventDataBytes }, metrics });
   const fate = trackPromise(
     new GroupUseCases({
-      view: () => ({ cluster: undefined }),
       streams,
-      intake,
-      calls,
+      admission,
+      dispatcher,
       reading: new ReadResources(),
     }).consume(ANYBODY, {
       address: '',

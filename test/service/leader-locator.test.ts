@@ -5,15 +5,16 @@ import { test } from 'node:test';
 import { type ActorId, actorId, FlotillaError, groupId, present } from '../../src/base/index.js';
 import type { InboundRelay, RelayedCall, RelayOptions } from '../../src/peer/index.js';
 import { NoLocalReplicaError, type Relay, type Streams, unrestricted } from '../../src/service/index.js';
-import { type Calls, callsOver } from '../../src/service/routing/calls.js';
-import type { Answering, Listing } from '../../src/service/routing/stream-calls.js';
+import { type Call, type Dispatcher, type IteratedCall, iterated } from '../../src/service/routing/dispatcher.js';
 import { findStream } from '../../src/service/streams/streams.js';
+import { dispatcherOver } from '../support/fakes/calls.js';
 import { memberOf, trackPromise } from '../support/fakes/group-parts.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 import { until } from '../support/until.js';
 
 const ORDERS = { stream: 'orders' };
 const CALLER = unrestricted('test');
+const READ = { permission: 'read', runsOn: 'replica', effect: 'read' } as const;
 const OUTSIDE = 4;
 const ELSEWHERE = new NoLocalReplicaError(
   { name: ORDERS.stream, group: groupId(1), incarnation: 'a'.repeat(32) },
@@ -21,10 +22,10 @@ const ELSEWHERE = new NoLocalReplicaError(
 );
 
 interface Node {
-  readonly calls: Calls;
+  readonly dispatcher: Dispatcher;
   /** Returns the id of the node that served the call. */
-  readonly who: Answering<typeof ORDERS, ActorId>;
-  readonly count: Listing<typeof ORDERS, number>;
+  readonly who: Call<typeof ORDERS, ActorId>;
+  readonly count: IteratedCall<typeof ORDERS, number>;
 }
 
 /** Three nodes with a replica of the stream, and one without. */
@@ -54,7 +55,7 @@ class Nodes {
       leaderAddress: () => undefined,
       memberAddresses: () => [],
     };
-    const calls = callsOver(
+    const dispatcher = dispatcherOver(
       { addressOf: () => undefined, open: (to, call, options) => this.open(actorId(actor), to, call, options) },
       streams,
     );
@@ -73,9 +74,13 @@ class Nodes {
       }
     }.bind(this);
     return {
-      calls,
-      who: calls.anywhere.answering('who', (_, request) => here(request)),
-      count: calls.anywhere.listing('count', (_, request, signal) => count(request, signal)),
+      dispatcher,
+      who: dispatcher.register({ relayName: 'who', ...READ }, (_, request) => here(request)),
+      count: iterated(
+        dispatcher.registerStreaming({ relayName: 'count', ...READ }, async ({ sink, signal }, request) => {
+          for await (const n of count(request, signal)) await sink.send(n);
+        }),
+      ),
     };
   }
 
@@ -95,7 +100,7 @@ class Nodes {
           receive: () => Promise.resolve(),
           send: (answer) => onAnswer(answer) ?? undefined,
         };
-        await this.at(to).calls.relayed.answer(relay);
+        await this.at(to).dispatcher.relayed.answer(relay);
       },
     };
   }
@@ -127,7 +132,7 @@ test('trusts an unresponsive leader if the other replicas keep reporting it', as
   const nodes = new Nodes();
   await nodes.cluster.elect(2);
   nodes.silent.add(2);
-  const leader = trackPromise(nodes.at(OUTSIDE).calls.elsewhere.leaderOf(CALLER, ELSEWHERE));
+  const leader = trackPromise(nodes.at(OUTSIDE).dispatcher.locator.leaderOf(CALLER, ELSEWHERE));
   await until('the leader is found', () => leader.state !== 'pending');
   assert.equal(leader.value, 2);
 });
@@ -137,7 +142,12 @@ test('without a known leader, any replica serves reads and leader calls are reje
   assert.equal(await nodes.at(OUTSIDE).who(CALLER, ORDERS), 1);
   const run = async (): Promise<never> => assert.fail('there is no leader to run the call');
   const changes = [1, 2, 3, OUTSIDE].map((actor) =>
-    nodes.at(actor).calls.leader.define<typeof ORDERS, never>({ name: 'change', action: 'manage', run }),
+    nodes
+      .at(actor)
+      .dispatcher.register(
+        { relayName: 'change', permission: 'manage', runsOn: 'stream-leader', effect: 'write' },
+        run,
+      ),
   );
   await assert.rejects(present(changes.at(-1), 'the fourth node has no handler')(CALLER, ORDERS), {
     code: 'NOT_LEADER',

@@ -5,11 +5,11 @@ import { type Streams, unrestricted } from '../../src/service/index.js';
 import { AppendAdmission } from '../../src/service/produce/append-admission.js';
 import type { NumberedBatch, ProduceAnswer, ProducerStream } from '../../src/service/produce/produce-messages.js';
 import { ProduceSession, type ProduceSessionOptions } from '../../src/service/produce/produce-session.js';
-import type { Calls } from '../../src/service/routing/calls.js';
+import type { Dispatcher } from '../../src/service/routing/dispatcher.js';
 import type { OutboundCall } from '../../src/service/routing/relayed-calls.js';
 import { NoLocalReplicaError } from '../../src/service/streams/streams.js';
 import { createMetrics } from '../../src/telemetry/index.js';
-import { singleNodeCalls } from '../support/fakes/calls.js';
+import { singleNodeDispatcher } from '../support/fakes/calls.js';
 import { mockedTime } from '../support/fakes/mocked-time.js';
 import { batch, GROUP, TestCluster } from '../support/fakes/test-cluster.js';
 
@@ -44,7 +44,7 @@ interface Scene {
 interface Surroundings {
   /** Runs on each stream lookup. Throws to make the stream unavailable on this node. */
   readonly find?: () => void;
-  readonly calls?: ProduceSessionOptions['calls'];
+  readonly dispatcher?: ProduceSessionOptions['dispatcher'];
 }
 
 /** Runs `play` with a producer connected to node 2, and expects the session to end with error `code`. */
@@ -52,7 +52,7 @@ async function withProducer(
   context: TestContext,
   code: string,
   play: (scene: Scene) => Promise<void>,
-  { find, calls }: Surroundings = {},
+  { find, dispatcher }: Surroundings = {},
 ): Promise<void> {
   const cluster = new TestCluster();
   const metrics = createMetrics();
@@ -70,8 +70,8 @@ async function withProducer(
   };
   const session = new ProduceSession({
     streams,
-    calls: calls ?? singleNodeCalls(streams),
-    intake: new AppendAdmission({ limits: { eventDataBytes: LIMITS.eventDataBytes }, metrics }),
+    dispatcher: dispatcher ?? singleNodeDispatcher(streams),
+    admission: new AppendAdmission({ limits: { eventDataBytes: LIMITS.eventDataBytes }, metrics }),
     metrics,
     caller: unrestricted('test'),
     call: stream,
@@ -205,7 +205,7 @@ test('a batch is not accepted locally after an earlier relayed batch was rejecte
     cancel: () => undefined,
     receive: (onAnswer) => new Promise((end) => Object.assign(other, { say: onAnswer, end })),
   });
-  const calls = { relayed: { open }, elsewhere: { leaderOf: async () => actorId(1) } } as unknown as Calls;
+  const dispatcher = { relayed: { open }, locator: { leaderOf: async () => actorId(1) } } as unknown as Dispatcher;
   const find = (): void => {
     if (other.isAsked) throw new NoLocalReplicaError({ name: 'default', group: GROUP, incarnation: '' }, []);
   };
@@ -226,5 +226,5 @@ test('a batch is not accepted locally after an earlier relayed batch was rejecte
     other.end();
     assert.deepEqual(told(), ['leader', 'NOT_LEADER', 'NOT_LEADER']);
   };
-  return withProducer(context, 'NOT_LEADER', play, { find, calls });
+  return withProducer(context, 'NOT_LEADER', play, { find, dispatcher });
 });

@@ -35,7 +35,7 @@ function sentBy(answer: (relay: InboundRelay) => unknown): unknown {
 async function received(said: unknown): Promise<FlotillaError> {
   const answers: ProduceAnswer[] = [];
   await new RelayedProducer({
-    intake: undefined as never,
+    admission: undefined as never,
     relay: {
       receive: async (onAnswer) => onAnswer(said),
       send: () => undefined,

@@ -8,7 +8,7 @@ import { unrestricted } from '../../src/service/index.js';
 import { ReadResources } from '../../src/service/read/read-resources.js';
 import { type TraceRequest, TraceUseCases } from '../../src/service/read/traces.js';
 import { packBody } from '../../src/wire/index.js';
-import { singleNodeCalls } from '../support/fakes/calls.js';
+import { singleNodeDispatcher } from '../support/fakes/calls.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
 /**
@@ -49,7 +49,7 @@ async function traceOf(
     leaderAddress: () => undefined,
     memberAddresses: () => [],
   };
-  const traces = new TraceUseCases(streams, new ReadResources(), singleNodeCalls(streams));
+  const traces = new TraceUseCases(streams, new ReadResources(), singleNodeDispatcher(streams));
   const events: string[] = [];
   let [parts, truncated] = [0, false];
   const asked = { stream: '', id: '1.1', ...request };

@@ -188,7 +188,9 @@ test('a confirmed read of a quiesced Raft group waits for a heartbeat round', as
 test('a stopping node transfers all its leaderships concurrently', async () => {
   const cluster = await quiesced();
   const leaving = cluster.leaders()[0] ?? actorId(1);
-  const over = trackPromise(Promise.all([...cluster.node(leaving).groups.all].map((group) => group.handOver(1000))));
+  const over = trackPromise(
+    Promise.all([...cluster.node(leaving).groups.all].map((group) => group.transferLeadership(1000))),
+  );
   await cluster.settle();
   assert.equal(over.state, 'resolved', 'without any time passing');
   await cluster.advance(20);

@@ -241,7 +241,7 @@ test('a single-node cluster commits without peers', async () => {
 
 test('a leadership transfer resolves once another node is leader', async () => {
   const cluster = await elected();
-  const done = trackPromise(cluster.stream(1).group.handOver(5000));
+  const done = trackPromise(cluster.stream(1).group.transferLeadership(5000));
   await cluster.settle();
   assert.equal(done.state, 'resolved');
   assert.equal([2, 3].filter((actor) => cluster.stream(actor).group.role === 'leader').length, 1);
@@ -250,13 +250,13 @@ test('a leadership transfer resolves once another node is leader', async () => {
 test('a leadership transfer resolves at its timeout, or immediately if there is no other node', async () => {
   const cluster = await elected();
   cluster.cut(1);
-  const done = trackPromise(cluster.stream(1).group.handOver(50));
+  const done = trackPromise(cluster.stream(1).group.transferLeadership(50));
   await cluster.settle();
   assert.equal(done.state, 'pending');
   await cluster.advance(60, 1);
   assert.equal(done.state, 'resolved');
   const alone = await elected(1, [1]);
-  await alone.stream(1).group.handOver(50);
+  await alone.stream(1).group.transferLeadership(50);
   assert.equal(alone.stream(1).group.role, 'leader');
 });
 

@@ -49,7 +49,7 @@ test('a batch fails with NOT_LEADER if leadership is lost before it is proposed'
 /** Returns a cluster in which node 1 has started to transfer leadership to node 2. */
 async function withTransferStarted(): Promise<TestCluster> {
   const cluster = await elected();
-  void cluster.stream(1).group.handOver(1000, cluster.node(2).actor);
+  void cluster.stream(1).group.transferLeadership(1000, cluster.node(2).actor);
   return cluster;
 }
 
@@ -86,7 +86,7 @@ test('a batch behind an unresolved one is rejected instead of forwarded, to pres
   cluster.cut(1);
   const first = trackPromise(cluster.stream(1).submit(batch()));
   await cluster.turn();
-  void cluster.stream(1).group.handOver(1000, cluster.node(2).actor);
+  void cluster.stream(1).group.transferLeadership(1000, cluster.node(2).actor);
   const second = trackPromise(cluster.stream(1).submit(batch()));
   depose(cluster);
   await cluster.settle();
@@ -104,7 +104,7 @@ test('a stopping leader does not propose waiting batches after a failed leadersh
   const cluster = await elected();
   cluster.cut(2);
   cluster.stream(1).group.leave();
-  void cluster.stream(1).group.handOver(5000, cluster.node(2).actor);
+  void cluster.stream(1).group.transferLeadership(5000, cluster.node(2).actor);
   const fate = trackPromise(cluster.stream(1).submit(batch()));
   const { tail } = cluster.stream(1).group;
   await cluster.advance(1100, 1, 3);
@@ -116,7 +116,7 @@ test('batches wait during a leadership transfer and are forwarded to the new lea
   const cluster = await elected();
   const before = trackPromise(cluster.stream(1).submit(batch(1)));
   await cluster.turn();
-  void cluster.stream(1).group.handOver(1000, cluster.node(2).actor);
+  void cluster.stream(1).group.transferLeadership(1000, cluster.node(2).actor);
   const during = [2, 3].map((count) => trackPromise(cluster.stream(1).submit(batch(count))));
   await cluster.settle();
   assert.equal(cluster.stream(2).group.role, 'leader');
@@ -148,7 +148,7 @@ test('a leader that is removed from the Raft group leaves no batch pending', asy
 test('waiting batches are proposed if a leadership transfer fails', async () => {
   const cluster = await elected();
   cluster.cut(2);
-  void cluster.stream(1).group.handOver(5000, cluster.node(2).actor);
+  void cluster.stream(1).group.transferLeadership(5000, cluster.node(2).actor);
   const fate = trackPromise(cluster.stream(1).submit(batch()));
   await cluster.settle();
   assert.equal(fate.state, 'pending');

@@ -133,7 +133,7 @@ test('a re-elected leader restarts its measurement of how long log time has been
     await cluster.advance(ms);
   };
   const handOver = async (from: number, to: number): Promise<void> => {
-    const handed = cluster.stream(from).group.handOver(1000, actorId(to));
+    const handed = cluster.stream(from).group.transferLeadership(1000, actorId(to));
     await cluster.propagateCommit();
     assert.ok(await handed);
   };

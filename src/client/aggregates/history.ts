@@ -31,7 +31,6 @@ export async function checkHistory(
 async function fetchFirstCounter(context: ClientContext, signal: AbortSignal | undefined): Promise<number> {
   const request = { stream: context.stream };
   const response = await callWithRetry(context, proto.StreamServiceDefinition, 'getStream', request, {
-    isRead: true,
     signal,
   });
   const { nextCounter, events } = streamInfoFrom(response);

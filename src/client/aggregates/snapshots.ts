@@ -1,11 +1,10 @@
-import { FlotillaError, invalidArgument, LIMITS, messageOf, toFlotillaError } from '../../base/index.js';
+import { invalidArgument, LIMITS, messageOf, toFlotillaError } from '../../base/index.js';
 import { checkProjectionName } from '../../event/index.js';
-import { isUnknownMethod } from '../../rpc/index.js';
 import { proto, unpackState } from '../../wire/index.js';
 import { checkText } from '../arguments.js';
-import { callNode, callWithRetry, idempotent } from '../connection/call-with-retry.js';
+import { callNode, callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/retry-state.js';
-import type { CallOptions } from '../connection/signals.js';
+import { type CallOptions, signalOf } from '../connection/signals.js';
 import { optionsCheck } from '../option-check.js';
 import { warnOnce } from '../warnings.js';
 import { encodeState } from './state-encoding.js';
@@ -122,10 +121,11 @@ export class Snapshots<State> {
 }
 
 export async function discardSnapshots(context: ClientContext, options: CallOptions): Promise<void> {
-  try {
-    await callWithRetry(context, AGGREGATES, 'discardSnapshots', { stream: context.stream }, idempotent(options));
-  } catch (error) {
-    if (!isUnknownMethod(toFlotillaError(error))) throw error;
-    throw new FlotillaError('UPGRADE_NEEDED', 'the node cannot discard snapshots; upgrade to 0.3.0 or later');
-  }
+  await callWithRetry(
+    context,
+    AGGREGATES,
+    'discardSnapshots',
+    { stream: context.stream },
+    { signal: signalOf(options) },
+  );
 }

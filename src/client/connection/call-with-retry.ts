@@ -1,8 +1,9 @@
-import { FlotillaError, toFlotillaError } from '../../base/index.js';
+import { FlotillaError, present, toFlotillaError, VERSION_4, VERSION_5 } from '../../base/index.js';
+import { operationOfRpc, type Requirement, requirementOf } from '../../operations/index.js';
 import type { MethodNames, RequestOf, ResponseOf, RpcService } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
 import { type AttemptOptions, type ClientContext, RetryState } from './retry-state.js';
-import { type CallOptions, linkSignals, signalOf } from './signals.js';
+import { linkSignals } from './signals.js';
 
 export interface RetryOptions extends AttemptOptions {
   /** Whether to retry after an error that is not normally retryable. */
@@ -12,18 +13,17 @@ export interface RetryOptions extends AttemptOptions {
 export interface RetryCallOptions extends RetryOptions {
   /** The timeout of a single write attempt. Default: the call's remaining time. */
   readonly attemptMs?: number;
-  /** A feature that the request uses. The request is never sent to a node that is older than `since`. */
-  readonly feature?: string | undefined;
-  /** The release that added the feature. Default: 0.2.0. */
-  readonly since?: keyof typeof CLUSTER_VERSIONS;
+  /** Sends the request without first checking that the node supports the features that it uses. */
+  readonly skipsVersionCheck?: boolean;
+  /** The request as the operation's requirements read it, if the protocol message has another shape. */
+  readonly checkedAs?: object;
 }
 
-/** The highest cluster version that each release supports. Earlier releases do not report one. */
-const CLUSTER_VERSIONS = { '0.2.0': 4, '0.3.0': 5 } as const;
+/** The first release that supports each cluster version. Earlier releases do not report a version. */
+const RELEASES: Readonly<Record<number, string>> = { [VERSION_4]: '0.2.0', [VERSION_5]: '0.3.0' };
 
-/** Marks a call as idempotent, so it is retried after an unknown outcome. */
-export function idempotent(options: CallOptions): RetryCallOptions {
-  return { signal: signalOf(options), shouldRetry: ({ uncertain }) => uncertain };
+export function unsupported({ feature, version }: Requirement): string {
+  return `does not support ${feature}; upgrade to ${RELEASES[version]} or later`;
 }
 
 /**
@@ -50,7 +50,10 @@ export async function withRetry<Result>(
   }
 }
 
-/** Makes a unary call through {@link withRetry}. */
+/**
+ * Makes a unary call through {@link withRetry}. The operation's table entry determines whether it is retried after an
+ * unknown outcome, and which nodes are too old to receive it. `isRead` overrides the entry for one request.
+ */
 export function callWithRetry<Service extends RpcService, Name extends MethodNames<Service, false, false>>(
   context: ClientContext,
   service: Service,
@@ -58,9 +61,16 @@ export function callWithRetry<Service extends RpcService, Name extends MethodNam
   request: RequestOf<Service, Name>,
   options: RetryCallOptions = {},
 ): Promise<ResponseOf<Service, Name>> {
-  const { isRead = false, attemptMs = Number.POSITIVE_INFINITY, signal } = options;
-  return withRetry(context, options, async (retry) => {
-    if (!isRead || options.feature !== undefined) await probeNode(context, retry, options);
+  const operation = present(
+    operationOfRpc(`${service.fullName}/${service.methods[name]?.name}`),
+    'the operation is defined',
+  );
+  const { isRead = operation.effect === 'read', attemptMs = Number.POSITIVE_INFINITY, signal } = options;
+  const needed = options.skipsVersionCheck ? undefined : requirementOf(operation, options.checkedAs ?? request);
+  const shouldRetry: RetryOptions['shouldRetry'] = (failure, waitedMs) =>
+    (!isRead && operation.effect !== 'write' && failure.uncertain) || options.shouldRetry?.(failure, waitedMs) === true;
+  return withRetry(context, { ...options, isRead, shouldRetry }, async (retry) => {
+    if (!isRead || needed !== undefined) await probeNode(context, retry, options, needed);
     const limitMs = Math.max(attemptMs, context.pool.firstContact.minTimeoutMs);
     const timeoutMs = isRead ? retry.attemptTimeoutMs() : Math.min(retry.writeTimeoutMs(), limitMs);
     return await callNode(context, retry.address, service, name, request, { timeoutMs, signal });
@@ -74,7 +84,8 @@ export function callWithRetry<Service extends RpcService, Name extends MethodNam
 export async function probeNode(
   context: ClientContext,
   retry: RetryState,
-  { signal, feature, since = '0.2.0' }: RetryCallOptions,
+  { signal }: RetryOptions,
+  needed?: Requirement,
 ): Promise<void> {
   const { address } = retry;
   const timeoutMs = retry.attemptTimeoutMs();
@@ -88,14 +99,14 @@ export async function probeNode(
       {},
       call,
     );
-    if (feature !== undefined && highestVersion < CLUSTER_VERSIONS[since])
-      throw new FlotillaError('UPGRADE_NEEDED', `${address} does not support ${feature}; upgrade to ${since} or later`);
+    if (needed !== undefined && highestVersion < needed.version)
+      throw new FlotillaError('UPGRADE_NEEDED', `${address} ${unsupported(needed)}`);
   } catch (error) {
     const cause = toFlotillaError(error);
     if (cause.uncertain)
       throw new FlotillaError('UNREACHABLE', `${address} is not responding: ${cause.message}`, { cause });
     // UNAUTHENTICATED still proves that the node responds, and the actual request may not need a credential.
-    if (cause.code !== 'UNAUTHENTICATED' || feature !== undefined) throw cause;
+    if (cause.code !== 'UNAUTHENTICATED' || needed !== undefined) throw cause;
   }
   retry.recordResponse();
 }

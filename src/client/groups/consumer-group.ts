@@ -2,7 +2,7 @@ import { inspect } from 'node:util';
 import { escapeControls, invalidArgument, LIMITS } from '../../base/index.js';
 import { proto } from '../../wire/index.js';
 import { checkText } from '../arguments.js';
-import { callWithRetry, idempotent } from '../connection/call-with-retry.js';
+import { callWithRetry } from '../connection/call-with-retry.js';
 import { type ClientContext, clientClosed } from '../connection/retry-state.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import { optionsCheck, withoutApplied } from '../option-check.js';
@@ -74,13 +74,13 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
     const { stream, incarnation } = this.context;
     const start = startOf(this.options.start, incarnation.first);
     const request = { stream, name: this.name, settings: settingsOf(this.options), start };
-    return infoOf(await callWithRetry(this.context, GROUP, 'createGroup', request, idempotent(options)));
+    return infoOf(await callWithRetry(this.context, GROUP, 'createGroup', request, { signal: signalOf(options) }));
   }
 
   /** Returns the consumer group's settings and progress. */
   async info(options: CallOptions = {}): Promise<GroupInfo> {
     const request = { stream: this.context.stream, name: this.name };
-    const asking = { isRead: true, signal: signalOf(options) };
+    const asking = { signal: signalOf(options) };
     return infoOf(await callWithRetry(this.context, GROUP, 'getGroup', request, asking));
   }
 
@@ -88,7 +88,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
   async set(changes: Omit<GroupOptions, 'start'>, options: CallOptions = {}): Promise<GroupInfo> {
     checkGroupChanges(changes, 'changes', this.context.stream);
     const request = { stream: this.context.stream, name: this.name, settings: settingsOf(changes) };
-    return infoOf(await callWithRetry(this.context, GROUP, 'setGroup', request, idempotent(options)));
+    return infoOf(await callWithRetry(this.context, GROUP, 'setGroup', request, { signal: signalOf(options) }));
   }
 
   /**
@@ -101,7 +101,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
     if (start === undefined) throw invalidArgument('start: is missing; use beginning, end, { after } or { since }');
     const { stream, incarnation } = this.context;
     const request = { stream, name: this.name, start: startOf(start, incarnation.first) };
-    return infoOf(await callWithRetry(this.context, GROUP, 'resetGroup', request, idempotent(options)));
+    return infoOf(await callWithRetry(this.context, GROUP, 'resetGroup', request, { signal: signalOf(options) }));
   }
 
   /**
@@ -122,7 +122,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
 
   private async changePause(method: 'pauseGroup' | 'resumeGroup', options: CallOptions): Promise<GroupInfo> {
     const request = { stream: this.context.stream, name: this.name };
-    const asking = { ...idempotent(options), feature: 'pausing consumer groups' };
+    const asking = { signal: signalOf(options) };
     return infoOf(await callWithRetry(this.context, GROUP, method, request, asking));
   }
 

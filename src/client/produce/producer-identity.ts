@@ -46,10 +46,8 @@ export class ProducerIdentity {
     const opened = await callWithRetry(context, proto.EventServiceDefinition, 'openProducer', request, {
       signal,
       attemptMs: LIMITS.clientOpenAttemptMs,
-      // Opening is idempotent, so retry after an unknown outcome. Also retry UPGRADE_NEEDED briefly, because a newly
-      // formed or upgraded cluster raises its version within moments.
-      shouldRetry: ({ uncertain, code }, waitedMs) =>
-        uncertain || (code === 'UPGRADE_NEEDED' && waitedMs < LIMITS.clientUpgradeMs),
+      // A newly formed or upgraded cluster raises its version within moments.
+      shouldRetry: ({ code }, waitedMs) => code === 'UPGRADE_NEEDED' && waitedMs < LIMITS.clientUpgradeMs,
     });
     const identity = new ProducerIdentity(name, opened);
     identity.isOpened = true;

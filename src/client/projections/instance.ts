@@ -11,7 +11,7 @@ import type { EventForm } from '../typed/event-form.js';
 import { type Checkpoints, callApplication, FlotillaCheckpoints, StoreCheckpoints } from './checkpoints.js';
 import { type Batch, Feed } from './feed.js';
 import { Lease, pollMsOf, Superseded } from './lease.js';
-import { counterOf, FEATURE, PROJECTION, statusOf } from './projection-info.js';
+import { counterOf, PROJECTION, statusOf } from './projection-info.js';
 import type { ProjectionHandler, ProjectionRunOptions } from './projection-options.js';
 
 export interface Definition<Out> {
@@ -121,7 +121,7 @@ export class Instance<Out, Transaction> {
     const { context, name, filter } = this.definition;
     const request = { stream: context.stream, name, filter, create: !hasJoined, instance, leaseMs };
     // Repeating the call only starts another epoch, so it is retried like a read.
-    const asking = { isRead: true, feature: hasJoined ? undefined : FEATURE, signal: this.abandon.signal };
+    const asking = { isRead: true, skipsVersionCheck: hasJoined, signal: this.abandon.signal };
     const status = statusOf(await callWithRetry(context, PROJECTION, 'acquireProjection', request, asking));
     this.hasJoined = true;
     return status.instance === instance ? new Lease(context, status, leaseMs) : undefined;

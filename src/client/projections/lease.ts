@@ -105,8 +105,8 @@ export class Lease {
     const request = { stream: context.stream, name, instance, epoch, commit, release };
     const sentMs = performance.now();
     try {
-      // The call is idempotent, so it is retried like a read.
-      const asking = { isRead: true, signal: this.closed.signal };
+      // Time out and fail over as quickly as a read, before the lease expires.
+      const asking = { isRead: true, skipsVersionCheck: true, signal: this.closed.signal };
       const status = statusOf(await callWithRetry(context, PROJECTION, 'updateProjection', request, asking));
       const isRefused = commit !== undefined && status.checkpoint !== commit.checkpoint;
       if (status.epoch !== epoch || status.instance !== instance || isRefused)

@@ -11,7 +11,6 @@ import { type FilterInfo, filterInfoFrom } from '../read/filter-options.js';
 import type { ReadOptions } from '../read/read-options.js';
 
 export const PROJECTION = proto.ProjectionServiceDefinition;
-export const FEATURE = 'projections';
 
 export interface ProjectionInfo extends FilterInfo {
   readonly name: string;
@@ -43,7 +42,7 @@ export async function getStatus(
   signal?: AbortSignal,
   waitFor = '',
 ): Promise<Status> {
-  const asking = { isRead: true, feature: waitFor === '' ? FEATURE : undefined, signal };
+  const asking = { skipsVersionCheck: waitFor !== '', signal };
   return statusOf(
     await callWithRetry(context, PROJECTION, 'getProjection', { stream: context.stream, name, waitFor }, asking),
   );
@@ -76,7 +75,7 @@ export async function infoOf(context: ClientContext, status: Status, signal?: Ab
 
 export async function projectionsOf(context: ClientContext, options: CallOptions): Promise<ProjectionInfo[]> {
   const signal = signalOf(options);
-  const asking = { isRead: true, feature: FEATURE, signal };
+  const asking = { signal };
   const { projections } = await callWithRetry(
     context,
     PROJECTION,

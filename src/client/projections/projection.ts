@@ -7,7 +7,7 @@ import { type CallOptions, signalOf } from '../connection/signals.js';
 import type { Event } from '../read/event.js';
 import { FILTER_KINDS, filterOf } from '../read/filter-options.js';
 import { type Definition, Instance } from './instance.js';
-import { FEATURE, getStatus, infoOf, PROJECTION, type ProjectionInfo } from './projection-info.js';
+import { getStatus, infoOf, PROJECTION, type ProjectionInfo } from './projection-info.js';
 import {
   checkProjectionOptions,
   checkRebuildOptions,
@@ -98,14 +98,14 @@ export class Projection<Out = Event> {
   /** Deletes the projection from Flotilla and ends its instances. The read model is not changed. */
   async delete(options: CallOptions = {}): Promise<void> {
     const { context, name } = this.definition;
-    const asking = { feature: FEATURE, signal: signalOf(options) };
+    const asking = { signal: signalOf(options) };
     await callWithRetry(context, PROJECTION, 'deleteProjection', { stream: context.stream, name }, asking);
   }
 
   private async reset(startAfter: string, allowPartial: boolean, signal: AbortSignal | undefined): Promise<void> {
     const { context, name, filter } = this.definition;
     const request = { stream: context.stream, name, filter, startAfter, allowPartial };
-    await callWithRetry(context, PROJECTION, 'resetProjection', request, { feature: FEATURE, signal });
+    await callWithRetry(context, PROJECTION, 'resetProjection', request, { signal });
   }
 }
 

@@ -244,8 +244,13 @@ function removalRoute(access: Service['access'], kind: 'key' | 'user'): Route {
     'DELETE',
     `/v1/${kind}s/{name}`,
     { ...described, answer: answers.REVOCATION, query: REVOCATION_QUERY },
-    async ({ caller, names }, query) =>
-      json(200, revocationToJson(await access.removeAccount(caller, { kind, name: names['name'] ?? '', ...query }))),
+    async ({ caller, names, body }, query) => {
+      body.subject = query;
+      return json(
+        200,
+        revocationToJson(await access.removeAccount(caller, { kind, name: names['name'] ?? '', ...query })),
+      );
+    },
   );
 }
 

@@ -34,7 +34,7 @@ export class RequestBody {
   private share: BodyShare | undefined;
   /** The sender, once it is authenticated. */
   principal = '';
-  /** The top-level fields of a JSON body, for the audit log. */
+  /** The request's fields for the audit log. Default: the top-level fields of a JSON body. */
   subject: Readonly<Record<string, unknown>> = {};
 
   constructor(options: RequestBodyOptions) {

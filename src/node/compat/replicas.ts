@@ -19,7 +19,7 @@ const GROUP_MEMBERS = [
   'waitCommitted',
   'indexOfCounter',
   'roleChanged',
-  'handOver',
+  'transferLeadership',
   'leave',
 ] as const;
 const STREAM_MEMBERS = ['submit', 'proposeFor', 'byNamespace'] as const;

@@ -31,7 +31,7 @@ export type HostedGroup = Pick<
   RaftGroup<never, StateMachine>,
   | ('id' | 'begin' | 'commitIndex' | 'tail' | 'time' | 'isQuiesced' | 'watchedPeers' | 'role' | 'term' | 'leader')
   | ('membership' | 'start' | 'stop' | 'close' | 'onMessage' | 'onLink' | 'onPresence' | 'onClocks' | 'onDiskPressure')
-  | ('roleChanged' | 'handOver' | 'leave' | 'read' | 'self' | 'divergence')
+  | ('roleChanged' | 'transferLeadership' | 'leave' | 'read' | 'self' | 'divergence')
 > & { readonly members: Pick<Members, 'committed' | 'seatOf' | 'isAdmitted'> };
 
 /**

@@ -11,14 +11,11 @@ import {
   invalidArgument,
   LIMITS,
   messageOf,
-  namesGroups,
   type Permission,
   parseRateLimits,
   type RateLimit,
   unrestricted,
-  VERSION_4,
 } from '../../base/index.js';
-import type { Cluster } from '../../cluster/index.js';
 import { checkAccountName, checkGroupName, checkStreamName, compileGlob } from '../../event/index.js';
 import {
   type Accounts,
@@ -28,13 +25,13 @@ import {
   type NewSecret,
   type User,
 } from '../../machine/cluster/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import type { Passwords } from '../../security/index.js';
 import type { ClusterView } from '../cluster/cluster.js';
 import { requireCluster } from '../cluster/members.js';
-import type { LeaderCall, LeaderCalls } from '../routing/leader-calls.js';
-import type { VersionView } from '../routing/version-gate.js';
+import { type Call, type Dispatcher, requireVersion } from '../routing/dispatcher.js';
 import { hashOf } from './authenticate.js';
-import { authorize, requireCaller } from './authorize.js';
+import { authorizeCall, requireCaller } from './authorize.js';
 import type { LogIn } from './log-in.js';
 import type { Revocation, RevocationRequest, Revocations } from './revocation.js';
 
@@ -85,7 +82,7 @@ export interface ChangedPassword {
 
 export interface AccessOptions {
   readonly view: () => ClusterView;
-  readonly leader: LeaderCalls;
+  readonly dispatcher: Dispatcher;
   readonly passwords: Passwords;
   readonly logIn: LogIn;
   readonly revocations: Revocations;
@@ -97,58 +94,54 @@ export class AccessUseCases {
   private readonly passwords: Passwords;
   private readonly logIn: LogIn;
   private readonly revocations: Revocations;
-  private readonly createKeyAtLeader: LeaderCall<OfNoStream & Omit<ApiKey, 'createdMs'>, ApiKey>;
-  private readonly rotateKeyAtLeader: LeaderCall<OfNoStream & NewSecret, void>;
-  private readonly revokeKeyAtLeader: LeaderCall<Named, void>;
-  private readonly createUserAtLeader: LeaderCall<OfNoStream & Omit<User, 'createdMs'>, User>;
-  private readonly setPasswordAtLeader: LeaderCall<OfNoStream & NewPassword, void>;
-  private readonly deleteUserAtLeader: LeaderCall<Named, void>;
+  private readonly createKeyAtLeader: Call<OfNoStream & Omit<ApiKey, 'createdMs'>, ApiKey>;
+  private readonly rotateKeyAtLeader: Call<OfNoStream & NewSecret, void>;
+  private readonly revokeKeyAtLeader: Call<Named, void>;
+  private readonly createUserAtLeader: Call<OfNoStream & Omit<User, 'createdMs'>, User>;
+  private readonly setPasswordAtLeader: Call<OfNoStream & NewPassword, void>;
+  private readonly deleteUserAtLeader: Call<Named, void>;
   private lastCreatedMs = 0;
 
-  constructor({ view, leader, passwords, logIn, revocations }: AccessOptions) {
+  constructor({ view, dispatcher, passwords, logIn, revocations }: AccessOptions) {
     this.revocations = revocations;
     this.view = view;
     this.passwords = passwords;
     this.logIn = logIn;
-    const atLeader = <Request extends OfNoStream, Answer>(
-      name: string,
-      run: (cluster: Cluster, request: Request) => Promise<Answer>,
-    ): LeaderCall<Request, Answer> =>
-      leader.defineOn(async () => requireCluster(view()), {
-        name: `access.${name}`,
-        action: 'admin',
-        run: async (cluster, request: Request) => {
-          // A newly elected leader may not have applied all account changes yet.
-          await cluster.group.confirmReadIndex();
-          return await run(cluster, request);
-        },
-      });
-    this.createKeyAtLeader = atLeader('createApiKey', async (cluster, { name, hash, permissions, rateLimits = [] }) => {
-      const apiKey = { name, hash, permissions, rateLimits, createdMs: this.creationTime() };
-      await cluster.createApiKey(apiKey);
-      return apiKey;
-    });
-    this.rotateKeyAtLeader = atLeader('rotateApiKey', (cluster, secret) => cluster.rotateApiKey(secret));
-    this.revokeKeyAtLeader = atLeader('revokeApiKey', (cluster, { name }) => cluster.revokeApiKey(name));
-    this.createUserAtLeader = atLeader('createUser', async (cluster, request) => {
+    this.createKeyAtLeader = dispatcher.register(
+      OPERATIONS.createApiKey,
+      async ({ cluster }, { name, hash, permissions, rateLimits = [] }) => {
+        const apiKey = { name, hash, permissions, rateLimits, createdMs: this.creationTime() };
+        await cluster.createApiKey(apiKey);
+        return apiKey;
+      },
+    );
+    this.rotateKeyAtLeader = dispatcher.register(OPERATIONS.rotateApiKey, ({ cluster }, secret) =>
+      cluster.rotateApiKey(secret),
+    );
+    this.revokeKeyAtLeader = dispatcher.register(OPERATIONS.revokeApiKey, ({ cluster }, { name }) =>
+      cluster.revokeApiKey(name),
+    );
+    this.createUserAtLeader = dispatcher.register(OPERATIONS.createUser, async ({ cluster }, request) => {
       const { name, passwordHash, permissions, rateLimits = [] } = request;
       const user = { name, passwordHash, permissions, rateLimits, createdMs: this.creationTime() };
       await cluster.createUser(user);
       return user;
     });
-    this.setPasswordAtLeader = atLeader('setPassword', (cluster, { name, passwordHash, replaces }) =>
-      cluster.setPassword({ name, passwordHash, replaces }),
+    this.setPasswordAtLeader = dispatcher.register(
+      OPERATIONS.setPassword,
+      ({ cluster }, { name, passwordHash, replaces }) => cluster.setPassword({ name, passwordHash, replaces }),
     );
-    this.deleteUserAtLeader = atLeader('deleteUser', (cluster, { name }) => cluster.deleteUser(name));
+    this.deleteUserAtLeader = dispatcher.register(OPERATIONS.deleteUser, ({ cluster }, { name }) =>
+      cluster.deleteUser(name),
+    );
   }
 
   /** Creates an API key. Rejects with ALREADY_EXISTS or LIMIT_REACHED. */
   async createApiKey(caller: Caller, { name, ...may }: NewApiKey): Promise<CreatedApiKey> {
-    authorize(caller, 'admin');
+    authorizeCall(caller, OPERATIONS.createApiKey);
     checkAccountName(name, 'name');
     const permissions = checkPermissions(may.permissions);
     const rateLimits = checkRateLimits(may.rateLimits);
-    await requireEnforceable(this.view, permissions);
     const secret = newSecret();
     const key = { name, hash: hashOf(secret), permissions, rateLimits };
     return { apiKey: await this.createKeyAtLeader(caller, key), secret };
@@ -156,13 +149,14 @@ export class AccessUseCases {
 
   /** Lists the API keys in creation order. */
   async apiKeys(caller: Caller): Promise<readonly ApiKey[]> {
-    authorize(caller, 'admin');
+    authorizeCall(caller, OPERATIONS.listApiKeys);
     return (await confirmedAccounts(this.view())).apiKeys;
   }
 
   /** Rejects with NOT_FOUND if the key does not exist. */
   async apiKey(caller: Caller, name: string): Promise<ApiKey> {
-    return requireNamed(await this.apiKeys(caller), name, 'API key');
+    authorizeCall(caller, OPERATIONS.getApiKey);
+    return requireNamed((await confirmedAccounts(this.view())).apiKeys, name, 'API key');
   }
 
   /**
@@ -170,7 +164,7 @@ export class AccessUseCases {
    * `overlapMs`. Rejects with NOT_FOUND if the key does not exist.
    */
   async rotateApiKey(caller: Caller, { name, overlapMs }: Named & { readonly overlapMs: number }): Promise<string> {
-    authorize(caller, 'admin');
+    authorizeCall(caller, OPERATIONS.rotateApiKey);
     checkAccountName(name, 'name');
     checkRange('overlap_ms', overlapMs, 0, LIMITS.secretOverlapMsMax);
     const secret = newSecret();
@@ -184,47 +178,49 @@ export class AccessUseCases {
    * NOT_FOUND if the key does not exist.
    */
   async revokeApiKey(caller: Caller, name: string): Promise<void> {
-    authorize(caller, 'admin');
+    authorizeCall(caller, OPERATIONS.revokeApiKey);
     checkAccountName(name, 'name');
     await this.revokeKeyAtLeader(caller, { name });
   }
 
   /** Revokes an API key or deletes a user, and then lists the account's webhooks. */
   async removeAccount(caller: Caller, request: RevocationRequest): Promise<Revocation> {
-    authorize(caller, 'admin');
     const { kind, name } = request;
+    const operation = kind === 'key' ? OPERATIONS.revokeApiKey : OPERATIONS.deleteUser;
+    authorizeCall(caller, operation);
     checkAccountName(name, 'name');
+    await requireVersion(operation, request, this.view);
     const remove = () => (kind === 'key' ? this.revokeApiKey(caller, name) : this.deleteUser(caller, name));
     return await this.revocations.run(caller, request, remove);
   }
 
   /** Creates a user. Rejects with ALREADY_EXISTS or LIMIT_REACHED. */
   async createUser(caller: Caller, { name, password, ...may }: NewUser): Promise<User> {
-    authorize(caller, 'admin');
+    authorizeCall(caller, OPERATIONS.createUser);
     checkAccountName(name, 'name');
     const permissions = checkPermissions(may.permissions);
     const rateLimits = checkRateLimits(may.rateLimits);
-    await requireEnforceable(this.view, permissions);
     const passwordHash = await this.hashed(password);
     return await this.createUserAtLeader(caller, { name, passwordHash, permissions, rateLimits });
   }
 
   /** Lists the users in creation order. */
   async users(caller: Caller): Promise<readonly User[]> {
-    authorize(caller, 'admin');
+    authorizeCall(caller, OPERATIONS.listUsers);
     return (await confirmedAccounts(this.view())).users;
   }
 
   /** Rejects with NOT_FOUND if the user does not exist. */
   async user(caller: Caller, name: string): Promise<User> {
-    return requireNamed(await this.users(caller), name, 'user');
+    authorizeCall(caller, OPERATIONS.getUser);
+    return requireNamed((await confirmedAccounts(this.view())).users, name, 'user');
   }
 
   /**
    * Sets a user's password, which invalidates the user's existing tokens. Rejects with NOT_FOUND for an unknown user.
    */
   async setPassword(caller: Caller, { name, password }: Pick<NewUser, 'name' | 'password'>): Promise<void> {
-    authorize(caller, 'admin');
+    authorizeCall(caller, OPERATIONS.setPassword);
     checkAccountName(name, 'name');
     await this.setPasswordAtLeader(caller, { name, passwordHash: await this.hashed(password) });
   }
@@ -249,7 +245,7 @@ export class AccessUseCases {
 
   /** Deletes a user, with the same effects as {@link revokeApiKey}. */
   async deleteUser(caller: Caller, name: string): Promise<void> {
-    authorize(caller, 'admin');
+    authorizeCall(caller, OPERATIONS.deleteUser);
     checkAccountName(name, 'name');
     await this.deleteUserAtLeader(caller, { name });
   }
@@ -334,10 +330,4 @@ function checkGroups(groups: readonly string[], actions: readonly Action[], fiel
     throw invalidArgument(`${field}: admin and monitor cannot be limited to consumer groups`);
   if (!actions.some((action) => GROUP_ACTIONS.includes(action)))
     throw invalidArgument(`${field}: requires one of the actions ${GROUP_ACTIONS.join(', ')}`);
-}
-
-/** Rejects with UPGRADE_NEEDED if an older cluster member could ignore the permissions' consumer group restrictions. */
-export async function requireEnforceable(view: VersionView, permissions: readonly Permission[]): Promise<void> {
-  if (permissions.some(namesGroups))
-    await requireCluster(view()).requireVersion(VERSION_4, 'limiting a permission to consumer groups');
 }

@@ -1,5 +1,6 @@
 import {
   type Action,
+  assert,
   type Caller,
   FlotillaError,
   namesGroups,
@@ -15,6 +16,7 @@ import {
   literalGlob,
   type NamespaceFilter,
 } from '../../event/index.js';
+import type { Operation } from '../../operations/index.js';
 
 /** Without a stream, these actions are cluster-wide and require a permission with no stream or namespace limits. */
 const OF_THE_CLUSTER: ReadonlySet<Action> = new Set(['admin', 'monitor']);
@@ -32,8 +34,29 @@ export const ANY_GROUP = Symbol('any consumer group');
 export type GroupTarget = string | typeof ANY_GROUP;
 
 /**
- * Every use case must call this or {@link namespacesFor} first. Throws the same errors as `namespacesFor`, and also
- * PERMISSION_DENIED unless the action is allowed on all namespaces of the stream.
+ * Checks the permission that an operation's table entry specifies, for the stream and group that the request names.
+ * Returns the caller's namespaces if it is limited to some. The dispatcher calls this before every handler. A method
+ * that does work before it dispatches must call it first.
+ */
+export function authorizeCall(caller: Caller, operation: Operation, request: object = {}): Scope | undefined {
+  const { permission, scoped, group: field } = operation;
+  assert(permission !== 'peer', 'the handshake authorizes calls between peers');
+  if (permission === 'any') return void requireAnyPermission(caller);
+  const names: { readonly stream?: string; readonly name?: string; readonly group?: string } = request;
+  const group = field === 'any' ? ANY_GROUP : field && names[field];
+  if (scoped) return namespacesFor(caller, permission, names.stream, group);
+  return void authorize(caller, permission, names.stream, group);
+}
+
+/** The action for which a handler checks further resources. */
+export function actionOf({ permission }: Operation): Action {
+  assert(permission !== 'any' && permission !== 'peer', 'the operation requires an action');
+  return permission;
+}
+
+/**
+ * Throws the same errors as {@link namespacesFor}, and also PERMISSION_DENIED unless the action is allowed on all
+ * namespaces of the stream.
  *
  * For appends, access to some namespaces is enough, because each event is checked during admission. If the stream is
  * not known yet, access to any stream is enough.

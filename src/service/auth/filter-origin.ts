@@ -5,8 +5,7 @@
  */
 import { FlotillaError, VERSION_5 } from '../../base/index.js';
 import type { FilterOrigin, StoredFilter } from '../../machine/stream/index.js';
-import { requireCluster } from '../cluster/members.js';
-import type { VersionView } from '../routing/version-gate.js';
+import { requireCluster, type VersionView } from '../cluster/members.js';
 import { isCoveredBy, type Scope, scopeOf } from './authorize.js';
 
 /** Returns the origin to store with a filter chosen by a caller with this scope. Empty before cluster version 5. */

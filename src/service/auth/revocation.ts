@@ -1,7 +1,6 @@
 import { type Account, type Caller, FlotillaError, LIMITS, VERSION_5 } from '../../base/index.js';
-import { requireCluster } from '../cluster/members.js';
+import { requireCluster, type VersionView } from '../cluster/members.js';
 import type { AccountWebhook, WebhookUseCases } from '../consumers/webhooks.js';
-import type { VersionView } from '../routing/version-gate.js';
 import { type AccountRef, currentRef } from './account-ref.js';
 import { uncounted } from './authorize.js';
 
@@ -35,7 +34,6 @@ export class Revocations {
     remove: () => Promise<void>,
   ): Promise<Revocation> {
     const cluster = requireCluster(this.view());
-    if (pauseWebhooks) await cluster.requireVersion(VERSION_5, 'pausing the webhooks of an account');
     await cluster.group.confirmReadIndex();
     const account = currentRef(named, cluster.state);
     await remove();

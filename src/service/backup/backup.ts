@@ -1,13 +1,12 @@
-import { advanced, type Caller, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
+import { advanced, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import type { GroupLog, Storage } from '../../raft-group/index.js';
 import type { Stream } from '../../stream/index.js';
 import { encodeCheckpoint, type LogTail, type proto, tailAfter } from '../../wire/index.js';
-import { authorize } from '../auth/authorize.js';
 import { type CommittedEnd, committedEnd } from '../read/read-position.js';
 import type { Sink } from '../read/read-request.js';
 import { Reader, type ReadResources } from '../read/read-resources.js';
-import type { Calls } from '../routing/calls.js';
-import type { Sending } from '../routing/stream-calls.js';
+import type { Dispatcher, StreamingCall } from '../routing/dispatcher.js';
 import { findStream, requireIncarnation, type Streams } from '../streams/streams.js';
 
 export interface BackupSource {
@@ -16,7 +15,7 @@ export interface BackupSource {
   readonly clusterId: () => string;
   readonly storage: Pick<Storage, 'group'>;
   readonly reading: ReadResources;
-  readonly calls: Pick<Calls, 'anywhere'>;
+  readonly dispatcher: Dispatcher;
 }
 
 /** Mirrors the request in proto/flotilla/v1/backup_service.proto. */
@@ -31,18 +30,13 @@ export type LogPart =
 /** Streams stored logs for backups. Each reader has its own cursor and flow control. */
 export class BackupUseCases {
   /** Sends a stream's log to a sink, from its start or after the caller's last record. */
-  readonly readLog: Sending<LogRequest, LogPart>;
-  private readonly source: BackupSource;
+  readonly readLog: StreamingCall<LogRequest, LogPart>;
 
   constructor(source: BackupSource) {
-    this.source = source;
-    this.readLog = source.calls.anywhere.sending('backups.readLog', (...call) => this.readHere(...call));
-  }
-
-  private async readHere(caller: Caller, request: LogRequest, sink: Sink<LogPart>, signal: AbortSignal): Promise<void> {
-    authorize(caller, 'admin', request.stream);
-    const { reading } = this.source;
-    await reading.admit(() => sendLog(this.source, request, sink, new Reader(reading, signal)));
+    const { dispatcher, reading } = source;
+    this.readLog = dispatcher.registerStreaming(OPERATIONS.readLog, ({ sink, signal }, request) =>
+      reading.admit(() => sendLog(source, request, sink, new Reader(reading, signal))),
+    );
   }
 }
 

@@ -1,7 +1,8 @@
 import { type Caller, FlotillaError } from '../../base/index.js';
 import { isHeldBy } from '../../machine/cluster/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import type { CatalogueCopy } from '../../wire/index.js';
-import { authorize } from '../auth/authorize.js';
+import { authorizeCall } from '../auth/authorize.js';
 import type { ClusterView } from '../cluster/cluster.js';
 import { requireCluster } from '../cluster/members.js';
 import { committedEnd } from '../read/read-position.js';
@@ -16,7 +17,7 @@ export class CatalogueBackup {
 
   /** The result includes credential hashes, so it needs the permission that can also replace any credential. */
   async read(caller: Caller): Promise<CatalogueCopy> {
-    authorize(caller, 'admin');
+    authorizeCall(caller, OPERATIONS.readCatalogue);
     const cluster = requireCluster(this.view());
     const { index, confirmed } = await committedEnd(cluster);
     const { clusterId, members, streams, apiKeys, users } = cluster.state;

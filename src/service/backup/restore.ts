@@ -1,8 +1,9 @@
 import { type Caller, FIRST_VERSION, FlotillaError, invalidArgument, messageOf } from '../../base/index.js';
 import type { CatalogueEntry } from '../../machine/cluster/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import type { GroupRestoring } from '../../raft-group/index.js';
 import type { proto } from '../../wire/index.js';
-import { authorize } from '../auth/authorize.js';
+import { authorizeCall } from '../auth/authorize.js';
 import type { ClusterView } from '../cluster/cluster.js';
 import type { Catalogue } from '../streams/catalogue.js';
 import type { Streams } from '../streams/streams.js';
@@ -50,7 +51,7 @@ export class RestoreUseCases {
    * except that it may exist after OUTCOME_UNKNOWN.
    */
   async restoreLog(caller: Caller, source: CopySource, signal: AbortSignal): Promise<CatalogueEntry> {
-    authorize(caller, 'admin');
+    authorizeCall(caller, OPERATIONS.restoreLog);
     let restoring: Restoring | undefined;
     let whole: Restoring | undefined;
     const take = async (part: CopyPart): Promise<void> => {

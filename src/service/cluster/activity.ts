@@ -1,8 +1,9 @@
 import { type ActorId, type Caller, FlotillaError, type GroupId, LIMITS } from '../../base/index.js';
 import { isHeldBy } from '../../machine/cluster/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import type { Metrics } from '../../telemetry/index.js';
-import { authorize, uncounted } from '../auth/authorize.js';
-import type { LeaderCall, LeaderCalls, NodeRequest } from '../routing/leader-calls.js';
+import { authorizeCall, uncounted } from '../auth/authorize.js';
+import type { Call, Dispatcher, NodeRequest } from '../routing/dispatcher.js';
 import type { ClusterView } from './cluster.js';
 import { requireCluster } from './members.js';
 
@@ -42,20 +43,18 @@ export interface ClusterActivity {
 /** Collects traffic and availability from all members. It needs no quorum, so it also works during an outage. */
 export class ActivityUseCases {
   private readonly view: () => ClusterView;
-  private readonly sampleAt: LeaderCall<NodeRequest, Sample>;
+  private readonly sampleAt: Call<NodeRequest, Sample>;
 
-  constructor(view: () => ClusterView, leader: LeaderCalls, metrics: TrafficMetrics, space: DiskSpace) {
+  constructor(view: () => ClusterView, dispatcher: Dispatcher, metrics: TrafficMetrics, space: DiskSpace) {
     this.view = view;
-    this.sampleAt = leader.defineAt(() => requireCluster(view()), {
-      name: 'members.activity',
-      action: 'monitor',
-      isRead: true,
-      run: async () => ({ counters: await countersOf(metrics, space), ...leadershipOf(view()) }),
-    });
+    this.sampleAt = dispatcher.register(OPERATIONS.getActivity, async () => ({
+      counters: await countersOf(metrics, space),
+      ...leadershipOf(view()),
+    }));
   }
 
   async get(caller: Caller): Promise<ClusterActivity> {
-    authorize(caller, 'monitor');
+    authorizeCall(caller, OPERATIONS.getActivity);
     const view = this.view();
     const { streams } = requireCluster(view).state;
     const samples = new Map<ActorId, Sample>();

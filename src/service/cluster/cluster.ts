@@ -8,13 +8,14 @@ import {
 } from '../../base/index.js';
 import type { Cluster } from '../../cluster/index.js';
 import type { StreamMove } from '../../machine/cluster/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import { type Configuration, isVoter } from '../../raft/index.js';
 import type { HostedGroup, LinkState } from '../../raft-group/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
-import { authorize, requireAnyPermission, uncounted } from '../auth/authorize.js';
-import type { LeaderCall, LeaderCalls, NodeRequest } from '../routing/leader-calls.js';
-import { asActor, type MembersView, removeMember, requireCluster, transferLeadership } from './members.js';
+import { authorizeCall, uncounted } from '../auth/authorize.js';
+import type { Call, Dispatcher, NodeRequest } from '../routing/dispatcher.js';
+import { asActor, type MembersView, removeMember, transferLeadership } from './members.js';
 import { Placement } from './placement.js';
 import type { QuarantinedOn } from './removal-quarantine.js';
 
@@ -72,40 +73,32 @@ export class ClusterUseCases {
   private readonly voters: StreamVoters;
   private readonly placement: Placement;
   /** Checks whether a node has committed a member's removal from `group`, or from all of its Raft groups. */
-  readonly hasLetGo: LeaderCall<
-    NodeRequest & { readonly seat: NodeInstance; readonly group?: GroupId | undefined },
-    boolean
-  >;
+  readonly hasLetGo: Call<NodeRequest & { readonly seat: NodeInstance; readonly group?: GroupId | undefined }, boolean>;
 
-  constructor(view: () => ClusterView, askNode: AskNode, leader: LeaderCalls, voters: StreamVoters) {
+  constructor(view: () => ClusterView, askNode: AskNode, dispatcher: Dispatcher, voters: StreamVoters) {
     this.view = view;
     this.askNode = askNode;
     this.voters = voters;
-    this.placement = new Placement(view, leader);
-    this.hasLetGo = leader.defineAt(() => requireCluster(view()), {
-      name: 'members.hasLetGo',
-      action: 'admin',
-      isRead: true,
-      run: ({ seat, group }) => view().hasLetGo(seat, group),
-    });
+    this.placement = new Placement(view, dispatcher);
+    this.hasLetGo = dispatcher.register(OPERATIONS.checkRemoval, (_, { seat, group }) => view().hasLetGo(seat, group));
   }
 
   /** Lists the members and their addresses. Every client needs them, so any permission is enough. */
   async members(caller: Caller): Promise<readonly Member[]> {
-    requireAnyPermission(caller);
+    authorizeCall(caller, OPERATIONS.listMembers);
     return this.view().members;
   }
 
   /** The active cluster version, which tells a client whether it may compress batches. */
   async activeVersion(caller: Caller): Promise<number> {
-    requireAnyPermission(uncounted(caller));
+    authorizeCall(uncounted(caller), OPERATIONS.listMembers);
     return this.view().cluster?.state.activeVersion ?? 0;
   }
 
   /** Returns this node's status and, unless `localOnly` is set, the status that each other member reports. */
   async status(caller: Caller, { localOnly = false }: { readonly localOnly?: boolean } = {}): Promise<ClusterStatus> {
     // Peers request `localOnly` on behalf of a call that the receiving node has already metered.
-    authorize(localOnly ? uncounted(caller) : caller, 'monitor');
+    authorizeCall(localOnly ? uncounted(caller) : caller, OPERATIONS.getStatus);
     const view = this.view();
     const { clusterId, self, members, cluster } = view;
     const own = ownStatus(view);
@@ -132,13 +125,13 @@ export class ClusterUseCases {
 
   /** Forms a cluster that is waiting for its founding nodes, without the unresponsive ones at these addresses. */
   async form(caller: Caller, withoutAddresses: readonly string[]): Promise<Founding> {
-    authorize(caller, 'admin');
+    authorizeCall(caller, OPERATIONS.formCluster);
     return await this.view().formWithout(withoutAddresses);
   }
 
   /** Removes a member and returns the remaining voters. */
   async removeMember(caller: Caller, actor: number): Promise<readonly ActorId[]> {
-    authorize(caller, 'admin');
+    authorizeCall(caller, OPERATIONS.removeMember);
     // Removing a member does not require permission to manage its streams.
     const hasMajority = async (stream: string): Promise<boolean> =>
       (await this.voters.votersOf(unrestricted(caller.principal), stream)) !== undefined;
@@ -147,18 +140,18 @@ export class ClusterUseCases {
 
   /** Transfers leadership to `actor`, or to any voter if it is 0. Returns the new leader, if known. */
   async transferLeadership(caller: Caller, actor: number): Promise<ActorId | undefined> {
-    authorize(caller, 'admin');
+    authorizeCall(caller, OPERATIONS.transferLeadership);
     return await transferLeadership(this.view(), actor);
   }
 
   /** See {@link Placement.drain}. */
   async drain(caller: Caller, actor: number): Promise<readonly string[]> {
-    authorize(caller, 'admin');
+    authorizeCall(caller, OPERATIONS.drainMember);
     return await this.placement.drain(caller, asActor(actor));
   }
 
   async endDrain(caller: Caller, actor: number): Promise<void> {
-    authorize(caller, 'admin');
+    authorizeCall(caller, OPERATIONS.drainMember);
     await this.placement.endDrain(caller, asActor(actor));
   }
 

@@ -1,24 +1,19 @@
 import { type ActorId, FlotillaError, LIMITS, unrestricted } from '../../base/index.js';
 import type { StoredMebibytes } from '../../machine/cluster/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import { DEFAULT_GROUP } from '../../stream/index.js';
-import type { LeaderCall, LeaderCalls, NodeRequest } from '../routing/leader-calls.js';
+import type { Call, Dispatcher, NodeRequest } from '../routing/dispatcher.js';
 import type { ClusterView } from './cluster.js';
-import { requireCluster } from './members.js';
 
 /** Collects the members' disk usage for stream placement. Queries them only when a stream is created. */
 export class DiskUsage {
   private readonly view: () => ClusterView;
-  private readonly mebibytesAt: LeaderCall<NodeRequest, number>;
+  private readonly mebibytesAt: Call<NodeRequest, number>;
   private known: { readonly untilMs: number; readonly stored: Promise<StoredMebibytes> } | undefined;
 
-  constructor(view: () => ClusterView, leader: LeaderCalls) {
+  constructor(view: () => ClusterView, dispatcher: Dispatcher) {
     this.view = view;
-    this.mebibytesAt = leader.defineAt(() => requireCluster(view()), {
-      name: 'members.diskUsage',
-      action: 'monitor',
-      isRead: true,
-      run: async () => mebibytesIn(view()),
-    });
+    this.mebibytesAt = dispatcher.register(OPERATIONS.getDiskUsage, () => mebibytesIn(view()));
   }
 
   /** Omits members that do not respond promptly. The result is cached briefly for consecutive stream creations. */

@@ -41,6 +41,8 @@ export interface MembersView {
   readonly vouch: (claim: VoucherClaim) => Voucher;
 }
 
+export type VersionView = () => Pick<MembersView, 'cluster'>;
+
 /**
  * Adds a node as a learner, to be promoted to voter in each Raft group once it has caught up. Idempotent for an
  * existing member.
@@ -150,11 +152,11 @@ export async function transferLeadership(view: MembersView, id: number): Promise
  * this node is still the leader.
  */
 export async function transferAndWait(
-  group: Pick<HostedGroup, 'handOver' | 'leader' | 'roleChanged'>,
+  group: Pick<HostedGroup, 'transferLeadership' | 'leader' | 'roleChanged'>,
   timeoutMs: number,
   to?: ActorId,
 ): Promise<boolean> {
-  const isOver = await group.handOver(timeoutMs, to);
+  const isOver = await group.transferLeadership(timeoutMs, to);
   if (isOver && group.leader === undefined) await group.roleChanged(AbortSignal.timeout(timeoutMs));
   return isOver;
 }

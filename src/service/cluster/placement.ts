@@ -8,8 +8,9 @@ import {
   streamOf,
   successorsOf,
 } from '../../machine/cluster/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import type { HostedGroup } from '../../raft-group/index.js';
-import type { LeaderCall, LeaderCalls, NodeRequest } from '../routing/leader-calls.js';
+import type { Call, Dispatcher, NodeRequest } from '../routing/dispatcher.js';
 import { findMember, type MembersView, requireCluster } from './members.js';
 
 /** The node state that placement changes need. */
@@ -35,30 +36,20 @@ export interface BalanceRequest {
 /** Operator commands that move replicas and leadership: drain and balance. */
 export class Placement {
   /** Spreads replicas and leaders evenly across the members and returns the moves. */
-  readonly balance: LeaderCall<BalanceRequest, readonly StreamMove[]>;
-  private readonly setDrained: LeaderCall<DrainRequest, void>;
-  private readonly handedOver: LeaderCall<NodeRequest, readonly string[]>;
+  readonly balance: Call<BalanceRequest, readonly StreamMove[]>;
+  private readonly setDrained: Call<DrainRequest, void>;
+  private readonly handedOver: Call<NodeRequest, readonly string[]>;
   private readonly view: () => PlacementView;
 
-  constructor(view: () => PlacementView, leader: LeaderCalls) {
+  constructor(view: () => PlacementView, dispatcher: Dispatcher) {
     this.view = view;
-    const find = async (): Promise<Cluster> => requireCluster(view());
-    this.balance = leader.defineOn(find, {
-      name: 'cluster.balance',
-      action: 'admin',
-      run: (cluster, request) => balance(cluster, request, view()),
-    });
-    this.setDrained = leader.defineOn(find, {
-      name: 'members.setDrained',
-      action: 'admin',
-      run: (cluster, request) => this.setDrainedHere(cluster, request),
-    });
-    this.handedOver = leader.defineAt(() => requireCluster(view()), {
-      name: 'members.handedOver',
-      action: 'admin',
-      isRead: true,
-      run: () => this.handedOverHere(),
-    });
+    this.balance = dispatcher.register(OPERATIONS.balanceStreams, ({ cluster }, request) =>
+      balance(cluster, request, view()),
+    );
+    this.setDrained = dispatcher.register(OPERATIONS.drainMember, ({ cluster }, request) =>
+      this.setDrainedHere(cluster, request),
+    );
+    this.handedOver = dispatcher.register(OPERATIONS.awaitDrain, () => this.handedOverHere());
   }
 
   /**
@@ -120,8 +111,6 @@ async function balance(
   { dryRun }: BalanceRequest,
   { isLinked }: PlacementView,
 ): Promise<readonly StreamMove[]> {
-  // A newly elected leader may not have applied all stream changes yet.
-  await cluster.group.confirmReadIndex();
   const before = cluster.state;
   const unreachable = cluster.unreachableBy(isLinked);
   const moves = movesBetween(before, balanced(before, unreachable));

@@ -1,5 +1,6 @@
 import type { ActorId } from '../../base/index.js';
-import type { LeaderCall, LeaderCalls } from '../routing/leader-calls.js';
+import { OPERATIONS } from '../../operations/index.js';
+import type { Call, Dispatcher } from '../routing/dispatcher.js';
 
 /** An event that a node publishes about itself or its clients. */
 export interface StatusEvent {
@@ -22,23 +23,19 @@ const STATUS = '/$status';
 
 /** Appends status events. The stream's leader builds them, so this call cannot write outside `/$status`. */
 export class StatusUseCases {
-  readonly write: LeaderCall<WriteRequest, void>;
+  readonly write: Call<WriteRequest, void>;
 
-  constructor(leader: LeaderCalls) {
-    this.write = leader.define({
-      name: 'status.write',
-      action: 'admin',
-      run: async (stream, { actor, events }) => {
-        await stream.appendOwn(
-          actor,
-          events.map(({ topic, type, data }) => ({
-            namespace: `${STATUS}/${topic}`,
-            type,
-            contentType: 'application/json',
-            data: Buffer.from(JSON.stringify(data)),
-          })),
-        );
-      },
+  constructor(dispatcher: Dispatcher) {
+    this.write = dispatcher.register(OPERATIONS.writeStatusEvents, async ({ stream }, { actor, events }) => {
+      await stream.appendOwn(
+        actor,
+        events.map(({ topic, type, data }) => ({
+          namespace: `${STATUS}/${topic}`,
+          type,
+          contentType: 'application/json',
+          data: Buffer.from(JSON.stringify(data)),
+        })),
+      );
     });
   }
 }

@@ -8,14 +8,13 @@ import {
   mapSettings,
 } from '../../base/index.js';
 import type { EventId } from '../../event/index.js';
-import type { ConsumerGroup, GroupSettings } from '../../machine/stream/index.js';
+import { type ConsumerGroup, type GroupSettings, pauseOf } from '../../machine/stream/index.js';
 import { type BacklogStats, type ConsumerGroupStats, type Stream, unknownGroup } from '../../stream/index.js';
 import type { FilterTerms } from '../../wire/index.js';
 import { firstPosition, lastCounterAt, startPosition } from '../read/read-position.js';
 import { checkedTime } from '../read/read-request.js';
 import { storedFilter } from '../read/stored-filter.js';
 import { requireIncarnation } from '../streams/streams.js';
-import { isPausedIn } from './pause.js';
 
 /** Consumer group settings as supplied by a caller. Absent fields use their defaults. */
 export type NewGroupSettings = {
@@ -125,4 +124,16 @@ export function settingsOf({ filter = {}, ...given }: NewGroupSettings, existing
 
 function isOrder(order: string): order is GroupOrder {
   return GROUP_ORDERS.some((known) => known === order);
+}
+
+export function isPausedIn(stream: Stream, { webhook, isPaused = false }: ConsumerGroup): boolean {
+  return webhook === undefined ? isPaused : pauseOf(webhook, stream.group.incarnation) !== '';
+}
+
+/** Pauses or resumes a consumer group or a webhook. A webhook that is already paused keeps its reason. */
+export async function changePause(stream: Stream, group: ConsumerGroup, isPaused: boolean): Promise<void> {
+  if (isPausedIn(stream, group) === isPaused) return;
+  const webhook = { pausedFor: isPaused ? 'requested by an operator' : '', incarnation: stream.group.incarnation };
+  const change = group.webhook === undefined ? { isPaused } : { webhook };
+  await stream.consumers.change({ action: 'set', name: group.name, ...change });
 }

@@ -12,9 +12,10 @@ import {
   term,
 } from '../../base/index.js';
 import { DEFAULT_STREAM } from '../../event/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import type { InboundRelay } from '../../peer/index.js';
 import { type ConsumerHandle, ExpiredDeliveries, type Stream } from '../../stream/index.js';
-import { namespacesFor, type Scope } from '../auth/authorize.js';
+import { authorizeCall, type Scope } from '../auth/authorize.js';
 import {
   type AppendAdmission,
   arrivedBatch,
@@ -22,8 +23,7 @@ import {
   type Receipt,
   type RelayedBatch,
 } from '../produce/append-admission.js';
-import type { Calls } from '../routing/calls.js';
-import { leaderElsewhere } from '../routing/leader-calls.js';
+import { type Dispatcher, leaderElsewhere } from '../routing/dispatcher.js';
 import { asRetryable, type OutboundCall } from '../routing/relayed-calls.js';
 import { findStream, requireIncarnation, type Streams, withLeader, withLeaderHint } from '../streams/streams.js';
 import { infoOf, requireOpenGroup } from './group-info.js';
@@ -42,8 +42,8 @@ export interface MemberStream {
 
 export interface MemberSessionOptions {
   readonly streams: Streams;
-  readonly intake: AppendAdmission;
-  readonly calls: Pick<Calls, 'relayed' | 'elsewhere'>;
+  readonly admission: AppendAdmission;
+  readonly dispatcher: Pick<Dispatcher, 'relayed' | 'locator'>;
   readonly caller: Caller;
   readonly call: MemberStream;
 }
@@ -54,9 +54,6 @@ interface Joined {
   say(request: MemberRequest): Promise<void> | undefined;
   leave(): void;
 }
-
-/** The name of the relayed call between nodes. */
-export const JOIN = 'groups.join';
 
 /** The relayed forms of a consumer's requests and responses, with batches and errors as plain data. */
 interface PassedOnRequest {
@@ -145,8 +142,8 @@ export class MemberSession {
 
   private async join(request: JoinRequest): Promise<void> {
     if (this.joined !== undefined) throw invalidArgument('join: this consumer has already joined');
-    const { streams, caller, calls } = this.options;
-    const scope = namespacesFor(caller, 'consume', request.stream, request.group);
+    const { streams, caller, dispatcher } = this.options;
+    const scope = authorizeCall(caller, OPERATIONS.consume, request);
     const here = async (): Promise<undefined> => {
       const stream = await findStream(streams, request.stream);
       await withLeaderHint(streams, stream, async () => {
@@ -155,7 +152,7 @@ export class MemberSession {
       });
     };
     // Join outside `run`, which would mistake this node's own rejection for the leader's and retry.
-    const leader = await calls.elsewhere.run(caller, here, async (to) => to);
+    const leader = await dispatcher.locator.run(caller, here, async (to) => to);
     if (leader !== undefined)
       await withLeaderHint(streams, { group: { leader } }, async () => this.joinElsewhere(leader, request));
   }
@@ -188,7 +185,12 @@ export class MemberSession {
       return;
     }
     try {
-      requireAccess(stream, group, { caller: this.options.caller, action: 'consume', stream: name, scope });
+      requireAccess(stream, group, {
+        caller: this.options.caller,
+        operation: OPERATIONS.consume,
+        streamName: name,
+        scope,
+      });
       requireOpenGroup(stream, group);
     } catch (error) {
       seat.leave();
@@ -215,27 +217,27 @@ export class MemberSession {
     { stream, name, seat }: { readonly stream: Stream; readonly name: string; readonly seat: ConsumerHandle },
     { requestId: _, batch, ...settlement }: NumberedSettlement,
   ): Promise<Receipt | undefined> {
-    const { intake, caller } = this.options;
+    const { admission, caller } = this.options;
     if (batch === undefined) {
       await seat.settle(settlement);
       return undefined;
     }
     requireSameStream(name || DEFAULT_STREAM, batch.stream);
     // An empty stream name here means the consumer group's stream, not the default stream.
-    return await intake.append(caller, { ...batch, stream: name }, stream, async (valid) => {
-      const place = await seat.settle({ batch: { takenInBy: caller.via, ...valid }, ...settlement });
+    return await admission.append(caller, { ...batch, stream: name }, stream, async (valid) => {
+      const place = await seat.settle({ batch: { receivedBy: caller.via, ...valid }, ...settlement });
       return present(place, 'a settlement with a batch has no position');
     }).receipt;
   }
 
   /** Joins on the leader and relays messages in both directions. `stream` is the local replica, if there is one. */
   private joinElsewhere(to: ActorId, request: JoinRequest, stream?: Stream): void {
-    const { calls, caller } = this.options;
+    const { dispatcher, caller } = this.options;
     if (request.leaderOnly === true)
       throw new FlotillaError('NOT_LEADER', "this node is not the stream's leader; join on the leader");
     const { address } = this.options.call;
-    const call = { name: JOIN, request: { ...request, address } };
-    const relay = calls.relayed.open(to, caller, call, { isLasting: true, probesOften: stream === undefined });
+    const call = { name: OPERATIONS.consume.relayName, request: { ...request, address } };
+    const relay = dispatcher.relayed.open(to, caller, call, { isLasting: true, probesOften: stream === undefined });
     const leaving = new AbortController();
     // Ignore send failures, because the receive loop reports a broken relay.
     const send = (said: PassedOnRequest, bytes = 0): Promise<void> | undefined =>
@@ -282,7 +284,7 @@ export class MemberSession {
     if (settlement === undefined) return grant();
     try {
       if (settlement.batch !== undefined) countEvents(this.options.caller, settlement.batch.content);
-      const batch = settlement.batch && this.options.intake.passOn(settlement.batch);
+      const batch = settlement.batch && this.options.admission.toRelayed(settlement.batch);
       return send({ settlement: { ...settlement, batch }, credit }, batch?.content.packed.body.byteLength);
     } catch (error) {
       void this.settled(settlement, () => Promise.reject(error));

@@ -1,10 +1,11 @@
 /** A caller restricted to some namespaces sees only the consumer groups whose filters lie within them. */
-import { type Action, type Caller, FlotillaError } from '../../base/index.js';
+import { type Caller, FlotillaError } from '../../base/index.js';
 import { compileGlob } from '../../event/index.js';
 import type { ConsumerGroup } from '../../machine/stream/index.js';
 import { type Stream, unknownGroup } from '../../stream/index.js';
 import type { FilterTerms } from '../../wire/index.js';
-import { isCoveredBy, isPermitted, namespacesFor, type Scope, uncounted } from '../auth/authorize.js';
+import { actionOf, isCoveredBy, isPermitted, namespacesFor, type Scope, uncounted } from '../auth/authorize.js';
+import type { StreamContext } from '../routing/dispatcher.js';
 import { groupOf } from './group-info.js';
 
 export function isVisible({ settings }: Pick<ConsumerGroup, 'settings'>, scope: Scope | undefined): boolean {
@@ -12,14 +13,7 @@ export function isVisible({ settings }: Pick<ConsumerGroup, 'settings'>, scope: 
 }
 
 /** A call about one consumer group, which is already authorized for that name. */
-export interface GroupAccess {
-  readonly caller: Caller;
-  readonly action: Action;
-  /** The stream name as given in the request. */
-  readonly stream: string;
-  /** The caller's namespaces for this action and group. */
-  readonly scope: Scope | undefined;
-}
+export type GroupAccess = Pick<StreamContext, 'operation' | 'caller' | 'scope' | 'streamName'>;
 
 /** Whether the consumer group appears in the caller's listing. The caller's scope can differ for each group. */
 export function isListedFor(caller: Caller, stream: string, group: ConsumerGroup): boolean {
@@ -38,9 +32,10 @@ export function requireAccess(stream: Stream, name: string, access: GroupAccess)
   const group = groupOf(stream, name);
   if (!isVisible(group, access.scope)) throw unknownGroup(name);
   if (group.webhook === undefined) return access.scope;
-  const { caller, action } = access;
-  if (isPermitted(caller, action, access.stream)) {
-    const scope = namespacesFor(uncounted(caller), action, access.stream);
+  const { caller, streamName } = access;
+  const action = actionOf(access.operation);
+  if (isPermitted(caller, action, streamName)) {
+    const scope = namespacesFor(uncounted(caller), action, streamName);
     if (action === 'manage' ? scope === undefined : isVisible(group, scope)) return scope;
   }
   const needed = action === 'manage' ? 'on all namespaces and ' : '';

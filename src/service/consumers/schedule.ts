@@ -1,12 +1,12 @@
-import { FlotillaError, invalidArgument, LIMITS, VERSION_4 } from '../../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { type Event, excerpt, formatEventId, parseEventId, type ScheduleKey } from '../../event/index.js';
+import { OPERATIONS, type Operation } from '../../operations/index.js';
 import { retryIfOvertaken, type Stream } from '../../stream/index.js';
 import { compileFilter } from '../../wire/index.js';
-import { isPermitted, type Scope } from '../auth/authorize.js';
+import { actionOf, isPermitted, type Scope } from '../auth/authorize.js';
 import { countOf } from '../read/read-request.js';
 import { Reader, type ReadResources } from '../read/read-resources.js';
-import type { LeaderCall, LeaderCalls, LeaderUseCase } from '../routing/leader-calls.js';
-import { sinceVersion, type VersionView } from '../routing/version-gate.js';
+import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
 import { requireIncarnation } from '../streams/streams.js';
 
 export interface ScheduleRequest {
@@ -37,36 +37,27 @@ export interface CancelRequest {
 /** Lists and cancels scheduled events. */
 export class ScheduleUseCases {
   /** Returns a page of pending events, in the order of delivery. */
-  readonly list: LeaderCall<ScheduleRequest, ScheduledPage>;
+  readonly list: Call<ScheduleRequest, ScheduledPage>;
   /** Requires `append` or `manage` for the event's namespace. Rejects with NOT_FOUND if the event is not pending. */
-  readonly cancel: LeaderCall<CancelRequest, void>;
+  readonly cancel: Call<CancelRequest, void>;
 
-  constructor(leader: LeaderCalls, reading: ReadResources, view: VersionView) {
-    const define = <Request extends { readonly stream: string }, Answer>(
-      terms: Pick<LeaderUseCase<Request, Answer>, 'name' | 'action' | 'isRead'>,
-      answer: (stream: Stream, request: Request, reader: Reader, scope: Scope | undefined) => Promise<Answer>,
-    ): LeaderCall<Request, Answer> => {
-      const run: LeaderUseCase<Request, Answer>['run'] = async (stream, request, scope, signal) => {
-        await stream.group.confirmReadIndex();
-        const reader = new Reader(reading, signal ?? new AbortController().signal);
-        return await reading.admit(() => answer(stream, request, reader, scope));
-      };
-      return sinceVersion(
-        VERSION_4,
-        view,
-        () => 'scheduled delivery',
-        leader.define({ ...terms, isNarrowed: true, run }),
-      );
-    };
-    this.list = define({ name: 'schedule.list', action: 'read', isRead: true }, list);
-    const asProducer = define({ name: 'schedule.cancel', action: 'append' }, cancel);
-    const asOperator = define({ name: 'schedule.cancelManaged', action: 'manage' }, cancel);
+  constructor(dispatcher: Dispatcher, reading: ReadResources) {
+    const withReader =
+      <Request, Response>(
+        run: (stream: Stream, request: Request, reader: Reader, scope?: Scope) => Promise<Response>,
+      ) =>
+      ({ stream, scope, signal = new AbortController().signal }: StreamContext, request: Request) =>
+        reading.admit(() => run(stream, request, new Reader(reading, signal), scope));
+    this.list = dispatcher.register(OPERATIONS.listScheduled, withReader(list));
+    const asProducer = dispatcher.register(OPERATIONS.cancelScheduled, withReader(cancel));
+    const asOperator = dispatcher.register(OPERATIONS.cancelScheduledAsManager, withReader(cancel));
     this.cancel = async (caller, request, signal) => {
-      const may = (action: 'append' | 'manage'): boolean => isPermitted(caller, action, request.stream);
-      if (!may('manage')) return await asProducer(caller, request, signal);
+      const may = (operation: Operation): boolean => isPermitted(caller, actionOf(operation), request.stream);
+      if (!may(OPERATIONS.cancelScheduledAsManager)) return await asProducer(caller, request, signal);
       return await asOperator(caller, request, signal).catch((error: unknown) => {
         // The two permissions may cover different namespaces.
-        if (!(error instanceof FlotillaError) || error.code !== 'NOT_FOUND' || !may('append')) throw error;
+        if (!(error instanceof FlotillaError) || error.code !== 'NOT_FOUND' || !may(OPERATIONS.cancelScheduled))
+          throw error;
         return asProducer(caller, request, signal);
       });
     };

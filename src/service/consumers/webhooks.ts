@@ -1,6 +1,5 @@
 import { randomUUID } from 'node:crypto';
 import {
-  type Caller,
   checkRange,
   FlotillaError,
   hasControls,
@@ -9,7 +8,6 @@ import {
   mapSettings,
   SHARED_SETTING_NAMES,
   type SharedSettingName,
-  VERSION_4,
   VERSION_5,
 } from '../../base/index.js';
 import { checkGroupName } from '../../event/index.js';
@@ -23,26 +21,26 @@ import {
   type WebhookGroup,
   type WebhookSecret,
 } from '../../machine/stream/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
 import { checkHeaders, checkSecret, newSecret } from '../../webhook/index.js';
 import { type AccountRef, accountOf, accountRefOf, currentRef, isSameAccount } from '../auth/account-ref.js';
 import { isPermitted } from '../auth/authorize.js';
 import { requireCluster } from '../cluster/members.js';
 import { countOf } from '../read/read-request.js';
-import type { Calls } from '../routing/calls.js';
-import type { LeaderCall } from '../routing/leader-calls.js';
-import { sinceVersion, type VersionView } from '../routing/version-gate.js';
+import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
 import {
   changedSettings,
+  changePause,
   countedInfoOf,
   type GroupInfo,
   type GroupStart,
+  isPausedIn,
   type NewGroupSettings,
   positionOf,
   settingsOf,
 } from './group-info.js';
 import type { GroupName } from './groups.js';
-import { changePause, isPausedIn } from './pause.js';
 
 /** The configurable settings of a webhook's consumer group. */
 type Choices = Pick<NewGroupSettings, 'filter' | 'order' | SharedSettingName>;
@@ -98,14 +96,6 @@ interface AccountWebhooksRequest extends Pick<GroupName, 'stream'> {
   readonly pause: boolean;
 }
 
-/** The context of one call on the stream's leader. */
-interface Call {
-  readonly stream: Stream;
-  readonly caller: Caller;
-  readonly view: VersionView;
-  readonly isSecured: boolean;
-}
-
 export interface WebhookWithSecret {
   readonly webhook: WebhookInfo;
   /** Returned only once. */
@@ -115,64 +105,38 @@ export interface WebhookWithSecret {
 /** Manages webhooks, which are consumer groups whose events the stream's leader sends to a URL. */
 export class WebhookUseCases {
   /** Rejects with ALREADY_EXISTS if a webhook or consumer group has that name, and with LIMIT_REACHED at the limit. */
-  readonly create: LeaderCall<NewWebhook, WebhookWithSecret>;
-  readonly show: LeaderCall<GroupName, WebhookInfo>;
+  readonly create: Call<NewWebhook, WebhookWithSecret>;
+  readonly show: Call<GroupName, WebhookInfo>;
   /** Sorted by name. */
-  readonly list: LeaderCall<Pick<GroupName, 'stream'>, WebhookInfo[]>;
-  readonly change: LeaderCall<WebhookChanges, WebhookInfo>;
-  readonly pause: LeaderCall<GroupName, WebhookInfo>;
+  readonly list: Call<Pick<GroupName, 'stream'>, WebhookInfo[]>;
+  readonly change: Call<WebhookChanges, WebhookInfo>;
+  readonly pause: Call<GroupName, WebhookInfo>;
   /** Resets the attempt count of the event on which the webhook paused. */
-  readonly resume: LeaderCall<GroupName, WebhookInfo>;
-  readonly rotateSecret: LeaderCall<SecretRotation, WebhookWithSecret>;
+  readonly resume: Call<GroupName, WebhookInfo>;
+  readonly rotateSecret: Call<SecretRotation, WebhookWithSecret>;
   /** Sends a synthetic test event, even if the webhook is paused. */
-  readonly test: LeaderCall<GroupName, WebhookAttempt>;
+  readonly test: Call<GroupName, WebhookAttempt>;
   /** Lists recent delivery attempts, newest first. */
-  readonly attempts: LeaderCall<AttemptsRequest, readonly WebhookAttempt[]>;
-  readonly delete: LeaderCall<GroupName, void>;
+  readonly attempts: Call<AttemptsRequest, readonly WebhookAttempt[]>;
+  readonly delete: Call<GroupName, void>;
   /** Lists, and optionally pauses, the webhooks that an account created or whose URL it changed last. */
-  readonly ofAccount: LeaderCall<AccountWebhooksRequest, AccountWebhook[]>;
+  readonly ofAccount: Call<AccountWebhooksRequest, AccountWebhook[]>;
 
-  constructor({ leader }: Pick<Calls, 'leader'>, view: VersionView, isSecured: boolean) {
-    const define = <Request extends { readonly stream: string }, Answer>(
-      name: string,
-      run: (call: Call, request: Request) => Answer | Promise<Answer>,
-    ): LeaderCall<Request, Answer> =>
-      leader.define({
-        name: `webhooks.${name}`,
-        action: 'manage',
-        run: async (stream, request: Request, _, __, caller) => {
-          // A new leader may not have applied every record yet.
-          await stream.group.confirmReadIndex();
-          return await run({ stream, caller, view, isSecured }, request);
-        },
-      });
-    this.create = sinceVersion<NewWebhook, WebhookWithSecret>(VERSION_4, view, newFeatureOf, define('create', create));
-    this.show = define('show', (call, { name }: GroupName) => webhookInfoOf(call, name));
-    this.list = define('list', (call) =>
-      Promise.all(
-        call.stream.state.groups
-          .all()
-          .filter(isWebhook)
-          .map(({ name }) => webhookInfoOf(call, name)),
-      ),
+  constructor(dispatcher: Dispatcher, isSecured: boolean) {
+    this.create = dispatcher.register(OPERATIONS.createWebhook, (context, request) =>
+      create(context, request, isSecured),
     );
-    this.change = sinceVersion(VERSION_4, view, newFeatureOf, define('change', change));
-    this.pause = define('pause', (call, { name }: GroupName) => setPaused(call, name, true));
-    this.resume = define('resume', (call, { name }: GroupName) => setPaused(call, name, false));
-    this.rotateSecret = define('rotateSecret', rotateSecret);
-    this.test = define('test', test);
-    this.attempts = define('attempts', attempts);
-    this.ofAccount = define('ofAccount', ofAccount);
-    this.delete = define('delete', async ({ stream }, { name }: GroupName) => {
-      webhookOf(stream, name);
-      await stream.consumers.change({ action: 'delete', name });
-    });
+    this.show = dispatcher.register(OPERATIONS.getWebhook, (context, { name }) => webhookInfoOf(context, name));
+    this.list = dispatcher.register(OPERATIONS.listWebhooks, list);
+    this.change = dispatcher.register(OPERATIONS.setWebhook, (context, request) => change(context, request, isSecured));
+    this.pause = dispatcher.register(OPERATIONS.pauseWebhook, (context, { name }) => setPaused(context, name, true));
+    this.resume = dispatcher.register(OPERATIONS.resumeWebhook, (context, { name }) => setPaused(context, name, false));
+    this.rotateSecret = dispatcher.register(OPERATIONS.rotateWebhookSecret, rotateSecret);
+    this.test = dispatcher.register(OPERATIONS.testWebhook, test);
+    this.attempts = dispatcher.register(OPERATIONS.listWebhookAttempts, attempts);
+    this.ofAccount = dispatcher.register(OPERATIONS.findAccountWebhooks, ofAccount);
+    this.delete = dispatcher.register(OPERATIONS.deleteWebhook, remove);
   }
-}
-
-function newFeatureOf({ settings: { headers = {}, uniqueIds } }: WebhookChanges): string | undefined {
-  if (Object.keys(headers).length > 0) return 'a custom webhook header';
-  return uniqueIds === true ? 'a unique webhook id' : undefined;
 }
 
 /** `url` is required. Its empty default fails validation. */
@@ -191,11 +155,15 @@ const DEFAULTS: Target = {
  */
 const OWN = { ackTimeoutMs: 24 * 60 * 60 * 1000, maxInFlight: LIMITS.webhookEvents };
 
-async function create(call: Call, { name, settings, start, secret }: NewWebhook): Promise<WebhookWithSecret> {
-  const { stream } = call;
+async function create(
+  context: StreamContext,
+  { name, settings, start, secret }: NewWebhook,
+  isSecured: boolean,
+): Promise<WebhookWithSecret> {
+  const { stream } = context;
   checkGroupName(name, 'name');
   const own = newest(secret);
-  const account = recordedAccount(call);
+  const account = recordedAccount(context, isSecured);
   const webhook: Webhook = {
     ...targetOf(DEFAULTS, settings),
     secrets: [own],
@@ -223,31 +191,48 @@ async function create(call: Call, { name, settings, start, secret }: NewWebhook)
     );
   const position = await positionOf(stream, start);
   await stream.consumers.change({ action: 'create', name, settings: groupSettings, position, webhook });
-  return withSecret(call, name, own);
+  return withSecret(context, name, own);
 }
 
-async function change(call: Call, { name, settings }: WebhookChanges): Promise<WebhookInfo> {
-  const { stream } = call;
+async function change(
+  context: StreamContext,
+  { name, settings }: WebhookChanges,
+  isSecured: boolean,
+): Promise<WebhookInfo> {
+  const { stream } = context;
   const before = webhookOf(stream, name);
   const target = targetOf(before.webhook, settings);
-  const account = target.url === before.webhook.url ? undefined : recordedAccount(call);
+  const account = target.url === before.webhook.url ? undefined : recordedAccount(context, isSecured);
   await stream.consumers.change({
     action: 'set',
     name,
     settings: changedSettings(before.settings, choicesOf(settings)),
     webhook: { ...target, ...(account && { urlChangedBy: account }) },
   });
-  return webhookInfoOf(call, name);
+  return webhookInfoOf(context, name);
 }
 
-async function setPaused(call: Call, name: string, isPaused: boolean): Promise<WebhookInfo> {
-  const { stream } = call;
+function list(context: StreamContext): Promise<WebhookInfo[]> {
+  const webhooks = context.stream.state.groups.all().filter(isWebhook);
+  return Promise.all(webhooks.map(({ name }) => webhookInfoOf(context, name)));
+}
+
+async function remove({ stream }: StreamContext, { name }: GroupName): Promise<void> {
+  webhookOf(stream, name);
+  await stream.consumers.change({ action: 'delete', name });
+}
+
+async function setPaused(context: StreamContext, name: string, isPaused: boolean): Promise<WebhookInfo> {
+  const { stream } = context;
   await changePause(stream, webhookOf(stream, name), isPaused);
-  return webhookInfoOf(call, name);
+  return webhookInfoOf(context, name);
 }
 
-async function rotateSecret(call: Call, { name, secret, overlapMs }: SecretRotation): Promise<WebhookWithSecret> {
-  const { stream } = call;
+async function rotateSecret(
+  context: StreamContext,
+  { name, secret, overlapMs }: SecretRotation,
+): Promise<WebhookWithSecret> {
+  const { stream } = context;
   checkRange('overlap_ms', overlapMs, 0, LIMITS.secretOverlapMsMax);
   const { webhook } = webhookOf(stream, name);
   const nowMs = Date.now();
@@ -257,15 +242,15 @@ async function rotateSecret(call: Call, { name, secret, overlapMs }: SecretRotat
   const own = newest(secret);
   const secrets = [own, ...before].slice(0, LIMITS.webhookSecrets);
   await stream.consumers.change({ action: 'set', name, webhook: { secrets } });
-  return withSecret(call, name, own);
+  return withSecret(context, name, own);
 }
 
-function attempts({ stream }: Call, { name, limit }: AttemptsRequest): readonly WebhookAttempt[] {
+function attempts({ stream }: StreamContext, { name, limit }: AttemptsRequest): readonly WebhookAttempt[] {
   const count = countOf(limit, 'limit');
   return (webhookOf(stream, name).attempts ?? []).toReversed().slice(0, count);
 }
 
-async function test({ stream }: Call, { name }: GroupName): Promise<WebhookAttempt> {
+async function test({ stream }: StreamContext, { name }: GroupName): Promise<WebhookAttempt> {
   const { webhook } = webhookOf(stream, name);
   return await stream.webhooks.try(webhook, {
     id: `test-${randomUUID()}`,
@@ -288,8 +273,8 @@ function webhookOf(stream: Stream, name: string): WebhookGroup {
   throw new FlotillaError('NOT_FOUND', `webhook "${name}" not found`);
 }
 
-async function webhookInfoOf(call: Call, name: string): Promise<WebhookInfo> {
-  const { stream } = call;
+async function webhookInfoOf(context: StreamContext, name: string): Promise<WebhookInfo> {
+  const { stream } = context;
   const {
     secrets,
     incarnation,
@@ -299,19 +284,19 @@ async function webhookInfoOf(call: Call, name: string): Promise<WebhookInfo> {
     ...webhook
   } = webhookOf(stream, name).webhook;
   const pausedFor = pauseOf({ ...webhook, incarnation }, stream.group.incarnation);
-  const creator = createdBy === undefined ? undefined : shownAccount(call, createdBy);
+  const creator = createdBy === undefined ? undefined : shownAccount(context, createdBy);
   const info = await countedInfoOf(stream, name);
   return { ...webhook, pausedFor, headerNames: Object.keys(headers), ...(creator && { createdBy: creator }), ...info };
 }
 
 /** The caller's account. Undefined before cluster version 5, and in an unsecured cluster. */
-function recordedAccount({ caller, view, isSecured }: Call): AccountRef | undefined {
+function recordedAccount({ caller, view }: StreamContext, isSecured: boolean): AccountRef | undefined {
   const cluster = requireCluster(view());
   return isSecured && cluster.isActive(VERSION_5) ? accountRefOf(caller, cluster.state) : undefined;
 }
 
 /** Only administrators may learn the names of other accounts. */
-function shownAccount({ caller, view }: Call, ref: AccountRef): string | undefined {
+function shownAccount({ caller, view }: StreamContext, ref: AccountRef): string | undefined {
   const { state } = requireCluster(view());
   if (!isPermitted(caller, 'admin') && !isSameAccount(ref, accountRefOf(caller, state))) return undefined;
   const account = accountOf(ref);
@@ -321,7 +306,7 @@ function shownAccount({ caller, view }: Call, ref: AccountRef): string | undefin
   return `${label} ${account.name}${exists ? '' : ` (${removal})`}`;
 }
 
-async function ofAccount({ stream }: Call, request: AccountWebhooksRequest): Promise<AccountWebhook[]> {
+async function ofAccount({ stream }: StreamContext, request: AccountWebhooksRequest): Promise<AccountWebhook[]> {
   const isOfAccount = (ref?: AccountRef): boolean => ref !== undefined && isSameAccount(ref, request.account);
   const find = (): WebhookGroup[] =>
     stream.state.groups.webhooks().filter(({ webhook }) => [webhook.createdBy, webhook.urlChangedBy].some(isOfAccount));
@@ -335,10 +320,10 @@ async function ofAccount({ stream }: Call, request: AccountWebhooksRequest): Pro
 }
 
 /** Throws ALREADY_EXISTS if a concurrent request has replaced the secret. */
-async function withSecret(call: Call, name: string, { secret }: WebhookSecret): Promise<WebhookWithSecret> {
-  const { stream } = call;
+async function withSecret(context: StreamContext, name: string, { secret }: WebhookSecret): Promise<WebhookWithSecret> {
+  const { stream } = context;
   if (webhookOf(stream, name).webhook.secrets.some((each) => each.secret === secret))
-    return { webhook: await webhookInfoOf(call, name), secret };
+    return { webhook: await webhookInfoOf(context, name), secret };
   throw new FlotillaError('ALREADY_EXISTS', `the secret of webhook "${name}" was changed by a concurrent request`);
 }
 

@@ -1,13 +1,13 @@
-import { type Caller, FlotillaError, invalidArgument, LIMITS, VERSION_4, VERSION_5 } from '../../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { parseEventId } from '../../event/index.js';
-import type { SaveOutcome, Stream } from '../../stream/index.js';
+import { OPERATIONS } from '../../operations/index.js';
+import type { SaveOutcome } from '../../stream/index.js';
 import { compileFilter } from '../../wire/index.js';
 import { accountRefOf } from '../auth/account-ref.js';
-import type { Scope } from '../auth/authorize.js';
+import { authorizeCall } from '../auth/authorize.js';
 import { requireCluster } from '../cluster/members.js';
 import { endPosition } from '../read/read-position.js';
-import type { LeaderCall, LeaderCalls } from '../routing/leader-calls.js';
-import { sinceVersion, type VersionView } from '../routing/version-gate.js';
+import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
 import { requireIncarnation } from '../streams/streams.js';
 import { type SnapshotName, snapshotAccess } from './snapshot-access.js';
 
@@ -23,28 +23,20 @@ export interface NewSnapshot extends SnapshotName {
 /** Saves and discards aggregate snapshots. A read with `snapshotKey` loads them. */
 export class AggregateUseCases {
   /** A 0.2.0 leader reports no outcome. */
-  readonly saveSnapshot: LeaderCall<NewSnapshot, SaveOutcome | undefined>;
-  readonly discardSnapshots: LeaderCall<{ readonly stream: string }, void>;
+  readonly saveSnapshot: Call<NewSnapshot, SaveOutcome | undefined>;
+  readonly discardSnapshots: Call<{ readonly stream: string }, void>;
 
-  constructor(leader: LeaderCalls, view: VersionView) {
-    const atLeader = leader.define<NewSnapshot, SaveOutcome | undefined>({
-      name: 'aggregates.saveSnapshot',
-      action: 'read',
-      isNarrowed: true,
-      run: (stream, request, scope, _, caller) => save(stream, request, caller, scope, view),
-    });
-    const checked: LeaderCall<NewSnapshot, SaveOutcome | undefined> = (caller, request) => {
+  constructor(dispatcher: Dispatcher) {
+    const atLeader = dispatcher.register(OPERATIONS.saveSnapshot, save);
+    this.saveSnapshot = async (caller, request) => {
+      authorizeCall(caller, OPERATIONS.saveSnapshot, request);
       checkSize(request.state);
       caller.meter?.events(1);
-      return atLeader(caller, request);
+      return await atLeader(caller, request);
     };
-    this.saveSnapshot = sinceVersion(VERSION_4, view, () => 'an aggregate snapshot', checked);
-    const discard = leader.define<{ readonly stream: string }, void>({
-      name: 'aggregates.discardSnapshots',
-      action: 'manage',
-      run: (stream) => stream.aggregateSnapshots.discard(),
-    });
-    this.discardSnapshots = sinceVersion(VERSION_5, view, () => 'discarding snapshots', discard);
+    this.discardSnapshots = dispatcher.register(OPERATIONS.discardSnapshots, ({ stream }) =>
+      stream.aggregateSnapshots.discard(),
+    );
   }
 }
 
@@ -55,11 +47,8 @@ function checkSize({ byteLength }: Uint8Array): void {
 }
 
 async function save(
-  stream: Stream,
+  { stream, caller, scope: readable, view }: StreamContext,
   request: NewSnapshot,
-  caller: Caller,
-  readable: Scope | undefined,
-  view: VersionView,
 ): Promise<SaveOutcome> {
   const { globs, firstCounter, state, snapshotGeneration: generation } = request;
   compileFilter({ globs });

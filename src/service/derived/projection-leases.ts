@@ -2,8 +2,7 @@ import { type Caller, FlotillaError, LIMITS, VERSION_5 } from '../../base/index.
 import type { Projection } from '../../machine/stream/index.js';
 import type { Stream } from '../../stream/index.js';
 import { type AccountRef, accountRefOf, CLUSTER_ACCOUNT, isValidAccount } from '../auth/account-ref.js';
-import { requireCluster } from '../cluster/members.js';
-import type { VersionView } from '../routing/version-gate.js';
+import { requireCluster, type VersionView } from '../cluster/members.js';
 
 export interface LeaseOptions {
   readonly view: VersionView;

@@ -1,13 +1,13 @@
-import { type Action, type Caller, FlotillaError, invalidArgument, LIMITS, VERSION_4 } from '../../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { checkProjectionName, formatEventId, parseEventId } from '../../event/index.js';
 import type { Projection, StoredFilter } from '../../machine/stream/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
-import { namespacesFor, type Scope, uncounted } from '../auth/authorize.js';
+import { namespacesFor, uncounted } from '../auth/authorize.js';
 import { narrower, originOf, requireAdoptable } from '../auth/filter-origin.js';
 import { startPosition } from '../read/read-position.js';
-import type { LeaderCall, LeaderCalls, LeaderUseCase } from '../routing/leader-calls.js';
-import { sinceVersion, type VersionView } from '../routing/version-gate.js';
+import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
 import { findProjection, isVisible, permittedFilter, requireWhole } from './projection-access.js';
 import { type LeaseOptions, Leases } from './projection-leases.js';
 
@@ -17,49 +17,35 @@ export interface ProjectionStatus extends Omit<Projection, 'owner' | 'limitedTo'
 }
 
 /** The context of one call on the stream's leader. */
-interface Call {
-  readonly stream: Stream;
-  readonly caller: Caller;
-  /** The caller's namespaces for the action of the call. */
-  readonly scope: Scope | undefined;
+interface LeaseContext extends StreamContext {
   readonly leases: Leases;
-  readonly view: VersionView;
 }
 
 /** Leases and checkpoints of projections. See proto/flotilla/v1/projection_service.proto. */
 export class ProjectionUseCases {
-  readonly acquire: LeaderCall<proto.AcquireProjectionRequest, ProjectionStatus>;
-  readonly update: LeaderCall<proto.UpdateProjectionRequest, ProjectionStatus>;
-  readonly show: LeaderCall<proto.GetProjectionRequest, ProjectionStatus>;
-  readonly list: LeaderCall<proto.ListProjectionsRequest, ProjectionStatus[]>;
-  readonly reset: LeaderCall<proto.ResetProjectionRequest, void>;
-  readonly delete: LeaderCall<proto.DeleteProjectionRequest, void>;
+  readonly acquire: Call<proto.AcquireProjectionRequest, ProjectionStatus>;
+  readonly update: Call<proto.UpdateProjectionRequest, ProjectionStatus>;
+  readonly show: Call<proto.GetProjectionRequest, ProjectionStatus>;
+  readonly list: Call<proto.ListProjectionsRequest, ProjectionStatus[]>;
+  readonly reset: Call<proto.ResetProjectionRequest, void>;
+  readonly delete: Call<proto.DeleteProjectionRequest, void>;
 
-  constructor(leader: LeaderCalls, options: LeaseOptions) {
-    const { view } = options;
-    const define = <Request extends { readonly stream: string }, Answer>(
-      name: string,
-      action: Action,
-      answer: (call: Call, request: Request) => Promise<Answer>,
-    ): LeaderCall<Request, Answer> => {
-      const run: LeaderUseCase<Request, Answer>['run'] = async (stream, request, scope, _, caller) => {
-        await stream.group.confirmReadIndex();
-        return await answer({ stream, caller, scope, view, leases: new Leases(stream, caller, options) }, request);
-      };
-      const call = leader.define({ name, action, isNarrowed: true, run, ...(action === 'read' && { isRead: true }) });
-      return sinceVersion(VERSION_4, view, () => 'a projection', call);
-    };
-    this.acquire = define('projections.acquire', 'consume', acquire);
-    this.update = define('projections.update', 'consume', update);
-    this.show = define('projections.show', 'read', show);
-    this.list = define('projections.list', 'read', list);
-    this.reset = define('projections.reset', 'manage', reset);
-    this.delete = define('projections.delete', 'manage', remove);
+  constructor(dispatcher: Dispatcher, options: LeaseOptions) {
+    const withLeases =
+      <Request, Response>(run: (context: LeaseContext, request: Request) => Promise<Response>) =>
+      (context: StreamContext, request: Request) =>
+        run({ leases: new Leases(context.stream, context.caller, options), ...context }, request);
+    this.acquire = dispatcher.register(OPERATIONS.acquireProjection, withLeases(acquire));
+    this.update = dispatcher.register(OPERATIONS.updateProjection, withLeases(update));
+    this.show = dispatcher.register(OPERATIONS.getProjection, withLeases(show));
+    this.list = dispatcher.register(OPERATIONS.listProjections, withLeases(list));
+    this.reset = dispatcher.register(OPERATIONS.resetProjection, reset);
+    this.delete = dispatcher.register(OPERATIONS.deleteProjection, remove);
   }
 }
 
-async function acquire(call: Call, request: proto.AcquireProjectionRequest): Promise<ProjectionStatus> {
-  const { stream, caller, scope, leases, view } = call;
+async function acquire(context: LeaseContext, request: proto.AcquireProjectionRequest): Promise<ProjectionStatus> {
+  const { stream, caller, scope, leases, view } = context;
   const { name, instance, leaseMs } = request;
   const { projections } = stream;
   checkProjectionName(name, 'name');
@@ -88,7 +74,7 @@ async function acquire(call: Call, request: proto.AcquireProjectionRequest): Pro
   const acquired = find();
   // A concurrent reset may have replaced the filter.
   if (acquired.generation !== found.generation) throw changedConcurrently(name);
-  return statusFor(call, acquired, instance);
+  return statusFor(context, acquired, instance);
 }
 
 function requireResumable(stream: Stream, { name, filter, incarnation }: Projection, wanted?: StoredFilter): void {
@@ -109,8 +95,8 @@ function canonical({ globs, exclude, types, where, ignoreCase }: StoredFilter): 
   return JSON.stringify([ignoreCase, [globs, exclude, types, where].map((terms) => terms.toSorted())]);
 }
 
-async function update(call: Call, request: proto.UpdateProjectionRequest): Promise<ProjectionStatus> {
-  const { stream, caller, scope, leases } = call;
+async function update(context: LeaseContext, request: proto.UpdateProjectionRequest): Promise<ProjectionStatus> {
+  const { stream, caller, scope, leases } = context;
   const { name, instance, epoch, commit } = request;
   const { projections } = stream;
   checkProjectionName(name, 'name');
@@ -119,7 +105,7 @@ async function update(call: Call, request: proto.UpdateProjectionRequest): Promi
   const find = (): Projection => findProjection(stream, name, scope, readable);
   await leases.checkOwners([find()]);
   const found = find();
-  if (!leases.isOwn(found, instance)) return statusFor(call, found, instance);
+  if (!leases.isOwn(found, instance)) return statusFor(context, found, instance);
   requireResumable(stream, found);
   leases.renew(found);
   await leases.claim(found);
@@ -132,16 +118,16 @@ async function update(call: Call, request: proto.UpdateProjectionRequest): Promi
   }
   if (request.release)
     await projections.change({ action: 'assign', name, epoch: found.epoch, instance: '', leaseMs: 0 });
-  return statusFor(call, find(), instance);
+  return statusFor(context, find(), instance);
 }
 
-async function show(call: Call, request: proto.GetProjectionRequest): Promise<ProjectionStatus> {
-  const { stream, scope, leases } = call;
+async function show(context: LeaseContext, request: proto.GetProjectionRequest): Promise<ProjectionStatus> {
+  const { stream, scope, leases } = context;
   const found = findProjection(stream, request.name, scope);
   await leases.checkOwners([found]);
   if (request.waitFor !== '')
     await checkpointAt(stream, found.name, formatEventId(parseEventId(request.waitFor, 'wait_for')));
-  return statusFor(call, findProjection(stream, found.name, scope));
+  return statusFor(context, findProjection(stream, found.name, scope));
 }
 
 /** Resolves when the checkpoint reaches `id`, or after a short timeout. */
@@ -162,13 +148,13 @@ function checkpointAt({ projections }: Stream, name: string, id: string): Promis
   });
 }
 
-async function list(call: Call): Promise<ProjectionStatus[]> {
-  const visible = (): Projection[] => call.stream.state.projections.filter((each) => isVisible(each, call.scope));
-  await call.leases.checkOwners(visible());
-  return visible().map((each) => statusFor(call, each));
+async function list(context: LeaseContext): Promise<ProjectionStatus[]> {
+  const visible = (): Projection[] => context.stream.state.projections.filter((each) => isVisible(each, context.scope));
+  await context.leases.checkOwners(visible());
+  return visible().map((each) => statusFor(context, each));
 }
 
-async function reset({ stream, scope, view }: Call, request: proto.ResetProjectionRequest): Promise<void> {
+async function reset({ stream, scope, view }: StreamContext, request: proto.ResetProjectionRequest): Promise<void> {
   const { name, startAfter } = request;
   checkProjectionName(name, 'name');
   const wanted = request.filter && permittedFilter(request.filter, scope);
@@ -198,7 +184,7 @@ async function reset({ stream, scope, view }: Call, request: proto.ResetProjecti
   if (findProjection(stream, name, scope).generation < generation) throw changedConcurrently(name);
 }
 
-async function remove({ stream, scope }: Call, { name }: proto.DeleteProjectionRequest): Promise<void> {
+async function remove({ stream, scope }: StreamContext, { name }: proto.DeleteProjectionRequest): Promise<void> {
   const { epoch } = findProjection(stream, name, scope);
   const index = await stream.projections.change({ action: 'delete', name, epoch });
   if ((stream.projections.get(name)?.generation ?? index) < index) throw changedConcurrently(name);
@@ -222,7 +208,7 @@ function requireRoom({ projections, state }: Stream, name: string): void {
 }
 
 /** Builds the status. If the recipient holds the lease, also renews it so that a slow commit does not use it up. */
-function statusFor({ stream, leases }: Call, projection: Projection, recipient?: string): ProjectionStatus {
+function statusFor({ stream, leases }: LeaseContext, projection: Projection, recipient?: string): ProjectionStatus {
   const { owner: _, limitedTo: __, ...shown } = projection;
   const status = { endCounter: stream.state.nextCounter - 1, ...shown };
   if (projection.instance === recipient) {

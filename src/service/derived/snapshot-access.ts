@@ -4,8 +4,7 @@ import type { AggregateSnapshot } from '../../machine/stream/index.js';
 import type { Stream } from '../../stream/index.js';
 import { isValidAccount } from '../auth/account-ref.js';
 import { isCoveredBy, isPermitted, namespacesFor, type Scope, uncounted } from '../auth/authorize.js';
-import { requireCluster } from '../cluster/members.js';
-import type { VersionView } from '../routing/version-gate.js';
+import { requireCluster, type VersionView } from '../cluster/members.js';
 
 /** Identifies a snapshot in a client's request. */
 export interface SnapshotName {

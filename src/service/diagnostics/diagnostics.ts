@@ -1,5 +1,6 @@
 import type { Caller, Finding, Member } from '../../base/index.js';
-import { authorize, uncounted } from '../auth/authorize.js';
+import { OPERATIONS } from '../../operations/index.js';
+import { authorizeCall, uncounted } from '../auth/authorize.js';
 import type { ClusterView } from '../cluster/cluster.js';
 import { checkMembers } from './member-checks.js';
 import { checkQuorums } from './quorum-checks.js';
@@ -37,13 +38,13 @@ export class DiagnosticsUseCases {
 
   async report(caller: Caller, { stalledAfterMs }: DiagnosticsRequest = {}): Promise<NodeReport> {
     // The node that collects the reports has already metered the call.
-    authorize(caller.account === undefined ? uncounted(caller) : caller, 'monitor');
+    authorizeCall(caller.account === undefined ? uncounted(caller) : caller, OPERATIONS.getNodeReport);
     const report = await this.reports.local(stalledAfterMs || STALLED_AFTER_MS);
     return { ...report, findings: shortened(report.findings) };
   }
 
   async diagnose(caller: Caller, request: DiagnosticsRequest = {}): Promise<Diagnostics> {
-    authorize(caller, 'monitor');
+    authorizeCall(caller, OPERATIONS.getDiagnostics);
     const stalledAfterMs = request.stalledAfterMs || STALLED_AFTER_MS;
     const { self, members: known, cluster, clusterId } = this.view();
     const streams = cluster?.state.streams ?? [];

@@ -161,7 +161,7 @@ export class AppendAdmission {
   ): PendingAppend {
     this.requireRoom(stream, batch);
     countEvents(caller, batch.content);
-    const valid = this.take(caller, batch, stream);
+    const valid = this.validate(caller, batch, stream);
     const { body } = valid;
     const proposal =
       propose === undefined
@@ -174,7 +174,7 @@ export class AppendAdmission {
    * Validates a batch with {@link checkBatch} and authorizes it. Throws PERMISSION_DENIED, or POSITION_MISMATCH if its
    * producer stamp is for another incarnation.
    */
-  take(caller: Caller, batch: NewBatch, stream: Stream): SubmittedBatch {
+  validate(caller: Caller, batch: NewBatch, stream: Stream): SubmittedBatch {
     const scope = namespacesFor(caller, 'append', batch.stream);
     const { content, stamp = NO_PRODUCER, incarnation = '', firstSentAfterMs = Number.NEGATIVE_INFINITY } = batch;
     requireIncarnation(stream, incarnation, 'producer.incarnation');
@@ -217,10 +217,20 @@ export class AppendAdmission {
   }
 
   /** Validates and encodes a batch for relaying to another node. */
-  passOn({ content, firstSentAfterMs, ...batch }: NewBatch): RelayedBatch {
+  toRelayed({ content, firstSentAfterMs, ...batch }: NewBatch): RelayedBatch {
     const packed = checkBatch(content, this.limits);
     const firstSentMsAgo = firstSentAfterMs && performance.now() - firstSentAfterMs;
     return { ...batch, content: { kind: 'packed', packed }, firstSentMsAgo };
+  }
+
+  /** @deprecated Use {@link validate}. */
+  take(caller: Caller, batch: NewBatch, stream: Stream): SubmittedBatch {
+    return this.validate(caller, batch, stream);
+  }
+
+  /** @deprecated Use {@link toRelayed}. */
+  passOn(batch: NewBatch): RelayedBatch {
+    return this.toRelayed(batch);
   }
 
   /** Resolves once the batch is durable. */

@@ -1,12 +1,9 @@
 import { type ActorId, type Caller, DroppingQueue, FlotillaError, LIMITS, unrestricted } from '../../base/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import type { NonDurableBatch, Stream } from '../../stream/index.js';
-import type { Calls } from '../routing/calls.js';
-import type { LeaderCall } from '../routing/leader-calls.js';
+import type { Call, Dispatcher } from '../routing/dispatcher.js';
 import { knownStream, NoLocalReplicaError, type Streams } from '../streams/streams.js';
 import { type AppendAdmission, countEvents, type NonDurableRequest } from './append-admission.js';
-
-/** The name of the relayed call between nodes. */
-const HAND = 'events.hand';
 
 /** A batch for a stream's listeners on one node. */
 interface Handed extends NonDurableBatch {
@@ -22,18 +19,16 @@ const BATCH_OVERHEAD_BYTES = 256;
  */
 export class NonDurableEvents {
   private readonly options: NonDurableEventsOptions;
-  private readonly publishAtLeader: LeaderCall<Pick<Handed, 'stream' | 'body'>, number>;
+  private readonly publishAtLeader: Call<Pick<Handed, 'stream' | 'body'>, number>;
   private readonly others = new Map<ActorId, OtherNode>();
 
   constructor(options: NonDurableEventsOptions) {
-    const { leader, relayed } = options.calls;
+    const { dispatcher } = options;
     this.options = options;
-    this.publishAtLeader = leader.define({
-      name: 'events.publish',
-      action: 'append',
-      run: (stream, { stream: name, body }) => this.handToAll(stream, name, body),
-    });
-    relayed.answerTo(HAND, async (_, relay) => {
+    this.publishAtLeader = dispatcher.register(OPERATIONS.publish, ({ stream }, { stream: name, body }) =>
+      this.handToAll(stream, name, body),
+    );
+    dispatcher.relayed.register(OPERATIONS.deliverToListeners.relayName, async (_, relay) => {
       const taken: boolean[] = [];
       for (const handed of relay.call.request as readonly Handed[]) taken.push(await this.handHere(handed));
       await relay.send(taken);
@@ -42,10 +37,10 @@ export class NonDurableEvents {
 
   /** Resolves with the number of nodes that had a listener for at least one of the events. */
   async publish(caller: Caller, request: NonDurableRequest): Promise<number> {
-    const { intake } = this.options;
-    intake.requireOpen();
+    const { admission } = this.options;
+    admission.requireOpen();
     countEvents(caller, request.content);
-    const body = intake.takeNonDurable(caller, request);
+    const body = admission.takeNonDurable(caller, request);
     return await this.publishAtLeader(caller, { stream: request.stream, body });
   }
 
@@ -77,7 +72,8 @@ export class NonDurableEvents {
     const caller = unrestricted(`actor ${self}`);
     const other = new OtherNode(async (request) => {
       const signal = AbortSignal.timeout(LIMITS.hearingMs);
-      return (await this.options.calls.relayed.ask(actor, caller, { name: HAND, request }, signal)) as boolean[];
+      const call = { name: OPERATIONS.deliverToListeners.relayName, request };
+      return (await this.options.dispatcher.relayed.call(actor, caller, call, signal)) as boolean[];
     });
     this.others.set(actor, other);
     return other;
@@ -86,8 +82,8 @@ export class NonDurableEvents {
 
 export interface NonDurableEventsOptions {
   readonly streams: Streams;
-  readonly intake: AppendAdmission;
-  readonly calls: Pick<Calls, 'leader' | 'relayed'>;
+  readonly admission: AppendAdmission;
+  readonly dispatcher: Dispatcher;
 }
 
 interface Waiting {

@@ -1,9 +1,10 @@
 import { type ActorId, type Caller, FlotillaError, type GroupId, invalidArgument, LIMITS } from '../../base/index.js';
 import { plainLengthOf } from '../../event/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { Metrics } from '../../telemetry/index.js';
-import { authorize } from '../auth/authorize.js';
-import type { Calls } from '../routing/calls.js';
+import { authorizeCall } from '../auth/authorize.js';
+import type { Dispatcher } from '../routing/dispatcher.js';
 import { RelayedProducer } from '../routing/relayed-sessions.js';
 import { knownStream, NoLocalReplicaError, type Streams, withLeader } from '../streams/streams.js';
 import { type AppendAdmission, countEvents, type NewBatch, type PendingAppend } from './append-admission.js';
@@ -12,11 +13,11 @@ import type { NumberedBatch, ProduceAnswer, ProducerStream } from './produce-mes
 
 export interface ProduceSessionOptions {
   readonly streams: Streams;
-  readonly intake: AppendAdmission;
+  readonly admission: AppendAdmission;
   readonly metrics: Metrics;
   readonly caller: Caller;
   readonly call: ProducerStream;
-  readonly calls: Pick<Calls, 'relayed' | 'elsewhere'>;
+  readonly dispatcher: Pick<Dispatcher, 'relayed' | 'locator'>;
   readonly onBatchFailed?: OnBatchFailed | undefined;
 }
 
@@ -38,7 +39,7 @@ export class ProduceSession {
   private readonly options: ProduceSessionOptions;
   private openBatches = 0;
   private openBytes = 0;
-  private readonly owed = new BusyNoticeTimer(() => this.repeatLeader());
+  private readonly busyNotices = new BusyNoticeTimer(() => this.repeatLeader());
   /** Callbacks to run when the next batch completes. */
   private readonly waiting: (() => void)[] = [];
   private refusal: FlotillaError | undefined;
@@ -98,12 +99,12 @@ export class ProduceSession {
       if (requestId === '0') throw invalidArgument('request_id: must be 1 or greater');
       if (this.refusal !== undefined) throw this.refusal;
       // Authorize before the lookup, so that a caller cannot learn whether other streams exist.
-      authorize(this.options.caller, 'append', batch.stream);
+      authorizeCall(this.options.caller, OPERATIONS.produce, batch);
       const stream = knownStream(this.options.streams, batch.stream);
       if (stream === undefined) return this.seek(numbered, batch.stream);
       this.announceLeaderOf(stream);
       if (!this.takeRoute(routeTo(stream))) return this.takeLater(numbered);
-      void this.respond(stream, requestId, this.options.intake.append(this.options.caller, batch, stream));
+      void this.respond(stream, requestId, this.options.admission.append(this.options.caller, batch, stream));
     } catch (error) {
       return this.refused(numbered, error);
     }
@@ -152,7 +153,7 @@ export class ProduceSession {
   }
 
   private async beginElsewhere(stream: NoLocalReplicaError): Promise<RelayedProducer> {
-    const { caller, intake, calls } = this.options;
+    const { caller, admission, dispatcher } = this.options;
     const { signal } = this.ending;
     const onAnswer = async (answer: ProduceAnswer): Promise<void> => {
       if (answer.kind === 'failure' && mightGoInLater(answer.failure)) {
@@ -162,7 +163,7 @@ export class ProduceSession {
       await this.send(answer);
       if (answer.kind !== 'leader') this.hasSettled(0);
     };
-    const producer = await RelayedProducer.begin(calls, { caller, stream, signal }, { intake, onAnswer });
+    const producer = await RelayedProducer.begin(dispatcher, { caller, stream, signal }, { admission, onAnswer });
     this.passedOn.set(stream.group, producer);
     producer.ended().then(this.endWith, this.endWith);
     return producer;
@@ -171,7 +172,7 @@ export class ProduceSession {
   private async respond(stream: Stream, requestId: string, { body, receipt }: PendingAppend): Promise<void> {
     this.openBatches++;
     this.openBytes += plainLengthOf(body.body);
-    this.owed.begin();
+    this.busyNotices.begin();
     try {
       await this.send({ kind: 'receipt', requestId, receipt: await receipt });
     } catch (error) {
@@ -187,7 +188,7 @@ export class ProduceSession {
   private hasSettled(bytes: number): void {
     this.openBatches--;
     this.openBytes -= bytes;
-    this.owed.answered(this.openBatches);
+    this.busyNotices.answered(this.openBatches);
     while (this.waiting.length > 0) this.waiting.shift()?.();
     this.endBehindRefusal();
   }

@@ -1,4 +1,4 @@
-import { type Caller, FlotillaError, LIMITS } from '../../base/index.js';
+import { FlotillaError, LIMITS } from '../../base/index.js';
 import { checkChannelName } from '../../event/index.js';
 import {
   type Channel,
@@ -7,12 +7,10 @@ import {
   channelNamed,
   type StoredFilter,
 } from '../../machine/stream/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import { type Stream, unknownChannel } from '../../stream/index.js';
 import type { FilterTerms } from '../../wire/index.js';
-import { authorize } from '../auth/authorize.js';
-import type { Calls } from '../routing/calls.js';
-import type { LeaderCall } from '../routing/leader-calls.js';
-import type { Answering } from '../routing/stream-calls.js';
+import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
 import { findStream, type Streams, withLeaderHint } from '../streams/streams.js';
 import { committedEnd } from './read-position.js';
 import { storedFilter } from './stored-filter.js';
@@ -33,38 +31,34 @@ export class ChannelUseCases {
    * Creates the channel unless it exists, and returns it. Rejects with ALREADY_EXISTS if it has a different filter, and
    * with LIMIT_REACHED if the stream has too many channels.
    */
-  readonly create: LeaderCall<NewChannel, Channel>;
+  readonly create: Call<NewChannel, Channel>;
   /** Active reads of the channel end with NOT_FOUND on every node. */
-  readonly delete: LeaderCall<ChannelName, void>;
-  readonly show: Answering<ChannelName, Channel>;
+  readonly delete: Call<ChannelName, void>;
+  readonly show: Call<ChannelName, Channel>;
   /** Sorted by name. */
-  readonly list: Answering<Pick<ChannelName, 'stream'>, readonly Channel[]>;
-  private readonly streams: Streams;
+  readonly list: Call<Pick<ChannelName, 'stream'>, readonly Channel[]>;
 
-  constructor(streams: Streams, { leader, anywhere }: Pick<Calls, 'leader' | 'anywhere'>) {
-    this.streams = streams;
-    this.show = anywhere.answering('channels.show', (caller, request) => this.showHere(caller, request));
-    this.list = anywhere.answering('channels.list', (caller, request) => this.listHere(caller, request));
-    this.create = leader.define({ name: 'channels.create', action: 'manage', run: create });
-    this.delete = leader.define({ name: 'channels.delete', action: 'manage', run: remove });
-  }
-
-  private async showHere(caller: Caller, { stream: name, name: channel }: ChannelName): Promise<Channel> {
-    authorize(caller, 'read', name);
-    checkChannelName(channel, 'name');
-    const stream = await findStream(this.streams, name);
-    return await withLeaderHint(this.streams, stream, () => findChannel(stream, channel));
-  }
-
-  private async listHere(caller: Caller, { stream: name }: Pick<ChannelName, 'stream'>): Promise<readonly Channel[]> {
-    authorize(caller, 'read', name);
-    const stream = await findStream(this.streams, name);
-    await committedEnd(stream);
-    return stream.state.channels;
+  constructor(streams: Streams, dispatcher: Dispatcher) {
+    this.create = dispatcher.register(OPERATIONS.createChannel, create);
+    this.delete = dispatcher.register(OPERATIONS.deleteChannel, remove);
+    this.show = dispatcher.register(OPERATIONS.getChannel, (_, request) => show(streams, request));
+    this.list = dispatcher.register(OPERATIONS.listChannels, (_, request) => list(streams, request));
   }
 }
 
-async function create(stream: Stream, { name, filter = {} }: NewChannel): Promise<Channel> {
+async function show(streams: Streams, { stream: name, name: channel }: ChannelName): Promise<Channel> {
+  checkChannelName(channel, 'name');
+  const stream = await findStream(streams, name);
+  return await withLeaderHint(streams, stream, () => findChannel(stream, channel));
+}
+
+async function list(streams: Streams, { stream: name }: Pick<ChannelName, 'stream'>): Promise<readonly Channel[]> {
+  const stream = await findStream(streams, name);
+  await committedEnd(stream);
+  return stream.state.channels;
+}
+
+async function create({ stream }: StreamContext, { name, filter = {} }: NewChannel): Promise<Channel> {
   checkChannelName(name, 'name');
   await stream.group.confirmReadIndex();
   const wanted = storedFilter(filter, stream.state.channels.find((each) => each.name === name)?.filter);
@@ -77,7 +71,7 @@ async function create(stream: Stream, { name, filter = {} }: NewChannel): Promis
   return made;
 }
 
-async function remove(stream: Stream, { name }: ChannelName): Promise<void> {
+async function remove({ stream }: StreamContext, { name }: ChannelName): Promise<void> {
   checkChannelName(name, 'name');
   await findChannel(stream, name);
   await change(stream, { action: 'delete', name });

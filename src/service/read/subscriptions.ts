@@ -1,7 +1,7 @@
 import type { Caller } from '../../base/index.js';
 import type { MemberStream } from '../consumers/group-member.js';
 import type { JoinRequest } from '../consumers/member-messages.js';
-import type { Sending } from '../routing/stream-calls.js';
+import type { StreamingCall } from '../routing/dispatcher.js';
 import type { ReadPart, ReadRequest } from './read-request.js';
 
 /** The target of a subscription. */
@@ -18,8 +18,8 @@ export type OnSubscribed = (caller: Caller, to: Subscribed) => () => void;
 /** Wraps a read call so that each tail is reported as a subscription once it has started. */
 export function observeTails(
   onSubscribed: OnSubscribed,
-  read: Sending<ReadRequest, ReadPart>,
-): Sending<ReadRequest, ReadPart> {
+  read: StreamingCall<ReadRequest, ReadPart>,
+): StreamingCall<ReadRequest, ReadPart> {
   return async (caller, request, sink, signal) => {
     const { stream, channel, tail } = request;
     if (tail !== true) return await read(caller, request, sink, signal);

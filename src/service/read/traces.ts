@@ -1,18 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import {
-  type Caller,
-  type ErrorCode,
-  FlotillaError,
-  invalidArgument,
-  LIMITS,
-  type LogIndex,
-} from '../../base/index.js';
+import { type ErrorCode, FlotillaError, invalidArgument, LIMITS, type LogIndex } from '../../base/index.js';
 import { type Event, formatEventId } from '../../event/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
-import { namespacesFor, type Scope } from '../auth/authorize.js';
-import type { Calls } from '../routing/calls.js';
-import type { Listing } from '../routing/stream-calls.js';
+import type { Scope } from '../auth/authorize.js';
+import { type Dispatcher, type IteratedCall, iterated, type StreamingContext } from '../routing/dispatcher.js';
 import { getEvent, readEvent } from '../streams/events.js';
 import { findStream, type Streams, withLeaderHint } from '../streams/streams.js';
 import { committedEnd, removed } from './read-position.js';
@@ -36,22 +29,17 @@ export interface TracePart {
 /** Traces the causes and effects of events. */
 export class TraceUseCases {
   /** Lists an event followed by its descendants in stream order, or by its ancestors, nearest first. */
-  readonly trace: Listing<TraceRequest, TracePart>;
+  readonly trace: IteratedCall<TraceRequest, TracePart>;
   private readonly streams: Streams;
   private readonly reading: ReadResources;
 
-  constructor(streams: Streams, reading: ReadResources, { anywhere }: Pick<Calls, 'anywhere'>) {
+  constructor(streams: Streams, reading: ReadResources, dispatcher: Dispatcher) {
     this.streams = streams;
     this.reading = reading;
-    this.trace = anywhere.listing('traces.trace', (...call) => this.traceHere(...call));
+    this.trace = iterated(dispatcher.registerStreaming(OPERATIONS.trace, (...call) => this.traceHere(...call)));
   }
 
-  private async *traceHere(
-    caller: Caller,
-    request: TraceRequest,
-    signal: AbortSignal,
-  ): AsyncGenerator<TracePart, void, undefined> {
-    const scope = namespacesFor(caller, 'read', request.stream);
+  private async traceHere({ scope, sink, signal }: StreamingContext<TracePart>, request: TraceRequest): Promise<void> {
     const { reading, streams } = this;
     reading.enter();
     try {
@@ -64,7 +52,7 @@ export class TraceUseCases {
       const trace = { event, maxDepth, stream, reader, scope };
       const pages = request.up === true ? upwards(trace) : downwards(trace, through);
       const parts = asOneList(limited(pages, limit), reading, signal);
-      yield* scope === undefined ? parts : inTimeSteps(parts);
+      for await (const part of scope === undefined ? parts : inTimeSteps(parts)) await sink.send(part);
     } finally {
       reading.leave();
     }

@@ -1,10 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Caller } from '../../base/index.js';
 import { type ActorId, FlotillaError, type GroupId, LIMITS } from '../../base/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import { findStream, NoLocalReplicaError, type Streams } from '../streams/streams.js';
 import type { RelayedCalls } from './relayed-calls.js';
 
-const LEADER = 'streams.leader';
+const LEADER = OPERATIONS.findLeader.relayName;
 
 /** Forwards a call to the stream's leader if this node has no replica. */
 export class LeaderLocator {
@@ -14,7 +15,7 @@ export class LeaderLocator {
 
   constructor(streams: Streams, calls: RelayedCalls) {
     this.calls = calls;
-    calls.answerTo(LEADER, async (_, relay) => {
+    calls.register(LEADER, async (_, relay) => {
       const { group } = await findStream(streams, relay.call.request as string);
       await relay.send(group.leader);
     });
@@ -87,7 +88,7 @@ export class LeaderLocator {
     const unheard = new Set(holders);
     const ask = async (holder: ActorId): Promise<ActorId | undefined> => {
       try {
-        const leader = (await this.calls.ask(holder, caller, call, signal)) as ActorId | undefined;
+        const leader = (await this.calls.call(holder, caller, call, signal)) as ActorId | undefined;
         named.set(holder, leader);
         return leader;
       } finally {

@@ -31,9 +31,7 @@ export interface NewCall {
   readonly request: unknown;
 }
 
-interface Answering {
-  readonly answer: (caller: Caller, relay: InboundRelay) => Promise<void>;
-}
+type RelayHandler = (caller: Caller, relay: InboundRelay) => Promise<void>;
 
 /**
  * Forwards calls to other nodes and handles the calls that they forward. Each call carries the caller's identity, is
@@ -41,7 +39,7 @@ interface Answering {
  */
 export class RelayedCalls {
   private readonly relay: Relay;
-  private readonly answering = new Map<string, Answering>();
+  private readonly handlers = new Map<string, RelayHandler>();
   /** The number of forwarded calls in flight. `lasting` counts streaming calls: reads, producers and consumers. */
   private readonly passedOn = { calls: 0, lasting: 0 };
   /** The size of the batches that have not been written to a connection yet. */
@@ -52,29 +50,39 @@ export class RelayedCalls {
   }
 
   /** Registers the handler for forwarded calls with this name. */
-  answerTo(name: string, answer: Answering['answer']): void {
-    assert(!this.answering.has(name), `two calls are named ${name}`);
-    this.answering.set(name, { answer });
+  register(name: string, answer: RelayHandler): void {
+    assert(!this.handlers.has(name), `two calls are named ${name}`);
+    this.handlers.set(name, answer);
   }
 
   /** Handles a call forwarded by another node. */
   async answer(relay: InboundRelay): Promise<void> {
     const { name, principal, permissions, accountRef } = relay.call;
-    const answering = this.answering.get(name);
-    if (answering === undefined)
+    const handler = this.handlers.get(name);
+    if (handler === undefined)
       throw new FlotillaError('UPGRADE_NEEDED', `the leader does not support ${JSON.stringify(name)}: upgrade it`);
     const caller = { principal, permissions: permissions.map(knownPermission), via: relay.from };
-    await answering.answer(accountRef === undefined ? caller : { accountRef, ...caller }, relay);
+    return handler(accountRef === undefined ? caller : { accountRef, ...caller }, relay);
   }
 
   /** Makes a unary call to another node. */
-  async ask(to: ActorId, caller: Caller, call: NewCall, signal?: AbortSignal): Promise<unknown> {
+  async call(to: ActorId, caller: Caller, call: NewCall, signal?: AbortSignal): Promise<unknown> {
     let answer: { readonly is: unknown } | undefined;
     await this.open(to, caller, call, { isLasting: false, signal }).receive((is) => {
       answer = { is };
     });
     if (answer === undefined) throw new FlotillaError('OUTCOME_UNKNOWN', 'the leader has not answered');
     return answer.is;
+  }
+
+  /** @deprecated Use {@link register}. */
+  answerTo(name: string, answer: RelayHandler): void {
+    this.register(name, answer);
+  }
+
+  /** @deprecated Use {@link call}. */
+  ask(to: ActorId, caller: Caller, call: NewCall, signal?: AbortSignal): Promise<unknown> {
+    return this.call(to, caller, call, signal);
   }
 
   open(to: ActorId, caller: Caller, call: NewCall, options: RelayOptions): OutboundCall {

@@ -1,13 +1,11 @@
 import { type Caller, type ErrorRecord, errorFromRecord, errorToRecord, FlotillaError } from '../../base/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import type { InboundRelay } from '../../peer/index.js';
 import { type AppendAdmission, arrivedBatch, type NewBatch, type RelayedBatch } from '../produce/append-admission.js';
 import type { ProduceAnswer, ProducerStream } from '../produce/produce-messages.js';
 import type { NoLocalReplicaError } from '../streams/streams.js';
-import type { Calls } from './calls.js';
+import type { Dispatcher } from './dispatcher.js';
 import { asRetryable, type OutboundCall } from './relayed-calls.js';
-
-/** The name of the relayed call between nodes. */
-export const PRODUCE = 'events.produce';
 
 interface Said {
   readonly requestId: string;
@@ -21,7 +19,7 @@ type Answered =
 /** Relays a producer's batches to a session on the leader, for a stream that has no replica on this node. */
 export class RelayedProducer {
   private readonly options: {
-    readonly intake: AppendAdmission;
+    readonly admission: AppendAdmission;
     readonly relay: OutboundCall;
     readonly onAnswer: (answer: ProduceAnswer) => Promise<void>;
   };
@@ -34,16 +32,16 @@ export class RelayedProducer {
   }
 
   static async begin(
-    { relayed, elsewhere }: Pick<Calls, 'relayed' | 'elsewhere'>,
+    { relayed, locator }: Pick<Dispatcher, 'relayed' | 'locator'>,
     {
       caller,
       stream,
       signal,
     }: { readonly caller: Caller; readonly stream: NoLocalReplicaError; readonly signal: AbortSignal },
-    options: Pick<RelayedProducer['options'], 'intake' | 'onAnswer'>,
+    options: Pick<RelayedProducer['options'], 'admission' | 'onAnswer'>,
   ): Promise<RelayedProducer> {
-    const leader = await elsewhere.leaderOf(caller, stream);
-    const call = { name: PRODUCE, request: undefined };
+    const leader = await locator.leaderOf(caller, stream);
+    const call = { name: OPERATIONS.produce.relayName, request: undefined };
     return new RelayedProducer({
       ...options,
       relay: relayed.open(leader, caller, call, { isLasting: true, signal }),
@@ -52,9 +50,9 @@ export class RelayedProducer {
 
   /** Relays a batch. Returns a promise if the next batch must wait. Throws only if nothing was sent. */
   take(requestId: string, batch: NewBatch): Promise<void> | undefined {
-    const { intake, relay } = this.options;
+    const { admission, relay } = this.options;
     if (this.isOver) throw new FlotillaError('NOT_LEADER', 'the leader was lost; nothing was proposed: send it again');
-    const passedOn = intake.passOn(batch);
+    const passedOn = admission.toRelayed(batch);
     const said: Said = { requestId, batch: passedOn };
     const sent = relay.send(said, passedOn.content.packed.body.byteLength);
     this.open.push(requestId);

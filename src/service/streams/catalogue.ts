@@ -29,10 +29,11 @@ import {
   type InitialSettings,
   NO_BOUND,
 } from '../../machine/stream/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import type { ClusterView } from '../cluster/cluster.js';
 import { DiskUsage } from '../cluster/disk-usage.js';
 import { requireCluster } from '../cluster/members.js';
-import type { LeaderCall, LeaderCalls, NodeRequest } from '../routing/leader-calls.js';
+import type { Call, Dispatcher, NodeRequest } from '../routing/dispatcher.js';
 import { findStream, SETTING_FIELDS, type Streams } from './streams.js';
 
 /** A stream as listed in the cluster's catalogue. */
@@ -74,58 +75,35 @@ const FEWEST_VOTERS_AFTER_QUARANTINE = 2;
 /** Manages the cluster's list of streams. Changes run on the metadata leader, and any node can read the list. */
 export class Catalogue {
   /** Rejects with NOT_FOUND if the stream is no longer being restored. */
-  readonly endRestore: LeaderCall<RestoredStream & DeleteRequest, void>;
+  readonly endRestore: Call<RestoredStream & DeleteRequest, void>;
   /** Resolves with the new stream's incarnation. */
-  private readonly createAtLeader: LeaderCall<CreateStreamRequest | RestoreRequest, string>;
-  private readonly deleteAtLeader: LeaderCall<DeleteRequest, Remains>;
-  private readonly countVoters: LeaderCall<DeleteRequest, number>;
-  private readonly catchUp: LeaderCall<NodeRequest, void>;
-  private readonly takesEvents: LeaderCall<NodeRequest, void>;
+  private readonly createAtLeader: Call<CreateStreamRequest | RestoreRequest, string>;
+  private readonly deleteAtLeader: Call<DeleteRequest, Remains>;
+  private readonly countVoters: Call<DeleteRequest, number>;
+  private readonly catchUp: Call<NodeRequest, void>;
+  private readonly takesEvents: Call<NodeRequest, void>;
   private readonly diskUsage: DiskUsage;
   private readonly streams: Streams;
   private readonly view: () => ClusterView;
 
-  constructor(streams: Streams, leader: LeaderCalls, view: () => ClusterView) {
+  constructor(streams: Streams, dispatcher: Dispatcher, view: () => ClusterView) {
     this.streams = streams;
     this.view = view;
-    this.diskUsage = new DiskUsage(view, leader);
-    const find = async (): Promise<Cluster> => this.cluster;
-    this.createAtLeader = leader.defineOn(find, {
-      name: 'streams.create',
-      action: 'manage',
-      run: (cluster, request) => this.createHere(cluster, request),
-    });
-    this.endRestore = leader.defineOn(find, {
-      name: 'streams.endRestore',
-      action: 'admin',
-      run: (cluster, { group, isWhole }) => cluster.endRestore({ group, isWhole }),
-    });
-    this.takesEvents = leader.defineAt(() => this.cluster, {
-      name: 'streams.takesEvents',
-      action: 'manage',
-      isRead: true,
-      run: (request) => this.takesEventsHere(request),
-    });
-    this.catchUp = leader.defineAt(() => this.cluster, {
-      name: 'streams.catchUp',
-      action: 'manage',
-      isRead: true,
-      run: () => view().catchUp(),
-    });
-    this.countVoters = leader.define({
-      name: 'streams.countVoters',
-      action: 'manage',
-      isRead: true,
-      run: async ({ group }) => {
-        await group.confirmReadIndex();
-        const { voters, outgoing } = group.members.committed;
-        return outgoing.length === 0 ? voters.length : Math.min(voters.length, outgoing.length);
-      },
-    });
-    this.deleteAtLeader = leader.defineOn(find, {
-      name: 'streams.delete',
-      action: 'manage',
-      run: (cluster, request) => this.deleteHere(cluster, request),
+    this.diskUsage = new DiskUsage(view, dispatcher);
+    this.createAtLeader = dispatcher.register(OPERATIONS.createStream, ({ cluster }, request) =>
+      this.createHere(cluster, request),
+    );
+    this.deleteAtLeader = dispatcher.register(OPERATIONS.deleteStream, ({ cluster }, request) =>
+      this.deleteHere(cluster, request),
+    );
+    this.endRestore = dispatcher.register(OPERATIONS.endRestore, ({ cluster }, { group, isWhole }) =>
+      cluster.endRestore({ group, isWhole }),
+    );
+    this.takesEvents = dispatcher.register(OPERATIONS.awaitStream, (_, request) => this.takesEventsHere(request));
+    this.catchUp = dispatcher.register(OPERATIONS.awaitCatalogue, () => view().catchUp());
+    this.countVoters = dispatcher.register(OPERATIONS.countVoters, ({ stream }) => {
+      const { voters, outgoing } = stream.group.members.committed;
+      return outgoing.length === 0 ? voters.length : Math.min(voters.length, outgoing.length);
     });
   }
 

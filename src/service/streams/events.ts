@@ -1,10 +1,11 @@
-import { type ActorId, type Caller, FlotillaError, VERSION_4 } from '../../base/index.js';
+import { type ActorId, type Caller, FlotillaError } from '../../base/index.js';
 import { checkProducerName, type Event, type EventId, parseEventId } from '../../event/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import type { OpenedProducer, Stream } from '../../stream/index.js';
 import type { Metrics } from '../../telemetry/index.js';
 import { compileStoredFilter, type proto } from '../../wire/index.js';
-import { authorize, namespacesFor, type Scope } from '../auth/authorize.js';
-import { type MembersView, requireCluster } from '../cluster/members.js';
+import { authorizeCall, type Scope } from '../auth/authorize.js';
+import type { MembersView } from '../cluster/members.js';
 import { unnamedProducer } from '../compat/unnamed-producer.js';
 import { snapshotAccess } from '../derived/snapshot-access.js';
 import {
@@ -21,38 +22,32 @@ import type { ProducerStream } from '../produce/produce-messages.js';
 import { type OnBatchFailed, ProduceSession } from '../produce/produce-session.js';
 import { findChannel } from '../read/channels.js';
 import { eventAt, lastCounterAt, noSuchEvent } from '../read/read-position.js';
-import {
-  filterFor,
-  planRead,
-  pulled,
-  type ReadPart,
-  type ReadPlan,
-  type ReadRequest,
-  type ReadSink,
-} from '../read/read-request.js';
+import { filterFor, planRead, pulled, type ReadPart, type ReadPlan, type ReadRequest } from '../read/read-request.js';
 import { Reader, type ReadResources } from '../read/read-resources.js';
 import { ReadSession } from '../read/read-session.js';
 import { SharedTails } from '../read/shared-tails.js';
 import { type OnSubscribed, observeTails } from '../read/subscriptions.js';
-import type { Calls } from '../routing/calls.js';
-import type { LeaderCall } from '../routing/leader-calls.js';
-import { PRODUCE, relayedProducer } from '../routing/relayed-sessions.js';
-import type { Answering, Sending } from '../routing/stream-calls.js';
+import type {
+  Call,
+  CallContext,
+  Dispatcher,
+  StreamContext,
+  StreamingCall,
+  StreamingContext,
+} from '../routing/dispatcher.js';
+import { relayedProducer } from '../routing/relayed-sessions.js';
 import { findStream, requireIncarnation, type Streams, withLeader, withLeaderHint } from './streams.js';
 
 export interface EventUseCasesOptions {
   readonly streams: Streams;
   readonly metrics: Metrics;
   readonly reading: ReadResources;
-  readonly intake: AppendAdmission;
-  readonly calls: Calls;
+  readonly admission: AppendAdmission;
+  readonly dispatcher: Dispatcher;
   readonly view: () => Pick<MembersView, 'cluster'>;
   readonly onSubscribed?: OnSubscribed | undefined;
   readonly onBatchFailed?: OnBatchFailed | undefined;
 }
-
-/** The name of the relayed call between nodes. */
-const APPEND = 'events.append';
 
 /** A signal that is never aborted. */
 const NEVER = new AbortController().signal;
@@ -74,33 +69,31 @@ export interface OpenedAs extends OpenedProducer {
 /** Appends and reads events. */
 export class EventUseCases {
   /** Returns an event by id. An id past the local end is NOT_FOUND only after a majority confirms that end. */
-  readonly get: Answering<GetRequest, Event>;
+  readonly get: Call<GetRequest, Event>;
   /** Reads a stream into a sink, with backpressure. Resolves when the read ends. */
-  readonly readInto: Sending<ReadRequest, ReadPart>;
+  readonly readInto: StreamingCall<ReadRequest, ReadPart>;
   private readonly options: EventUseCasesOptions;
   private readonly tails = new SharedTails();
   private readonly nonDurable: NonDurableEvents;
-  private readonly openAtLeader: LeaderCall<ProducerName, OpenedAs>;
+  private readonly openAtLeader: Call<ProducerName, OpenedAs>;
 
   constructor(options: EventUseCasesOptions) {
-    const { leader, anywhere, relayed } = options.calls;
+    const { dispatcher } = options;
+    const { relayed } = dispatcher;
     this.options = options;
     this.nonDurable = new NonDurableEvents(options);
-    this.openAtLeader = leader.define({ name: 'events.openProducer', action: 'append', run: openProducer });
-    this.get = anywhere.answering('events.get', (...call) => this.getHere(...call));
-    const routed = anywhere.sending<ReadRequest, ReadPart>('events.read', (...call) => this.readHere(...call));
-    // The read may be forwarded, and an older node would ignore `latest`.
-    const read: Sending<ReadRequest, ReadPart> = (caller, request, sink, signal) =>
-      request.latest === true
-        ? requireCluster(options.view())
-            .requireVersion(VERSION_4, 'latest')
-            .then(() => routed(caller, request, sink, signal))
-        : routed(caller, request, sink, signal);
+    this.openAtLeader = dispatcher.register(OPERATIONS.openProducer, openProducer);
+    this.get = dispatcher.register(OPERATIONS.getEvent, (...call) => this.getHere(...call));
+    const read = dispatcher.registerStreaming<ReadRequest, ReadPart>(
+      OPERATIONS.read,
+      (...call) => this.readHere(...call),
+      ({ channel = '' }) => (channel === '' ? OPERATIONS.read : OPERATIONS.readChannel),
+    );
     this.readInto = options.onSubscribed === undefined ? read : observeTails(options.onSubscribed, read);
-    relayed.answerTo(APPEND, async (caller, relay) => {
+    relayed.register(OPERATIONS.append.relayName, async (caller, relay) => {
       await relay.send(await this.append(caller, arrivedBatch(relay.call.request as RelayedBatch, relay)));
     });
-    relayed.answerTo(PRODUCE, (caller, relay) => this.produce(caller, relayedProducer(relay)));
+    relayed.register(OPERATIONS.produce.relayName, (caller, relay) => this.produce(caller, relayedProducer(relay)));
   }
 
   /**
@@ -108,14 +101,17 @@ export class EventUseCases {
    * `Stream.submit`, or with an INVALID_ARGUMENT or MESSAGE_TOO_LARGE that names the field.
    */
   async append(caller: Caller, batch: NewBatch): Promise<Receipt> {
-    authorize(caller, 'append', batch.stream);
-    const { intake, metrics } = this.options;
-    const { relayed, elsewhere } = this.options.calls;
+    authorizeCall(caller, OPERATIONS.append, batch);
+    const { admission, metrics } = this.options;
+    const { relayed, locator } = this.options.dispatcher;
     return await counting(metrics, async () => {
-      intake.requireOpen();
+      admission.requireOpen();
       const there = async (to: ActorId): Promise<Receipt> =>
-        (await relayed.ask(to, caller, { name: APPEND, request: intake.passOn(batch) })) as Receipt;
-      return await intake.track(elsewhere.run(caller, () => this.submit(caller, batch), there));
+        (await relayed.call(to, caller, {
+          name: OPERATIONS.append.relayName,
+          request: admission.toRelayed(batch),
+        })) as Receipt;
+      return await admission.track(locator.run(caller, () => this.submit(caller, batch), there));
     });
   }
 
@@ -124,19 +120,19 @@ export class EventUseCases {
    * listener. Rejects with the same errors as {@link append}.
    */
   async publish(caller: Caller, request: NonDurableRequest): Promise<number> {
-    authorize(caller, 'append', request.stream);
+    authorizeCall(caller, OPERATIONS.publish, request);
     return await counting(this.options.metrics, () => this.nonDurable.publish(caller, request));
   }
 
   /** Runs a producer's streaming call, responding to each batch when it completes. See {@link ProduceSession}. */
   async produce(caller: Caller, call: ProducerStream): Promise<void> {
     // Each batch is authorized again, because only the batch names its stream.
-    authorize(caller, 'append');
-    const { intake, metrics } = this.options;
-    intake.requireOpen();
+    authorizeCall(caller, OPERATIONS.produce);
+    const { admission, metrics } = this.options;
+    admission.requireOpen();
     metrics.produceStreams.inc();
     try {
-      await intake.trackSession(new ProduceSession({ caller, call, ...this.options }));
+      await admission.trackSession(new ProduceSession({ caller, call, ...this.options }));
     } finally {
       metrics.produceStreams.dec();
     }
@@ -144,18 +140,17 @@ export class EventUseCases {
 
   /** Opens a named producer and fences the previous producer with that name. */
   async openProducer(caller: Caller, request: ProducerName): Promise<OpenedAs> {
-    authorize(caller, 'append', request.stream);
-    this.options.intake.requireOpen();
+    authorizeCall(caller, OPERATIONS.openProducer, request);
+    this.options.admission.requireOpen();
     if (request.name !== '') checkProducerName(request.name, 'name');
     // Opening a producer writes a log record, so it is metered as one event.
     caller.meter?.events(1);
     return await this.openAtLeader(caller, request);
   }
 
-  private async getHere(caller: Caller, request: GetRequest, signal = NEVER): Promise<Event> {
-    const scope = namespacesFor(caller, 'read', request.stream);
-    const { intake, streams, reading } = this.options;
-    intake.requireOpen();
+  private async getHere({ scope, signal = NEVER }: CallContext, request: GetRequest): Promise<Event> {
+    const { admission, streams, reading } = this.options;
+    admission.requireOpen();
     const stream = await findStream(streams, request.stream);
     const reader = new Reader(reading, signal);
     return await withLeaderHint(streams, stream, () => getEvent(request, stream, reader, scope));
@@ -166,11 +161,13 @@ export class EventUseCases {
     return pulled((sink, ended) => this.readInto(caller, request, sink, ended), signal);
   }
 
-  private async readHere(caller: Caller, request: ReadRequest, sink: ReadSink, signal: AbortSignal): Promise<void> {
+  private async readHere(
+    { caller, scope, sink, signal }: StreamingContext<ReadPart>,
+    request: ReadRequest,
+  ): Promise<void> {
     const { channel = '', snapshotKey = '' } = request;
-    const scope = namespacesFor(caller, channel === '' ? 'read' : 'consume', request.stream);
-    const { intake, streams, reading, metrics } = this.options;
-    intake.requireOpen();
+    const { admission, streams, reading, metrics } = this.options;
+    admission.requireOpen();
     const stream = await findStream(streams, request.stream);
     const plan = planRead(request, stream, scope);
     const snapshot =
@@ -212,7 +209,7 @@ export class EventUseCases {
   }
 
   private async submit(caller: Caller, batch: NewBatch): Promise<Receipt> {
-    const { streams, intake } = this.options;
+    const { streams, admission } = this.options;
     let stream: Stream;
     try {
       stream = await findStream(streams, batch.stream);
@@ -222,7 +219,7 @@ export class EventUseCases {
       throw error;
     }
     try {
-      return await intake.append(caller, batch, stream).receipt;
+      return await admission.append(caller, batch, stream).receipt;
     } catch (error) {
       throw withLeader(error, streams, stream);
     }
@@ -239,7 +236,7 @@ async function counting<Answer>({ refusals }: Metrics, run: () => Promise<Answer
   }
 }
 
-async function openProducer(stream: Stream, { name }: ProducerName): Promise<OpenedAs> {
+async function openProducer({ stream }: StreamContext, { name }: ProducerName): Promise<OpenedAs> {
   if (name === '') return { ...unnamedProducer(), incarnation: stream.group.incarnation };
   checkProducerName(name, 'name');
   return { ...(await stream.openProducer(name)), incarnation: stream.group.incarnation };

@@ -7,14 +7,19 @@ import {
   type Validation,
   type ValidationChanges,
 } from '../../machine/stream/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import { type NamespaceCount, retryIfOvertaken, type Stream } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
-import { ANY_GROUP, authorize, isPermitted, namespacesFor, uncounted } from '../auth/authorize.js';
+import { ANY_GROUP, authorizeCall, isPermitted, uncounted } from '../auth/authorize.js';
 import { committedEnd } from '../read/read-position.js';
 import { Reader, type ReadResources } from '../read/read-resources.js';
-import type { Calls } from '../routing/calls.js';
-import type { LeaderCall } from '../routing/leader-calls.js';
-import type { Answering, Listing } from '../routing/stream-calls.js';
+import {
+  type Call,
+  type Dispatcher,
+  type IteratedCall,
+  iterated,
+  type StreamingContext,
+} from '../routing/dispatcher.js';
 import type { Catalogue, CreateStreamRequest, StreamSummary } from './catalogue.js';
 import { findStream, SETTING_FIELDS, type Streams } from './streams.js';
 
@@ -52,7 +57,7 @@ export interface NamespaceSummary {
 export interface StreamUseCasesOptions {
   readonly streams: Streams;
   readonly reading: ReadResources;
-  readonly calls: Pick<Calls, 'leader' | 'anywhere'>;
+  readonly dispatcher: Dispatcher;
   /** The list of streams and their placement. */
   readonly catalogue: Catalogue;
 }
@@ -62,42 +67,34 @@ export interface StreamUseCasesOptions {
  * and `delete`.
  */
 export class StreamUseCases {
-  readonly show: Answering<StreamName, StreamInfo>;
+  readonly show: Call<StreamName, StreamInfo>;
   /** Lists a stream's namespaces in sorted pages. */
-  readonly namespaces: Listing<NamespacesRequest, readonly NamespaceSummary[]>;
+  readonly namespaces: IteratedCall<NamespacesRequest, readonly NamespaceSummary[]>;
   /** Changes settings. Resolves with the leader's view of the stream once this node has applied the change. */
-  readonly change: LeaderCall<StreamChange, StreamInfo>;
-  private readonly replicasByLeader: LeaderCall<StreamName, proto.Replica[]>;
+  readonly change: Call<StreamChange, StreamInfo>;
+  private readonly replicasByLeader: Call<StreamName, proto.Replica[]>;
   private readonly streams: Streams;
   private readonly reading: ReadResources;
   private readonly catalogue: Catalogue;
 
-  constructor({ streams, reading, calls, catalogue }: StreamUseCasesOptions) {
+  constructor({ streams, reading, dispatcher, catalogue }: StreamUseCasesOptions) {
     this.streams = streams;
     this.reading = reading;
     this.catalogue = catalogue;
-    const { leader, anywhere } = calls;
-    this.show = anywhere.answering('streams.show', (caller, request) => this.showHere(caller, request));
-    this.namespaces = anywhere.listing('streams.namespaces', (...call) => this.namespacesHere(...call));
-    this.replicasByLeader = leader.define({
-      name: 'streams.replicas',
-      action: 'read',
-      isRead: true,
-      run: async (stream) => replicasOf(stream),
-    });
-    this.change = leader.define({
-      name: 'streams.change',
-      action: 'manage',
-      run: async (stream, { changes, validation }) => {
-        checkSettingsChanges(changes, (setting) => SETTING_FIELDS[setting]);
-        if (validation?.schemas?.length) {
-          const { cluster } = catalogue;
-          if (!cluster.isActive(VERSION_4) && (await stream.checks.needVersion4(validation)))
-            await cluster.requireVersion(VERSION_4, 'this schema');
-        }
-        await stream.changeSettings(changes, validation);
-        return await infoOf(catalogue, stream);
-      },
+    this.show = dispatcher.register(OPERATIONS.getStream, ({ caller }, request) => this.showHere(caller, request));
+    this.replicasByLeader = dispatcher.register(OPERATIONS.getReplicaLag, ({ stream }) => replicasOf(stream));
+    this.namespaces = iterated(
+      dispatcher.registerStreaming(OPERATIONS.listNamespaces, (...call) => this.namespacesHere(...call)),
+    );
+    this.change = dispatcher.register(OPERATIONS.setStream, async ({ stream }, { changes, validation }) => {
+      checkSettingsChanges(changes, (setting) => SETTING_FIELDS[setting]);
+      if (validation?.schemas?.length) {
+        const { cluster } = catalogue;
+        if (!cluster.isActive(VERSION_4) && (await stream.checks.needVersion4(validation)))
+          await cluster.requireVersion(VERSION_4, 'this schema');
+      }
+      await stream.changeSettings(changes, validation);
+      return await infoOf(catalogue, stream);
     });
   }
 
@@ -106,24 +103,23 @@ export class StreamUseCases {
    * OUTCOME_UNKNOWN if the stream was created but does not accept events yet.
    */
   async create(caller: Caller, request: CreateStreamRequest): Promise<StreamSummary> {
-    authorize(caller, 'manage', request.stream);
+    authorizeCall(caller, OPERATIONS.createStream, request);
     return await this.catalogue.create(caller, request);
   }
 
   /** Lists the streams that the caller may read, in creation order. */
   async list(caller: Caller): Promise<readonly StreamSummary[]> {
-    authorize(caller, 'read', undefined, ANY_GROUP);
+    authorizeCall(caller, OPERATIONS.listStreams);
     return (await this.catalogue.list()).filter(({ name }) => isPermitted(caller, 'read', name, ANY_GROUP));
   }
 
   /** Deletes a stream and its data on every node. An offline node deletes its replica when it returns. */
   async delete(caller: Caller, name: string): Promise<void> {
-    authorize(caller, 'manage', name);
+    authorizeCall(caller, OPERATIONS.deleteStream, { stream: name });
     await this.catalogue.delete(caller, { stream: name });
   }
 
   private async showHere(caller: Caller, { stream: name }: StreamName): Promise<StreamInfo> {
-    authorize(caller, 'read', name);
     const info = await infoOf(this.catalogue, await findStream(this.streams, name));
     try {
       const signal = AbortSignal.timeout(LIMITS.replicaLagMs);
@@ -135,12 +131,10 @@ export class StreamUseCases {
     }
   }
 
-  private async *namespacesHere(
-    caller: Caller,
+  private async namespacesHere(
+    { scope, sink, signal }: StreamingContext<readonly NamespaceSummary[]>,
     request: NamespacesRequest,
-    signal: AbortSignal,
-  ): AsyncGenerator<readonly NamespaceSummary[], void, void> {
-    const scope = namespacesFor(caller, 'read', request.stream);
+  ): Promise<void> {
     const { reading, streams } = this;
     reading.enter();
     try {
@@ -153,7 +147,8 @@ export class StreamUseCases {
       await committedEnd(stream);
       await reading.lists.take(1, signal);
       try {
-        yield* pagesOf(stream.namespaces({ namespaces, after }, new Reader(reading, signal)), limit);
+        const rows = stream.namespaces({ namespaces, after }, new Reader(reading, signal));
+        for await (const page of pagesOf(rows, limit)) await sink.send(page);
       } finally {
         reading.lists.release(1);
       }

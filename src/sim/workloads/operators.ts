@@ -49,7 +49,7 @@ export class Operators {
       const group = process[of]?.group;
       if (group?.role !== 'leader') return;
       cluster.figures.transfers++;
-      void group.handOver(cluster.between(100, 400), to);
+      void group.transferLeadership(cluster.between(100, 400), to);
     });
   }
 

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { ACTIONS, ACTIONS_AND_ROLES, type Action } from '../../../src/base/index.js';
+import { ACTIONS, ACTIONS_AND_ROLES } from '../../../src/base/index.js';
 import type { Grant, TokenOptions } from '../../../src/client/index.js';
+import { OPERATIONS, type Operation } from '../../../src/operations/index.js';
 import { channelSecurity } from '../../../src/rpc/index.js';
 import { ClusterKey, TokenKeys } from '../../../src/security/index.js';
 import { requestSchemas } from '../../../src/wire/index.js';
@@ -11,94 +12,12 @@ import { RawCaller } from '../../support/clients/raw-call.js';
 import { Cluster } from '../../support/processes/cluster.js';
 import { getOverTls } from '../../support/processes/secure-cluster.js';
 
-/**
- * The permission that each call requires. Every new call needs an entry. `nodes`: no API key is sufficient. `any`:
- * every API key is.
- */
-const NEEDED: Readonly<Record<string, Action | 'nodes' | 'any' | 'append or manage'>> = {
-  'AccessService/ChangePassword': 'any',
-  'AccessService/CreateApiKey': 'admin',
-  'AccessService/CreateToken': 'any',
-  'AccessService/CreateUser': 'admin',
-  'AccessService/DeleteUser': 'admin',
-  'AccessService/GetApiKey': 'admin',
-  'AccessService/GetUser': 'admin',
-  'AccessService/ListApiKeys': 'admin',
-  'AccessService/ListUsers': 'admin',
-  'AccessService/RevokeApiKey': 'admin',
-  'AccessService/RotateApiKey': 'admin',
-  'AccessService/SetPassword': 'admin',
-  'AggregateService/DiscardSnapshots': 'manage',
-  // It also needs append for the globs in the request.
-  'AggregateService/SaveSnapshot': 'read',
-  'BackupService/ReadCatalogue': 'admin',
-  'BackupService/ReadLog': 'admin',
-  'BackupService/RestoreLog': 'admin',
-  'ChannelService/CreateChannel': 'manage',
-  'ChannelService/DeleteChannel': 'manage',
-  'ChannelService/GetChannel': 'read',
-  'ChannelService/ListChannels': 'read',
-  'ClusterService/BalanceStreams': 'admin',
-  'ClusterService/DrainMember': 'admin',
-  'ClusterService/FormCluster': 'admin',
-  'ClusterService/GetStatus': 'monitor',
-  'ClusterService/ListMembers': 'any',
-  'ClusterService/RemoveMember': 'admin',
-  'ClusterService/TransferLeadership': 'admin',
-  'DiagnosticsService/GetDiagnostics': 'monitor',
-  'DiagnosticsService/GetNodeReport': 'monitor',
-  'EventService/Append': 'append',
-  'EventService/Get': 'read',
-  'EventService/OpenProducer': 'append',
-  'EventService/Produce': 'append',
-  'EventService/Publish': 'append',
-  'EventService/Read': 'read',
-  'GroupService/Consume': 'consume',
-  'GroupService/CreateGroup': 'consume',
-  'GroupService/DeleteGroup': 'manage',
-  'GroupService/DropParked': 'manage',
-  'GroupService/GetGroup': 'read',
-  'GroupService/ListGroups': 'read',
-  'GroupService/ListParked': 'read',
-  'GroupService/PauseGroup': 'manage',
-  'GroupService/ReplayParked': 'manage',
-  'GroupService/ResetGroup': 'manage',
-  'GroupService/ResumeGroup': 'manage',
-  'GroupService/SetGroup': 'manage',
-  // The multiplexed calls are authorized individually. See multiplexed-reads.test.ts.
-  'MultiplexService/Multiplex': 'any',
-  'MultiplexService/MultiplexProduce': 'any',
-  'NamespaceService/ListNamespaces': 'read',
-  'PeerService/Deliver': 'nodes',
-  'PeerService/FetchRecords': 'nodes',
-  'PeerService/Forward': 'nodes',
-  'PeerService/Introduce': 'nodes',
-  'PeerService/Join': 'nodes',
-  'PeerService/Relay': 'nodes',
-  'ProjectionService/AcquireProjection': 'consume',
-  'ProjectionService/DeleteProjection': 'manage',
-  'ProjectionService/GetProjection': 'read',
-  'ProjectionService/ListProjections': 'read',
-  'ProjectionService/ResetProjection': 'manage',
-  'ProjectionService/UpdateProjection': 'consume',
+const RPCS = Object.values<Operation>(OPERATIONS).filter(({ rpc }) => rpc !== undefined);
+
+/** The permission that each call requires. test/operations/table.test.ts checks the table itself. */
+const NEEDED: Readonly<Record<string, string>> = {
+  ...Object.fromEntries(RPCS.map(({ rpc, permission }) => [rpc, permission])),
   'ScheduleService/CancelScheduled': 'append or manage',
-  'ScheduleService/ListScheduled': 'read',
-  'StreamService/CreateStream': 'manage',
-  'StreamService/DeleteStream': 'manage',
-  'StreamService/GetStream': 'read',
-  'StreamService/ListStreams': 'read',
-  'StreamService/SetStream': 'manage',
-  'TraceService/Trace': 'read',
-  'WebhookService/CreateWebhook': 'manage',
-  'WebhookService/DeleteWebhook': 'manage',
-  'WebhookService/GetWebhook': 'manage',
-  'WebhookService/ListWebhookAttempts': 'manage',
-  'WebhookService/ListWebhooks': 'manage',
-  'WebhookService/PauseWebhook': 'manage',
-  'WebhookService/ResumeWebhook': 'manage',
-  'WebhookService/RotateWebhookSecret': 'manage',
-  'WebhookService/SetWebhook': 'manage',
-  'WebhookService/TestWebhook': 'manage',
 };
 
 /** The standard gRPC services. */
@@ -107,31 +26,7 @@ const STANDARD = ['/grpc.health.v1.Health/Check', '/grpc.reflection.v1.ServerRef
 /** Calls that have no stream, or name it only later. A permission on any stream is sufficient. */
 const ANYWHERE = new Set(['EventService/Produce', 'StreamService/ListStreams']);
 /** Calls that accept a namespace-limited caller and restrict it to its namespaces. */
-const NARROWED = new Set([
-  ...Object.keys(NEEDED).filter((method) => method.startsWith('ProjectionService/')),
-  'AggregateService/SaveSnapshot',
-  'EventService/Append',
-  'EventService/Get',
-  'EventService/OpenProducer',
-  'EventService/Publish',
-  'EventService/Read',
-  'GroupService/Consume',
-  'GroupService/CreateGroup',
-  'GroupService/DeleteGroup',
-  'GroupService/DropParked',
-  'GroupService/GetGroup',
-  'GroupService/ListGroups',
-  'GroupService/ListParked',
-  'GroupService/PauseGroup',
-  'GroupService/ReplayParked',
-  'GroupService/ResetGroup',
-  'GroupService/ResumeGroup',
-  'GroupService/SetGroup',
-  'NamespaceService/ListNamespaces',
-  'ScheduleService/CancelScheduled',
-  'ScheduleService/ListScheduled',
-  'TraceService/Trace',
-]);
+const NARROWED = new Set(RPCS.filter(({ scoped }) => scoped).map(({ rpc }) => rpc));
 
 const NOTHING = new Uint8Array(0);
 /** Minimal requests for the calls that reject an empty message regardless of the caller. */

@@ -1,8 +1,13 @@
 import assert from 'node:assert/strict';
-import type { Streams } from '../../../src/service/index.js';
-import { type Calls, callsOver } from '../../../src/service/routing/calls.js';
+import type { Relay, Streams } from '../../../src/service/index.js';
+import { Dispatcher } from '../../../src/service/routing/dispatcher.js';
 
-/** Returns `Calls` for a single node. Relaying a call fails the test. */
-export function singleNodeCalls(streams: Streams): Calls {
-  return callsOver({ addressOf: () => undefined, open: () => assert.fail('no call should be relayed') }, streams);
+/** Returns a dispatcher for a node that has streams but no cluster. */
+export function dispatcherOver(relay: Relay, streams: Streams): Dispatcher {
+  return new Dispatcher(relay, streams, () => ({ cluster: undefined }));
+}
+
+/** Returns a dispatcher for a single node. Relaying a call fails the test. */
+export function singleNodeDispatcher(streams: Streams): Dispatcher {
+  return dispatcherOver({ addressOf: () => undefined, open: () => assert.fail('no call should be relayed') }, streams);
 }

@@ -4,8 +4,8 @@ import { type ActorId, actorId, type CallMeter, FlotillaError, LIMITS, present }
 import { FIRST_NAMED_EPOCH } from '../../src/machine/stream/producers.js';
 import type { InboundRelay, RelayedCall } from '../../src/peer/index.js';
 import { type Caller, type Relay, unrestricted } from '../../src/service/index.js';
-import { type Calls, callsOver } from '../../src/service/routing/calls.js';
-import type { LeaderCall } from '../../src/service/routing/leader-calls.js';
+import type { Call, Dispatcher } from '../../src/service/routing/dispatcher.js';
+import { dispatcherOver } from '../support/fakes/calls.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
 interface Asked {
@@ -14,9 +14,9 @@ interface Asked {
 }
 
 interface Node {
-  readonly calls: Calls;
-  readonly open: LeaderCall<Asked, { readonly epoch: number }>;
-  readonly epochOf: LeaderCall<Asked, { readonly epoch: number | undefined }>;
+  readonly dispatcher: Dispatcher;
+  readonly open: Call<Asked, { readonly epoch: number }>;
+  readonly epochOf: Call<Asked, { readonly epoch: number | undefined }>;
 }
 
 /** Three nodes that relay calls to each other in memory and record them. */
@@ -55,23 +55,20 @@ class Nodes {
       leaderAddress: () => `node${cluster.stream(from).group.leader}:3000`,
       memberAddresses: () => [],
     };
-    const calls = callsOver(
+    const dispatcher = dispatcherOver(
       { addressOf: (actor) => `node${actor}:3000`, open: (to, call) => this.open(from, to, call) },
       streams,
     );
     return {
-      calls,
-      open: calls.leader.define({
-        name: 'open',
-        action: 'append',
-        run: async (stream, { name }) => ({ epoch: (await stream.openProducer(name)).epoch }),
-      }),
-      epochOf: calls.leader.define({
-        name: 'epochOf',
-        action: 'read',
-        isRead: true,
-        run: async (stream, { name }) => ({ epoch: stream.state.producerNamed(name)?.epoch }),
-      }),
+      dispatcher,
+      open: dispatcher.register(
+        { relayName: 'open', permission: 'append', runsOn: 'stream-leader', effect: 'write' },
+        async ({ stream }, { name }) => ({ epoch: (await stream.openProducer(name)).epoch }),
+      ),
+      epochOf: dispatcher.register(
+        { relayName: 'epochOf', permission: 'read', runsOn: 'stream-leader', effect: 'read' },
+        async ({ stream }, { name }) => ({ epoch: stream.state.producerNamed(name)?.epoch }),
+      ),
     };
   }
 
@@ -93,7 +90,7 @@ class Nodes {
             return onAnswer(answer) ?? undefined;
           },
         };
-        await this.at(to).calls.relayed.answer(relay);
+        await this.at(to).dispatcher.relayed.answer(relay);
       },
     };
   }
@@ -152,7 +149,7 @@ test('a call is relayed only once, and a former leader returns a leader hint', a
   await cluster.elect(1);
   // Node 3 still follows the old leader, which already knows the new one.
   cluster.loses = ({ to }) => to === 3;
-  void cluster.stream(1).group.handOver(1000, actorId(2));
+  void cluster.stream(1).group.transferLeadership(1000, actorId(2));
   await cluster.advanceUntil('node 2 leads', 5000, () => cluster.stream(1).group.leader === 2);
   assert.equal(cluster.stream(3).group.leader, 1);
   const outcome = await nodes.outcome(nodes.at(3).open(CALLER, TILL));
@@ -200,14 +197,15 @@ test('the leader returns the result of a call even if its replica is removed mea
   const nodes = new Nodes();
   await nodes.cluster.elect(1);
   const [, atFollower] = [1, 2].map((actor) =>
-    nodes.at(actor).calls.leader.define({
-      name: 'last',
-      action: 'append',
-      run: async ({ group }) => {
-        nodes.cluster.node(actor).streams.remove(group.id);
-        return 'done';
-      },
-    }),
+    nodes
+      .at(actor)
+      .dispatcher.register(
+        { relayName: 'last', permission: 'append', runsOn: 'stream-leader', effect: 'write' },
+        async ({ stream: { group } }) => {
+          nodes.cluster.node(actor).streams.remove(group.id);
+          return 'done';
+        },
+      ),
   );
   assert.equal(await nodes.outcome(present(atFollower, 'the follower has no handler')(CALLER, TILL)), 'done');
 });

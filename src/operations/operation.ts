@@ -1,0 +1,51 @@
+import type { Action } from '../base/index.js';
+
+/**
+ * Where an operation runs. Any node accepts it and forwards it if necessary.
+ *
+ * - `stream-leader`: the leader of the stream in the request's `stream`.
+ * - `cluster-leader`: the leader of the cluster's metadata.
+ * - `replica`: any node that has a replica of the stream.
+ * - `node`: the node in the request's `actor`.
+ * - `local`: the node that received the call.
+ */
+export type Placement = 'stream-leader' | 'cluster-leader' | 'replica' | 'node' | 'local';
+
+/** A feature that older nodes lack, or would silently ignore. */
+export interface Requirement {
+  /** The cluster version that added it. */
+  readonly version: number;
+  /** Its name in the UPGRADE_NEEDED message. */
+  readonly feature: string;
+  /** Whether a request uses the feature. Default: every request does. */
+  readonly usedBy?: (request: never) => boolean;
+}
+
+export interface Operation {
+  /** The gRPC method, as `Service/Method`. Absent if only HTTP or other nodes make the call. */
+  readonly rpc?: string;
+  /** Names the forwarded call. The name and the properties of its messages are part of the peer protocol. */
+  readonly relayName?: string;
+  /** `any` accepts every caller that has some permission. `peer` accepts only nodes, which the handshake verifies. */
+  readonly permission: Action | 'any' | 'peer';
+  /** Also accepts callers that are limited to some namespaces. The handler must apply their scope. */
+  readonly scoped?: true;
+  /**
+   * The request field that names the consumer group, or `any` if the handler checks groups. If absent, permissions that
+   * are limited to consumer groups do not apply.
+   */
+  readonly group?: 'name' | 'group' | 'any';
+  readonly runsOn: Placement;
+  /** The leader confirms its role with a majority first, because a new leader may not have applied every record. */
+  readonly confirmsLeadership?: true;
+  /** After an unknown outcome, a `read` or an `idempotent` call is retried and a `write` is not. */
+  readonly effect: 'read' | 'idempotent' | 'write';
+  readonly requires?: readonly Requirement[];
+  /** Records every call in the audit log. Otherwise only rejected callers are recorded. */
+  readonly audit?: true;
+}
+
+/** Returns the first of the operation's requirements that applies to the request. */
+export function requirementOf({ requires }: Operation, request: unknown): Requirement | undefined {
+  return requires?.find(({ usedBy }) => usedBy?.(request as never) ?? true);
+}

@@ -1,0 +1,218 @@
+import { type ActorId, type Caller, FlotillaError, type LogIndex } from '../../base/index.js';
+import type { Cluster } from '../../cluster/index.js';
+import { type Operation, requirementOf } from '../../operations/index.js';
+import type { Stream } from '../../stream/index.js';
+import { authorizeCall, type Scope } from '../auth/authorize.js';
+import { requireCluster, type VersionView } from '../cluster/members.js';
+import { pulled, type Sink } from '../read/read-request.js';
+import { findStream, type LeaderScope, type Streams, withLeaderHint } from '../streams/streams.js';
+import { LeaderLocator } from './leader-locator.js';
+import { asRetryable, type Relay, RelayedCalls } from './relayed-calls.js';
+
+/** `signal` is aborted when the caller stops waiting for the response. */
+export type Call<Request, Response> = (caller: Caller, request: Request, signal?: AbortSignal) => Promise<Response>;
+
+/** A call that writes its results to a sink, with backpressure. */
+export type StreamingCall<Request, Part> = (
+  caller: Caller,
+  request: Request,
+  sink: Sink<Part>,
+  signal: AbortSignal,
+) => Promise<void>;
+
+/** A {@link StreamingCall} that returns its results as an async iterator. See {@link iterated}. */
+export type IteratedCall<Request, Part> = (
+  caller: Caller,
+  request: Request,
+  signal: AbortSignal,
+) => AsyncGenerator<Part, void, undefined>;
+
+/** What every handler receives. The call is already authorized. */
+export interface CallContext {
+  readonly operation: Operation;
+  readonly caller: Caller;
+  /** The caller's namespaces if it is limited to some, which only a `scoped` operation allows. */
+  readonly scope: Scope | undefined;
+  readonly signal: AbortSignal | undefined;
+  readonly view: VersionView;
+}
+
+export interface StreamContext extends CallContext {
+  readonly stream: Stream;
+  /** The name in the request, which is empty for the default stream. */
+  readonly streamName: string;
+}
+
+export interface ClusterContext extends CallContext {
+  readonly cluster: Cluster;
+}
+
+export interface StreamingContext<Part> extends CallContext {
+  readonly sink: Sink<Part>;
+  readonly signal: AbortSignal;
+}
+
+interface StreamRequest {
+  readonly stream: string;
+}
+
+/** A request addressed to a specific node. */
+export interface NodeRequest extends StreamRequest {
+  readonly actor: ActorId;
+}
+
+/** The handler's context and the request's required fields, by where the operation runs. */
+interface Routes {
+  'stream-leader': { context: StreamContext; request: StreamRequest };
+  'cluster-leader': { context: ClusterContext; request: object };
+  /** The handler must look up the stream before it has any effect. If there is no replica, the call is forwarded. */
+  replica: { context: CallContext; request: StreamRequest };
+  node: { context: CallContext; request: NodeRequest };
+}
+
+type Routed<Where extends keyof Routes = keyof Routes> = Operation & {
+  readonly relayName: string;
+  readonly runsOn: Where;
+};
+
+type Handler = (context: CallContext, request: NodeRequest) => unknown;
+
+/** The relayed response of an operation that runs on a leader or on a specific node. */
+interface Done {
+  readonly answer: unknown;
+  /** A replica reflects the result once it has applied the log up to this index. */
+  readonly appliedIndex: LogIndex;
+}
+
+/**
+ * Runs operations as their table entries specify: it authorizes the call, checks the cluster version, routes the call,
+ * confirms leadership and runs the handler. A forwarded call carries the caller's identity, is authorized again, and is
+ * not forwarded a second time. Requests and responses must be plain data.
+ */
+export class Dispatcher {
+  /** Sessions and batches of events have their own relay messages, and use these two directly. */
+  readonly relayed: RelayedCalls;
+  readonly locator: LeaderLocator;
+  private readonly streams: Streams;
+  private readonly view: VersionView;
+
+  constructor(relay: Relay, streams: Streams, view: VersionView) {
+    this.relayed = new RelayedCalls(relay);
+    this.locator = new LeaderLocator(streams, this.relayed);
+    this.streams = streams;
+    this.view = view;
+  }
+
+  /** Registers an operation's handler, and returns a function that makes the call from this node. */
+  register<Where extends keyof Routes, Request extends Routes[Where]['request'], Response>(
+    operation: Routed<Where>,
+    handler: (context: Routes[Where]['context'], request: Request) => Response | Promise<Response>,
+  ): Call<Request, Response>;
+  register(operation: Routed, handler: Handler): Call<NodeRequest, unknown> {
+    const isRouted = operation.runsOn !== 'replica';
+    const needsReplica = operation.runsOn === 'replica' || operation.runsOn === 'stream-leader';
+    const run: Handler = isRouted ? (context, request) => this.route(operation, handler, context, request) : handler;
+    this.relayed.register(operation.relayName, async (caller, relay) => {
+      const request = relay.call.request as NodeRequest;
+      await relay.send(await run(this.authorize(operation, caller, request, relay.signal), request));
+    });
+    return async (caller, request, signal) => {
+      const context = this.authorize(operation, caller, request, signal);
+      if (requirementOf(operation, request) !== undefined) await requireVersion(operation, request, this.view);
+      const here = async (): Promise<unknown> => await run(context, request);
+      const there = (to: ActorId): Promise<unknown> => this.forward(to, operation, context, request);
+      const response = await (needsReplica ? this.locator.run(caller, here, there) : here());
+      return isRouted ? (response as Done).answer : response;
+    };
+  }
+
+  /**
+   * Like {@link register}, for a read with many responses. `variantOf` returns the table entry that authorizes a
+   * request, if its permission depends on the request.
+   */
+  registerStreaming<Request extends StreamRequest, Part>(
+    operation: Routed<'replica'>,
+    handler: (context: StreamingContext<Part>, request: Request) => Promise<void>,
+    variantOf: (request: Request) => Operation = () => operation,
+  ): StreamingCall<Request, Part> {
+    const name = operation.relayName;
+    const authorize = (...[caller, request, sink, signal]: Parameters<StreamingCall<Request, Part>>) => ({
+      sink,
+      ...this.authorize(variantOf(request), caller, request, signal),
+    });
+    this.relayed.register(name, async (caller, relay) => {
+      const request = relay.call.request as Request;
+      await handler(authorize(caller, request, relay, relay.signal), request);
+    });
+    return async (caller, request, sink, signal) => {
+      const context = authorize(caller, request, sink, signal);
+      if (requirementOf(operation, request) !== undefined) await requireVersion(operation, request, this.view);
+      const forward = async (to: ActorId): Promise<void> => {
+        const relay = this.relayed.open(to, caller, { name, request }, { isLasting: true, probesOften: true, signal });
+        try {
+          await relay.receive((part) => sink.send(part as Part));
+        } catch (error) {
+          throw asRetryable(error);
+        }
+      };
+      await this.locator.run(caller, () => handler(context, request), forward);
+    };
+  }
+
+  private authorize<Signal>(operation: Operation, caller: Caller, request: object, signal: Signal) {
+    return { operation, caller, scope: authorizeCall(caller, operation, request), signal, view: this.view };
+  }
+
+  /** Runs the handler if this node is the operation's target, and otherwise forwards the call to the target. */
+  private async route(operation: Routed, handler: Handler, context: CallContext, request: NodeRequest): Promise<Done> {
+    // Look up only once. If the replica is removed in the meantime, a completed call must not be reported as rejected.
+    const stream = operation.runsOn === 'stream-leader' ? await findStream(this.streams, request.stream) : undefined;
+    const owner = stream ?? requireCluster(this.view());
+    const target = operation.runsOn === 'node' ? ledBy(request.actor, owner) : owner;
+    const { group } = target;
+    const answer = await withLeaderHint(this.streams, target, async () => {
+      if (group.role === 'leader') {
+        if (operation.confirmsLeadership) await owner.group.confirmReadIndex();
+        const found = stream === undefined ? { cluster: owner } : { stream, streamName: request.stream };
+        return await handler({ ...found, ...context }, request);
+      }
+      const done = (await this.forward(leaderElsewhere(target, context.caller), operation, context, request)) as Done;
+      // Wait for the local apply, so that the next request to this node sees the change. The wait fails only if this
+      // replica has stopped. It then serves no reads, and the leader's response is still valid.
+      if (operation.effect !== 'read') await Promise.allSettled([group.state.reachedByProposal(done.appliedIndex)]);
+      return done.answer;
+    });
+    return { answer, appliedIndex: group.state.appliedIndex };
+  }
+
+  private async forward(to: ActorId, operation: Routed, context: CallContext, request: unknown): Promise<unknown> {
+    try {
+      return await this.relayed.call(to, context.caller, { name: operation.relayName, request }, context.signal);
+    } catch (error) {
+      throw operation.effect === 'read' ? asRetryable(error) : error;
+    }
+  }
+}
+
+/** Treats a node as the leader, so that a call for that node is routed like a call for a leader. */
+function ledBy(actor: ActorId, { group: { self, state } }: LeaderScope): LeaderScope {
+  return { group: { self, state, leader: actor, role: actor === self ? 'leader' : 'follower' } };
+}
+
+/** Rejects with UPGRADE_NEEDED until the version that a request needs is active, so that no older node receives it. */
+export async function requireVersion(operation: Operation, request: unknown, view: VersionView): Promise<void> {
+  const needed = requirementOf(operation, request);
+  if (needed !== undefined) await requireCluster(view()).requireVersion(needed.version, needed.feature);
+}
+
+export function iterated<Request, Part>(call: StreamingCall<Request, Part>): IteratedCall<Request, Part> {
+  return (caller, request, signal) => pulled((sink, ended) => call(caller, request, sink, ended), signal);
+}
+
+/** Returns the leader to forward a call to. Throws NOT_LEADER if the call has already been forwarded once. */
+export function leaderElsewhere({ group: { leader, self } }: LeaderScope, { via }: Caller): ActorId {
+  if (via !== undefined || leader === self)
+    throw new FlotillaError('NOT_LEADER', 'this node is no longer the leader; nothing was done: try again');
+  if (leader === undefined) throw new FlotillaError('NO_LEADER', 'no leader is known; nothing was done: try again');
+  return leader;
+}

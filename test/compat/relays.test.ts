@@ -1,0 +1,80 @@
+/**
+ * Relayed calls carry serialized service types, so their names and properties are part of the peer protocol. These
+ * tests compare the messages of this checkout with recorded bytes. See record-relays.ts.
+ */
+import assert from 'node:assert/strict';
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { ROOT, recordPath, releases } from '../../scripts/compat/records.js';
+import { OPERATIONS, type Operation } from '../../src/operations/index.js';
+import * as rpc from '../../src/rpc/index.js';
+import * as memoryCluster from '../../src/testing/memory-cluster.js';
+import * as wire from '../../src/wire/index.js';
+import { type RecordedCall, recordRelayedCalls } from './relay-scenario.js';
+
+const MODULES = { 'rpc/index.js': rpc, 'testing/memory-cluster.js': memoryCluster, 'wire/index.js': wire };
+const current = await recordRelayedCalls(async (path) => MODULES[path]);
+
+const CURRENT_PATH = join(ROOT, 'test/compat/relays.jsonl');
+
+/** Properties whose values are enumerations, and so part of the protocol too. */
+const ENUMERATIONS = /\.(kind|code|order|format|onUndeliverable|onViolation|consistency|pending|actions\[\])$/;
+
+/** Present only if a webhook happens to be running. `groups.show` covers the same type. */
+const TRANSIENT = /^webhooks\..*\.members\[\]/;
+
+function read(path: string): RecordedCall[] {
+  return readFileSync(path, 'utf8')
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line));
+}
+
+/** Lists the path and type of every property, such as `groups.show response.answer.lag: number`. */
+function propertiesOf(calls: readonly RecordedCall[]): Set<string> {
+  const found = new Set<string>();
+  const visit = (path: string, value: unknown): void => {
+    if (value === undefined) return;
+    if (value instanceof Uint8Array) found.add(`${path}: bytes`);
+    else if (typeof value !== 'object' || value === null)
+      found.add(`${path}: ${ENUMERATIONS.test(path) ? value : typeof value}`);
+    else if (Array.isArray(value) || value instanceof Map) {
+      found.add(`${path}: ${value.constructor.name}`);
+      for (const each of value.values()) visit(`${path}[]`, each);
+    } else for (const [key, each] of Object.entries(value)) visit(`${path}.${key}`, each);
+  };
+  for (const { name, request, sent, responses } of calls) {
+    found.add(name);
+    for (const [part, messages] of Object.entries({ request: [request], sent, response: responses }))
+      for (const message of messages) visit(`${name} ${part}`, wire.decodePlainData(Buffer.from(message, 'base64')));
+  }
+  return found;
+}
+
+function missingFrom(calls: readonly RecordedCall[], expected: readonly RecordedCall[]): string[] {
+  const found = propertiesOf(calls);
+  return [...propertiesOf(expected)].filter((property) => !found.has(property) && !TRANSIENT.test(property));
+}
+
+for (const release of releases().filter((each) => existsSync(recordPath(each, 'relays.jsonl')))) {
+  const released = read(recordPath(release, 'relays.jsonl'));
+
+  test(`relayed calls keep every name and property of ${release}`, () => {
+    assert.deepEqual(missingFrom(current, released), []);
+  });
+
+  test(`relayed messages use the serialization format of ${release}`, () => {
+    const versionOf = ([call]: readonly RecordedCall[]) => Buffer.from(call?.request ?? '', 'base64').readUInt16BE();
+    assert.equal(versionOf(current), versionOf(released));
+  });
+}
+
+test('relayed calls keep the names and properties that were added since the last release', () => {
+  assert.deepEqual(missingFrom(current, read(CURRENT_PATH)), []);
+});
+
+test('every relayed call in the table is recorded', () => {
+  const names = Object.values<Operation>(OPERATIONS).flatMap(({ relayName }) => relayName ?? []);
+  assert.deepEqual([...new Set(read(CURRENT_PATH).map(({ name }) => name))].sort(), names.sort());
+});

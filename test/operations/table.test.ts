@@ -1,0 +1,81 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { OPERATIONS, type Operation, operationOfRpc } from '../../src/operations/index.js';
+import { proto } from '../../src/wire/index.js';
+
+const ENTRIES = Object.entries<Operation>(OPERATIONS);
+
+const words = (text: string): string[] => text.trim().split(/\s+/).sort();
+const namesWhere = (matches: (operation: Operation) => unknown): string[] =>
+  ENTRIES.flatMap(([name, operation]) => (matches(operation) ? [name] : [])).sort();
+
+/**
+ * Repeats the table on purpose, so that weakening a permission takes a second, visible edit. An operation that is not
+ * listed must require `admin` for everything.
+ */
+const PERMISSIONS = {
+  any: 'changePassword createToken listMembers multiplex multiplexProduce',
+  peer: 'deliver deliverToListeners fetchRecords findLeader forward introduce join relay',
+  monitor: 'getActivity getDiagnostics getDiskUsage getNodeReport getStatus',
+  'append, scoped': 'append cancelScheduled openProducer produce publish',
+  read: 'getChannel getReplicaLag getStream listChannels',
+  'read, any group': 'listStreams',
+  'read, scoped': 'getEvent getProjection listNamespaces listProjections listScheduled read saveSnapshot trace',
+  'read, scoped, any group': 'listGroups',
+  'read, scoped, named group': 'getGroup listParked',
+  'consume, scoped': 'acquireProjection readChannel updateProjection',
+  'consume, scoped, named group': 'consume createGroup pull settle',
+  manage: `awaitCatalogue awaitStream countVoters createChannel createStream createWebhook deleteChannel deleteStream
+    deleteWebhook discardSnapshots findAccountWebhooks getWebhook listWebhookAttempts listWebhooks pauseWebhook
+    resumeWebhook rotateWebhookSecret setStream setWebhook testWebhook`,
+  'manage, scoped': 'cancelScheduledAsManager deleteProjection resetProjection',
+  'manage, scoped, named group': 'deleteGroup dropParked pauseGroup replayParked resetGroup resumeGroup setGroup',
+};
+
+function accessOf({ permission, scoped, group }: Operation): string {
+  const groups = group && (group === 'any' ? 'any group' : 'named group');
+  return [permission, scoped && 'scoped', groups].filter(Boolean).join(', ');
+}
+
+test('every RPC has exactly one entry', () => {
+  const paths = Object.values(proto).flatMap((service) =>
+    typeof service === 'object' && 'fullName' in service
+      ? Object.values(service.methods).map(({ name }) => `/${service.fullName}/${name}`)
+      : [],
+  );
+  assert.deepEqual(ENTRIES.flatMap(([, { rpc }]) => (rpc ? [`/flotilla.v1.${rpc}`] : [])).sort(), paths.sort());
+  for (const path of paths) assert.equal(`/flotilla.v1.${operationOfRpc(path)?.rpc}`, path);
+});
+
+test('each operation requires the reviewed permission', () => {
+  const reviewed = new Map(
+    Object.entries(PERMISSIONS).flatMap(([access, names]) => words(names).map((name) => [name, access])),
+  );
+  for (const [name, operation] of ENTRIES) assert.equal(accessOf(operation), reviewed.get(name) ?? 'admin', name);
+  assert.deepEqual(
+    [...reviewed.keys()].filter((name) => !(name in OPERATIONS)),
+    [],
+  );
+});
+
+test('every RPC that changes something is audited, except the routine work of clients', () => {
+  assert.deepEqual(
+    namesWhere(({ rpc, effect, permission, audit }) => rpc && effect !== 'read' && permission !== 'peer' && !audit),
+    words(`acquireProjection append consume multiplexProduce openProducer produce publish saveSnapshot
+      updateProjection`),
+  );
+});
+
+test('reads are audited only if they copy all data or concern accounts', () => {
+  assert.deepEqual(
+    namesWhere(({ effect, audit }) => effect === 'read' && audit),
+    words('getApiKey getUser listApiKeys listUsers readCatalogue readLog'),
+  );
+});
+
+test('only an operation that runs on a leader confirms leadership', () => {
+  assert.deepEqual(
+    namesWhere(({ confirmsLeadership, runsOn }) => confirmsLeadership && !runsOn.endsWith('-leader')),
+    [],
+  );
+});
