@@ -21,17 +21,17 @@ export {
 } from './cluster/cluster.js';
 export { addMember, type MembersView, transferAndWait } from './cluster/members.js';
 export type { StatusEvent } from './cluster/status-events.js';
-export type { GroupInfo, GroupStart, NewGroupSettings } from './consumers/group-info.js';
-export { backlogOf } from './consumers/group-info.js';
-export type * from './consumers/group-member.js';
-export type * from './consumers/groups.js';
-export type * from './consumers/member-messages.js';
-export type { ScheduleUseCases } from './consumers/schedule.js';
-export type * from './consumers/webhooks.js';
 export type { AggregateUseCases } from './derived/aggregates.js';
 export type { ProjectionStatus, ProjectionUseCases } from './derived/projections.js';
 export type { DiagnosticsUseCases, NodeReports } from './diagnostics/diagnostics.js';
 export type { NodeReport } from './diagnostics/survey.js';
+export type { GroupInfo, GroupStart, NewGroupSettings } from './groups/group-info.js';
+export { backlogOf } from './groups/group-info.js';
+export type * from './groups/group-member.js';
+export type * from './groups/groups.js';
+export type * from './groups/member-messages.js';
+export type { ScheduleUseCases } from './groups/schedule.js';
+export type * from './groups/webhooks.js';
 export {
   type Arrival,
   type BatchContent,

@@ -2,9 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type ActorId, actorId, type CallMeter, FlotillaError, LIMITS, present } from '../../src/base/index.js';
 import { FIRST_NAMED_EPOCH } from '../../src/machine/stream/producers.js';
+import { OPERATIONS, type Operation } from '../../src/operations/index.js';
 import type { InboundRelay, RelayedCall } from '../../src/peer/index.js';
 import { type Caller, type Relay, unrestricted } from '../../src/service/index.js';
-import type { Call, Dispatcher } from '../../src/service/routing/dispatcher.js';
+import { type Call, Dispatcher } from '../../src/service/routing/dispatcher.js';
 import { dispatcherOver } from '../support/fakes/calls.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
@@ -216,4 +217,25 @@ test('a follower that loses its replica still returns the result from the leader
   nodes.cluster.loses = ({ to }) => to === 2;
   nodes.answered = () => nodes.cluster.node(2).streams.remove(nodes.cluster.stream(2).group.id);
   assert.deepEqual(await nodes.outcome(nodes.at(2).open(CALLER, TILL)), { epoch: FIRST_NAMED_EPOCH });
+});
+
+test('an operation is rejected before routing until the version in its table entry is active', async () => {
+  const requireVersion = (version: number, feature: string): Promise<never> =>
+    Promise.reject(new FlotillaError('UPGRADE_NEEDED', `${feature} ${version}`));
+  const usesEverything = {
+    stream: '',
+    latest: true,
+    copyIds: [],
+    pauseWebhooks: true,
+    permissions: [{ groups: ['billing'] }],
+    settings: { headers: { 'x-shop': '1' } },
+  };
+  const gated = Object.values<Operation>(OPERATIONS).filter(({ requires, relayName }) => requires && relayName);
+  assert.ok(gated.length > 0);
+  for (const operation of gated) {
+    const { feature, version } = present(operation.requires?.[0], 'the operation has a requirement');
+    const dispatcher = new Dispatcher(undefined, undefined, () => ({ cluster: { requireVersion } }));
+    const call = dispatcher.register(operation, () => assert.fail('the handler must not run'));
+    await assert.rejects(call(CALLER, usesEverything), { code: 'UPGRADE_NEEDED', message: `${feature} ${version}` });
+  }
 });

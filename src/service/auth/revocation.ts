@@ -1,6 +1,6 @@
 import { type Account, type Caller, FlotillaError, LIMITS, VERSION_5 } from '../../base/index.js';
 import { requireCluster, type VersionView } from '../cluster/members.js';
-import type { AccountWebhook, WebhookUseCases } from '../consumers/webhooks.js';
+import type { AccountWebhook, WebhookUseCases } from '../groups/webhooks.js';
 import { type AccountRef, currentRef } from './account-ref.js';
 import { uncounted } from './authorize.js';
 

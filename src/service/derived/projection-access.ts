@@ -4,7 +4,7 @@ import type { Projection, StoredFilter } from '../../machine/stream/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { FilterTerms } from '../../wire/index.js';
 import type { Scope } from '../auth/authorize.js';
-import { selectsWithin } from '../consumers/group-scope.js';
+import { selectsWithin } from '../groups/group-scope.js';
 import { storedFilter } from '../read/stored-filter.js';
 
 /** A restricted caller sees only the projections whose filters lie within its namespaces. */
