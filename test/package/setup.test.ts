@@ -57,15 +57,19 @@ import('node:fs').then(async ({ appendFileSync, existsSync, mkdirSync, readFileS
 `;
 
 /**
- * A fake esbuild. To transpile, it waits while `hold-esbuild` exists, copies each source file, and fails on one that
- * contains `wrong`. To bundle, it copies the entry point if there is an output directory.
+ * A fake esbuild. To transpile, it waits for SIGTERM if `hold-esbuild` exists, copies each source file, and fails on
+ * one that contains `wrong`. To bundle, it copies the entry point if there is an output directory.
  */
 const BUNDLER = `
 const { appendFileSync, cpSync, existsSync, readFileSync } = require('node:fs');
 exports.build = async ({ entryPoints = [], outdir, bundle }) => {
   if (bundle) return outdir && cpSync(entryPoints[0], outdir + '/main.js');
   appendFileSync('esbuild.log', 'transpiled\\n');
-  while (existsSync('hold-esbuild')) await new Promise((resolve) => setTimeout(resolve, 20));
+  if (existsSync('hold-esbuild')) {
+    const alive = setInterval(() => undefined, 1000);
+    await new Promise((resolve) => process.once('SIGTERM', resolve));
+    clearInterval(alive);
+  }
   for (const path of entryPoints) {
     if (readFileSync(path, 'utf8').includes('wrong')) { console.error(path + ' is wrong'); throw { errors: [path] }; }
     cpSync(path, outdir + '/' + path.replace('.ts', '.js'));
@@ -135,7 +139,6 @@ test('a signal during the build also cancels the declarations', async (context) 
   const setup = checkout.start('--declarations');
   await until(() => checkout.calls('esbuild').length === 1);
   setup.process.kill('SIGTERM');
-  rmSync(checkout.path('hold-esbuild'));
   assert.equal(await setup.ended, 'SIGTERM');
   assert.ok(!existsSync(checkout.path('dist/client.d.cts')));
 });
