@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { after, test } from 'node:test';
 import { WebSocket } from 'ws';
-import type { Event, FlotillaClient } from '../../../src/client/index.js';
+import type { Event } from '../../../src/client/index.js';
 import { type CliOptions, runCli, startCli } from '../../support/processes/cli.js';
 import { Cluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
