@@ -112,7 +112,7 @@ test('a discard is permanent, and rejects the saves of loads that started before
   await harness.save(stored, generation);
   assert.equal(await harness.has(stored), true);
   const discarded = snapshots.discard();
-  const raced = assert.rejects(group.execute(snapshotCommand(group.self, racing, generation)), { reason: 'outdated' });
+  const raced = assert.rejects(group.execute(snapshotCommand(group.self, racing, generation)), { outcome: 'outdated' });
   await harness.run(Promise.all([discarded, raced]));
   await harness.restartAll();
   assert.equal(await harness.has(stored), false);
