@@ -233,6 +233,10 @@ export const ERROR_REASONS = {
     code: 'POSITION_MISMATCH',
     meaning: 'The stream was recreated or restored after the caller saw the incarnation that it sent.',
   },
+  UNKNOWN_DEFINITION: {
+    code: 'UNEXPECTED_EVENT',
+    meaning: 'This program does not define the event, or only an older version of it. A newer deployment may.',
+  },
   APPEND_OVERLOAD: {
     code: 'TOO_MANY_REQUESTS',
     meaning: 'The node receives appends faster than it commits them. Send fewer at a time.',

@@ -7,6 +7,8 @@ export interface EventForm<Out, In> {
   decode(event: Event): Out;
   /** Throws INVALID_ARGUMENT naming the invalid event and the problem. */
   encode(inputs: readonly In[]): readonly EventInput[];
+  /** False if the event must wait for a newer deployment of the application. Without this method, none must. */
+  knows?(event: Event): boolean;
 }
 
 export const UNTYPED_FORM: EventForm<Event, EventInput> = {
