@@ -12,7 +12,7 @@ exports:
     Map<1>: string
   flotilla type ContextOption: [ '"api-key"', '"ca"', '"cluster-key"', '"host"', '"port"', '"stream"', '"token"' ]
   flotilla type Contexts: $Contexts
-  flotilla type Damage: $Damage
+  flotilla type Damage: $Corruption
   flotilla type DumpEnd: $DumpEnd
   flotilla type DumpOptions: $DumpOptions
   flotilla type DumpSink: $DumpSink
@@ -381,7 +381,7 @@ exports:
   flotilla type ReadPart: $ReadPart
   flotilla type ReadRequest: $ReadRequest
   flotilla type Receipt: $Receipt_2
-  flotilla type Remedy: $Remedy
+  flotilla type Remedy: $RepairAction
   flotilla type Resolution: $Resolution
   flotilla type ResolvedServerConfig: $ServerConfig
   flotilla type RestorePoint: $RestorePoint
@@ -1163,6 +1163,7 @@ exports:
   flotilla/client type Access: $Access
   flotilla/client type AccessOptions: $AccessOptions
   flotilla/client type AccountInfo: $AccountInfo
+  flotilla/client type AccountWebhook: $AccountWebhook
   flotilla/client type Action: [ '"admin"', '"append"', '"consume"', '"manage"', '"monitor"', '"read"' ]
   flotilla/client type Aggregate: $Aggregate
   flotilla/client type AggregateOptions: $AggregateOptions
@@ -1217,6 +1218,16 @@ exports:
       '"UNEXPECTED_EVENT"',
       '"UNREACHABLE"',
       '"UPGRADE_NEEDED"'
+    ]
+  flotilla/client type ErrorReason:
+    [
+      '"APPEND_OVERLOAD"',
+      '"CONNECTION_LIMIT"',
+      '"CONNECTION_REFUSED"',
+      '"INCARNATION_MISMATCH"',
+      '"INVALID_TOKEN"',
+      '"MALFORMED_MESSAGE"',
+      '"PROTOCOL_MISMATCH"'
     ]
   flotilla/client type Event: $Event
   flotilla/client type EventDefinitions: $EventDefinitions
@@ -1274,6 +1285,8 @@ exports:
   flotilla/client type RestoreLogOptions: $RestoreLogOptions
   flotilla/client type Retry: $Retry
   flotilla/client type RetryOptions: $RetryOptions
+  flotilla/client type Revocation: $Revocation
+  flotilla/client type RevocationOptions: $RevocationOptions
   flotilla/client type Role: [ '"admin"', '"consumer"', '"monitor"', '"producer"' ]
   flotilla/client type RotationOptions: $RotationOptions
   flotilla/client type RunOptions: $RunOptions
@@ -1356,7 +1369,23 @@ exports:
             '"UPGRADE_NEEDED"'
           ],
         arg1: string,
-        arg2?: { cause?: unknown, hadNoEffect?: boolean, leader?: string, retryAfterMs?: number },
+        arg2?:
+          {
+            cause?: unknown,
+            hadNoEffect?: boolean,
+            leader?: string,
+            reason?:
+              [
+                '"APPEND_OVERLOAD"',
+                '"CONNECTION_LIMIT"',
+                '"CONNECTION_REFUSED"',
+                '"INCARNATION_MISMATCH"',
+                '"INVALID_TOKEN"',
+                '"MALFORMED_MESSAGE"',
+                '"PROTOCOL_MISMATCH"'
+              ],
+            retryAfterMs?: number
+          },
         returns: $FlotillaError
       }
   flotilla/client value Producer: {}
@@ -1376,7 +1405,8 @@ exports:
   flotilla/offline type BackupSummary: $BackupSummary
   flotilla/offline type CatalogueListing: $CatalogueListing
   flotilla/offline type ClusterBackupSummary: $ClusterBackupSummary
-  flotilla/offline type Damage: $Damage
+  flotilla/offline type Corruption: $Corruption
+  flotilla/offline type Damage: $Corruption
   flotilla/offline type DumpEnd: $DumpEnd
   flotilla/offline type DumpOptions: $DumpOptions
   flotilla/offline type DumpSink: $DumpSink
@@ -1384,8 +1414,9 @@ exports:
   flotilla/offline type InspectedGroup: $InspectedGroup
   flotilla/offline type InspectedNode: $InspectedNode
   flotilla/offline type InspectedSegment: $InspectedSegment
-  flotilla/offline type Remedy: $Remedy
+  flotilla/offline type Remedy: $RepairAction
   flotilla/offline type Repair: $Repair
+  flotilla/offline type RepairAction: $RepairAction
   flotilla/offline type RepairOptions: $RepairOptions
   flotilla/offline type RestorePoint: $RestorePoint
   flotilla/offline type Restored: $Restored
@@ -1471,10 +1502,24 @@ types:
             returns: { Promise<0>: $AccountInfo }
           }
       }
-    deleteUser: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: void } } }
+    deleteUser:
+      {
+        ():
+          [
+            { arg0: string, arg1: $RevocationOptions, returns: { Promise<0>: $Revocation } },
+            { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: void } }
+          ]
+      }
     key: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: $AccountInfo } } }
     keys: { (): { arg0?: $PageOptions, returns: { Promise<0>: { Array<0>: $AccountInfo } } } }
-    revokeKey: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: void } } }
+    revokeKey:
+      {
+        ():
+          [
+            { arg0: string, arg1: $RevocationOptions, returns: { Promise<0>: $Revocation } },
+            { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: void } }
+          ]
+      }
     rotateKey: { (): { arg0: string, arg1?: $RotationOptions, returns: { Promise<0>: string } } }
     setPassword: { (): { arg0: string, arg1: string, arg2?: $CallOptions, returns: { Promise<0>: void } } }
     user: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: $AccountInfo } } }
@@ -1492,6 +1537,7 @@ types:
     createApiKey: { (): { arg0: $Caller, arg1: $NewApiKey_2, returns: { Promise<0>: $CreatedApiKey } } }
     createUser: { (): { arg0: $Caller, arg1: $NewUser, returns: { Promise<0>: $User } } }
     deleteUser: { (): { arg0: $Caller, arg1: string, returns: { Promise<0>: void } } }
+    removeAccount: { (): { arg0: $Caller, arg1: $RevocationRequest, returns: { Promise<0>: $Revocation_2 } } }
     revokeApiKey: { (): { arg0: $Caller, arg1: string, returns: { Promise<0>: void } } }
     rotateApiKey:
       {
@@ -1512,6 +1558,20 @@ types:
   $AccountOptions:
     rateLimits?: { Array<0>: string }
     signal?: AbortSignal
+  $AccountWebhook:
+    name: string
+    paused: boolean
+    stream: string
+    url: string
+  $AccountWebhook_2:
+    name: string
+    paused: boolean
+    stream: string
+    url: string
+  $AccountWebhooksRequest:
+    account: string
+    pause: boolean
+    stream: string
   $AcquireProjectionRequest:
     create: boolean
     filter: [ $Filter, undefined ]
@@ -1545,6 +1605,7 @@ types:
     - string
     - { glob: [ string, { Array<0>: string } ] }
   $AggregateSnapshot:
+    account?: string
     firstCounter: number
     key: Uint8Array
     lastId: $EventId
@@ -1552,7 +1613,17 @@ types:
     state: Uint8Array
   $AggregateUseCases:
     (class): "true"
-    saveSnapshot: { (): { arg0: $Caller, arg1: $NewSnapshot, arg2?: AbortSignal, returns: { Promise<0>: void } } }
+    discardSnapshots: { (): { arg0: $Caller, arg1: { stream: string }, arg2?: AbortSignal, returns: { Promise<0>: void } } }
+    saveSnapshot:
+      {
+        ():
+          {
+            arg0: $Caller,
+            arg1: $NewSnapshot,
+            arg2?: AbortSignal,
+            returns: { Promise<0>: [ '"outdated"', '"over-limit"', '"saved"', '"superseded"', undefined ] }
+          }
+      }
   $ApiKey:
     createdMs: number
     hash: string
@@ -1560,6 +1631,38 @@ types:
     permissions: { Array<0>: $Permission }
     previous?: { Array<0>: { hash: string, untilMs: number } }
     rateLimits?: { Array<0>: $RateLimit }
+  $AppendAdmission:
+    (class): "true"
+    drain: { (): { arg0: $FlotillaError, returns: { Promise<0>: void } } }
+    passOn: { (): { arg0: $NewBatch, returns: $RelayedBatch } }
+    propose: { (): { arg0: $Caller, arg1: internal, arg2: $SubmittedBatch, returns: { Promise<0>: $Proposed } } }
+    receiptFor:
+      {
+        ():
+          {
+            arg0: internal,
+            arg1: $PackedBody,
+            arg2: [ $Proposed, { Promise<0>: $Proposed } ],
+            returns: { Promise<0>: $Receipt_2 }
+          }
+      }
+    requireOpen: { (): { returns: void } }
+    requireRoom: { (): { arg0: internal, arg1: $NewBatch, returns: void } }
+    settled: { (): { returns: { Promise<0>: void } } }
+    take: { (): { arg0: $Caller, arg1: $NewBatch, arg2: internal, returns: $SubmittedBatch } }
+    takeNonDurable: { (): { arg0: $Caller, arg1: $NonDurableRequest, returns: $PackedBody } }
+    toRelayed: { (): { arg0: $NewBatch, returns: $RelayedBatch } }
+    track: { (): { arg0: { Promise<0>: generic }, returns: { Promise<0>: generic } } }
+    trackSession:
+      {
+        ():
+          {
+            arg0: { run: { (): { returns: { Promise<0>: void } } }, stop: { (): { arg0: $FlotillaError, returns: void } } },
+            returns: { Promise<0>: void }
+          }
+      }
+    validate: { (): { arg0: $Caller, arg1: $NewBatch, arg2: internal, returns: $SubmittedBatch } }
+    window: $AppendWindow
   $AppendCondition:
     afterCounter: number
     namespaces: $NamespaceFilter
@@ -1658,6 +1761,7 @@ types:
     signal?: AbortSignal
   $Caller:
     account?: $Account
+    accountRef?: string
     address?: string
     expiresMs?: number
     meter?: $CallMeter
@@ -1783,7 +1887,7 @@ types:
         ():
           {
             arg0: $Caller,
-            arg1: { actor: number, group?: number, seat: $Seat, stream: string },
+            arg1: { actor: number, group?: number, seat: $NodeInstance, stream: string },
             arg2?: AbortSignal,
             returns: { Promise<0>: boolean }
           }
@@ -1840,7 +1944,7 @@ types:
     readFile: { (): { arg0: string, returns: string } }
   $Configuration:
     learners: { Array<0>: number }
-    members?: { Array<0>: $ReplicaSeat }
+    members?: { Array<0>: $ReplicaInstance }
     outgoing: { Array<0>: number }
     voters: { Array<0>: number }
   $ConnectOptions:
@@ -1918,6 +2022,11 @@ types:
     - { kind: '"records"', records: { Array<0>: Uint8Array } }
   $CopySource:
     receive: { (): { arg0: { (): { arg0: $CopyPart, returns: { Promise<0>: void } } }, returns: { Promise<0>: void } } }
+  $Corruption:
+    file: string
+    records?: { from: number, to: number }
+    remedy: $RepairAction
+    what: string
   $CreateStreamRequest:
     replicas?: number
     settings?: $InitialSettings
@@ -1928,11 +2037,6 @@ types:
   $CreatedToken:
     expiresMs: number
     token: string
-  $Damage:
-    file: string
-    records?: { from: number, to: number }
-    remedy: $Remedy
-    what: string
   $DatabaseEntry:
     bytes: Uint8Array
     index: number
@@ -2190,6 +2294,7 @@ types:
       }
     deleteStream: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: void } } }
     diagnose: { (): { arg0?: $DiagnoseOptions, returns: { Promise<0>: { Array<0>: $Finding } } } }
+    discardSnapshots: { (): { arg0?: $CallOptions, returns: { Promise<0>: void } } }
     drainMember: { (): { arg0: number, arg1?: $CallOptions, returns: { Promise<0>: { Array<0>: string } } } }
     drained: { (): { arg0?: $CallOptions, returns: [ undefined, { Promise<0>: void } ] } }
     endDrain: { (): { arg0: number, arg1?: $CallOptions, returns: { Promise<0>: void } } }
@@ -2303,6 +2408,16 @@ types:
     hadNoEffect?: "true"
     leader: [ string, undefined ]
     name: '"FlotillaError"'
+    reason?:
+      [
+        '"APPEND_OVERLOAD"',
+        '"CONNECTION_LIMIT"',
+        '"CONNECTION_REFUSED"',
+        '"INCARNATION_MISMATCH"',
+        '"INVALID_TOKEN"',
+        '"MALFORMED_MESSAGE"',
+        '"PROTOCOL_MISMATCH"'
+      ]
     retryAfterMs: [ number, undefined ]
     retryable: boolean
     uncertain: boolean
@@ -2460,7 +2575,7 @@ types:
                 extended: { Array<0>: number },
                 held?: { Array<0>: number },
                 name: string,
-                refused: { Array<0>: $Refusal },
+                refused: { Array<0>: $Nack },
                 report?: $AttemptReport,
                 stream: string
               },
@@ -2528,27 +2643,6 @@ types:
     state: [ '"ahead"', '"damaged"', '"open"', '"sealed"' ]
     terms?: { from: number, to: number }
     why?: string
-  $Intake:
-    (class): "true"
-    drain: { (): { arg0: $FlotillaError, returns: { Promise<0>: void } } }
-    passOn: { (): { arg0: $NewBatch, returns: $PassedOnBatch } }
-    propose: { (): { arg0: $Caller, arg1: internal, arg2: $SubmittedBatch, returns: { Promise<0>: $Proposed } } }
-    receiptFor: { (): { arg0: internal, arg1: $PackedBody, arg2: $Proposed, returns: { Promise<0>: $Receipt_2 } } }
-    requireOpen: { (): { returns: void } }
-    requireRoom: { (): { arg0: internal, arg1: $NewBatch, returns: void } }
-    settled: { (): { returns: { Promise<0>: void } } }
-    take: { (): { arg0: $Caller, arg1: $NewBatch, arg2: internal, returns: $SubmittedBatch } }
-    takeNonDurable: { (): { arg0: $Caller, arg1: $NonDurableRequest, returns: $PackedBody } }
-    track: { (): { arg0: { Promise<0>: generic }, returns: { Promise<0>: generic } } }
-    trackSession:
-      {
-        ():
-          {
-            arg0: { run: { (): { returns: { Promise<0>: void } } }, stop: { (): { arg0: $FlotillaError, returns: void } } },
-            returns: { Promise<0>: void }
-          }
-      }
-    window: $AppendWindow
   $JoinRequest:
     group: string
     incarnation?: string
@@ -2610,6 +2704,7 @@ types:
         '"api-key-revoked"',
         '"api-key-secret"',
         '"api-key"',
+        '"attributed-snapshot"',
         '"balance"',
         '"channel"',
         '"cluster"',
@@ -2629,6 +2724,7 @@ types:
         '"producer"',
         '"projection"',
         '"settings"',
+        '"snapshot-discard"',
         '"stream-deleted"',
         '"stream-restored"',
         '"stream"',
@@ -2680,8 +2776,10 @@ types:
     stream: string
   $Marker:
     beginIndex: number
+    boot?: number
     checksum: number
     commitIndex: number
+    incarnation?: string
     index: number
     lastSequence: number
     term: number
@@ -2706,6 +2804,12 @@ types:
       {
         (): { arg0: { (): { arg0: $MemberRequest, returns: [ undefined, { Promise<0>: void } ] } }, returns: { Promise<0>: void } }
       }
+  $Nack:
+    error?: string
+    id: number
+    isReleased?: boolean
+    parkedFor?: string
+    retryMs?: number
   $NamespaceFilter:
     matches: { (): { arg0: string, returns: boolean } }
     names?: { Array<0>: string }
@@ -2784,6 +2888,7 @@ types:
     globs: { Array<0>: string }
     incarnation: string
     lastId: string
+    snapshotGeneration?: number
     snapshotKey: string
     state: Uint8Array
     stream: string
@@ -2813,6 +2918,9 @@ types:
     settings: $WebhookSettings
     start: $GroupStart_2
     stream: string
+  $NodeInstance:
+    actor: number
+    instance: string
   $NodeReport:
     actorId: number
     clocks: { Array<0>: $PeerClock }
@@ -2889,7 +2997,7 @@ types:
     cancelsCredit?: boolean
     extended: { Array<0>: number }
     held?: { Array<0>: number }
-    refused: { Array<0>: $Refusal }
+    refused: { Array<0>: $Nack }
     report?: $AttemptReport
     requestId: string
   $OnProgress:
@@ -2943,6 +3051,14 @@ types:
     id: number
     incarnation: string
     sequence: number
+  $OutboundCall:
+    cancel: { (): { returns: void } }
+    hasGoneOut: { (): { returns: boolean } }
+    receive:
+      {
+        (): { arg0: { (): { arg0: unknown, returns: [ undefined, void, { Promise<0>: void } ] } }, returns: { Promise<0>: void } }
+      }
+    send: { (): { arg0: unknown, arg1: number, returns: [ undefined, { Promise<0>: void } ] } }
   $PackedBody:
     body: Uint8Array
     checksum: number
@@ -2973,21 +3089,6 @@ types:
     group: string
     limit?: number
     stream: string
-  $PassedOn:
-    cancel: { (): { returns: void } }
-    hasGoneOut: { (): { returns: boolean } }
-    receive:
-      {
-        (): { arg0: { (): { arg0: unknown, returns: [ undefined, void, { Promise<0>: void } ] } }, returns: { Promise<0>: void } }
-      }
-    send: { (): { arg0: unknown, arg1: number, returns: [ undefined, { Promise<0>: void } ] } }
-  $PassedOnBatch:
-    conditions?: { Array<0>: $ConditionTerms }
-    content: { kind: '"packed"', packed: $PackedBody }
-    firstSentMsAgo: [ number, undefined ]
-    incarnation?: string
-    stamp?: $ProducerStamp
-    stream: string
   $PeerClock:
     actorId: number
     skewMs: number
@@ -2998,7 +3099,7 @@ types:
     streams: { Array<0>: string }
   $Placement:
     former?: { Array<0>: number }
-    founders: { Array<0>: $Seat }
+    founders: { Array<0>: $NodeInstance }
     later: { Array<0>: number }
     leader: number
     replicas: { Array<0>: number }
@@ -3206,7 +3307,7 @@ types:
     firstCounter?: number
     incarnation: string
     kind: '"started"'
-    snapshot?: { found: [ $AggregateSnapshot, undefined ], maySave: boolean }
+    snapshot?: $SnapshotStart
   $RebuildOptions:
     history?: [ '"complete"', '"partial"' ]
     signal?: AbortSignal
@@ -3240,17 +3341,21 @@ types:
     logIndex: number
     replicas?: number
     term: number
-  $Refusal:
-    error?: string
-    id: number
-    isReleased?: boolean
-    parkedFor?: string
-    retryMs?: number
+  $RelayHandler:
+    (): { arg0: $Caller, arg1: $InboundRelay, returns: { Promise<0>: void } }
   $RelayOptions:
     isLasting: boolean
     probesOften?: boolean
     signal?: AbortSignal
+  $RelayedBatch:
+    conditions?: { Array<0>: $ConditionTerms }
+    content: { kind: '"packed"', packed: $PackedBody }
+    firstSentMsAgo: [ number, undefined ]
+    incarnation?: string
+    stamp?: $ProducerStamp
+    stream: string
   $RelayedCall:
+    accountRef?: string
     name: string
     permissions:
       {
@@ -3267,13 +3372,11 @@ types:
   $RelayedCalls:
     (class): "true"
     answer: { (): { arg0: $InboundRelay, returns: { Promise<0>: void } } }
-    answerTo:
-      {
-        (): { arg0: string, arg1: { (): { arg0: $Caller, arg1: $InboundRelay, returns: { Promise<0>: void } } }, returns: void }
-      }
+    answerTo: { (): { arg0: string, arg1: $RelayHandler, returns: void } }
     ask: { (): { arg0: number, arg1: $Caller, arg2: $NewCall, arg3?: AbortSignal, returns: { Promise<0>: unknown } } }
-    open: { (): { arg0: number, arg1: $Caller, arg2: $NewCall, arg3: $RelayOptions, returns: $PassedOn } }
-  $Remedy: [ '"refetch"', '"replace"', '"start"' ]
+    call: { (): { arg0: number, arg1: $Caller, arg2: $NewCall, arg3?: AbortSignal, returns: { Promise<0>: unknown } } }
+    open: { (): { arg0: number, arg1: $Caller, arg2: $NewCall, arg3: $RelayOptions, returns: $OutboundCall } }
+    register: { (): { arg0: string, arg1: $RelayHandler, returns: void } }
   $Repair:
     directory: string
     found: [ '"corrupt"', '"intact"', '"interrupted"' ]
@@ -3281,6 +3384,7 @@ types:
     lostStreams: { Array<0>: string }
     replacedDirectory?: string
     streams: { Array<0>: { lastCounter: number, loss: $StreamLoss, stream: string } }
+  $RepairAction: [ '"refetch"', '"replace"', '"start"' ]
   $RepairOptions:
     actor: number
     dataDir: string
@@ -3292,15 +3396,15 @@ types:
     lag: [ "null", number ]
     leader: boolean
     voter: boolean
+  $ReplicaInstance:
+    actor: number
+    instance: string
+    replica?: number
   $ReplicaReport:
     group: number
     leaderActorId: number
     term: number
     voters: { Array<0>: number }
-  $ReplicaSeat:
-    actor: number
-    instance: string
-    replica?: number
   $Replica_2:
     actorId: number
     lag: number
@@ -3367,6 +3471,19 @@ types:
   $Retry_2:
     cause: internal
     events: number
+  $Revocation:
+    uncheckedStreams: { Array<0>: string }
+    webhooks: { Array<0>: $AccountWebhook }
+  $RevocationOptions:
+    signal?: AbortSignal
+    webhooks: [ '"list"', '"pause"' ]
+  $RevocationRequest:
+    kind: [ '"key"', '"user"' ]
+    name: string
+    pauseWebhooks?: boolean
+  $Revocation_2:
+    uncheckedStreams: { Array<0>: string }
+    webhooks: { Array<0>: $AccountWebhook_2 }
   $RotationOptions:
     overlapMs?: number
     signal?: AbortSignal
@@ -3419,9 +3536,6 @@ types:
   $SchemaIssue:
     message: string
     path?: { Array<0>: [ number, string, symbol, { key: $PropertyKey } ] }
-  $Seat:
-    actor: number
-    instance: string
   $SecretOptions:
     overlapMs?: number
     secret?: string
@@ -3506,6 +3620,7 @@ types:
     (class): "true"
     access: $AccessUseCases
     activity: $ActivityUseCases
+    admission: $AppendAdmission
     aggregates: $AggregateUseCases
     backups: $BackupUseCases
     catalogueBackup: $CatalogueBackup
@@ -3514,7 +3629,7 @@ types:
     diagnostics: $DiagnosticsUseCases
     events: $EventUseCases
     groups: $GroupUseCases
-    intake: $Intake
+    intake: $AppendAdmission
     projections: $ProjectionUseCases
     relayedCalls: $RelayedCalls
     restores: $RestoreUseCases
@@ -3536,6 +3651,7 @@ types:
     promised?: { Array<0>: $Member }
     stampedBoot?: number
     successorOf?: { clusterId: string, instance: string, members: { Array<0>: $Member }, reason: string }
+    trackedBoot?: number
   $Sink:
     encoded?: $EncodedSink
     send: { (): { arg0: generic, returns: [ undefined, { Promise<0>: void } ] } }
@@ -3546,6 +3662,10 @@ types:
     name: string
     serialize?: { (): { arg0: generic, returns: unknown } }
     version: [ number, string ]
+  $SnapshotStart:
+    found: [ $AggregateSnapshot, undefined ]
+    generation?: number
+    maySave: boolean
   $StandardSchema:
     ~standard:
       {
@@ -3685,6 +3805,7 @@ types:
     body: $PackedBody
     conditions?: { Array<0>: $AppendCondition }
     isOwn?: boolean
+    receivedBy?: number
     stamp?: $ProducerStamp
     takenInBy?: number
   $SurvivingStream:
@@ -3806,6 +3927,7 @@ types:
           }
       }
     append: { (): { arg0: { Array<0>: generic }, arg1?: $AppendOptions, returns: { Promise<0>: $Receipt } } }
+    discardSnapshots: { (): { arg0?: $CallOptions, returns: { Promise<0>: void } } }
     get: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: generic } } }
     group:
       {
@@ -3936,13 +4058,13 @@ types:
     writer?: string
   $Verification:
     actor: number
-    damages: { Array<0>: $Damage }
+    damages: { Array<0>: $Corruption }
     groups: { Array<0>: $VerifiedGroup }
     notes: { Array<0>: string }
     path: string
   $VerifiedGroup:
     bytes: number
-    damages: { Array<0>: $Damage }
+    damages: { Array<0>: $Corruption }
     events: number
     group: number
     notes: { Array<0>: string }
@@ -3971,6 +4093,7 @@ types:
                     backlogCountedThrough: number,
                     backoffMaxMs: number,
                     backoffMs: number,
+                    createdBy?: string,
                     exclude: { Array<0>: string },
                     format: [ '"cloudevents"', '"json"' ],
                     glob: { Array<0>: string },
@@ -4053,6 +4176,7 @@ types:
     backlogCountedThrough: number
     backoffMaxMs: number
     backoffMs: number
+    createdBy?: string
     exclude: { Array<0>: string }
     format: [ '"cloudevents"', '"json"' ]
     glob: { Array<0>: string }
@@ -4082,6 +4206,7 @@ types:
     backlogAgeMs?: number
     backlogComplete?: boolean
     backlogCountedThrough?: number
+    createdBy?: string
     format: [ '"cloudevents"', '"json"' ]
     generation: number
     headerNames?: { Array<0>: string }
@@ -4159,6 +4284,16 @@ types:
             arg1: { stream: string },
             arg2?: AbortSignal,
             returns: { Promise<0>: { Array<0>: $WebhookInfo_2 } }
+          }
+      }
+    ofAccount:
+      {
+        ():
+          {
+            arg0: $Caller,
+            arg1: $AccountWebhooksRequest,
+            arg2?: AbortSignal,
+            returns: { Promise<0>: { Array<0>: $AccountWebhook_2 } }
           }
       }
     pause: { (): { arg0: $Caller, arg1: $GroupName, arg2?: AbortSignal, returns: { Promise<0>: $WebhookInfo_2 } } }
