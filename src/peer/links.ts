@@ -20,6 +20,7 @@ import {
   nodeHeartbeat,
   openRecord,
   peerMessageToProto,
+  plainEncodingFor,
   proto,
   voucherToProto,
 } from '../wire/index.js';
@@ -182,7 +183,9 @@ export class PeerLinks implements GroupsTransport, RecordSource {
 
   /** Relays a client's call to the leader of its stream. Throws NO_LEADER if the link to it is down. */
   relay(to: ActorId, call: RelayedCall, options: RelayOptions): OutboundRelay {
-    const relay = this.peers.get(to)?.bulk.streams?.relay(call, options);
+    // The lowest version that this node accepts is the active one.
+    const encoding = plainEncodingFor(this.options.membership.versions().lowest);
+    const relay = this.peers.get(to)?.bulk.streams?.relay(call, options, encoding);
     if (relay !== undefined) return relay;
     throw new FlotillaError('NO_LEADER', `the link to the leader, actor ${to}, is down; nothing was done: try again`);
   }

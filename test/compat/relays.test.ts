@@ -52,6 +52,18 @@ function propertiesOf(calls: readonly RecordedCall[]): Set<string> {
   return found;
 }
 
+function assertPreserved(calls: readonly RecordedCall[]): void {
+  // Cloning turns Buffers into plain byte arrays, which the encodings do not distinguish.
+  const decode = (bytes: Uint8Array): unknown => structuredClone(wire.decodePlainData(bytes));
+  for (const { name, request, sent, responses } of calls) {
+    for (const message of [request, ...sent, ...responses]) {
+      const value = decode(Buffer.from(message, 'base64'));
+      for (const encoding of ['tagged', 'v8'] as const)
+        assert.deepEqual(decode(wire.encodePlainData(value, encoding)), value, `${name} as ${encoding}`);
+    }
+  }
+}
+
 function missingFrom(calls: readonly RecordedCall[], expected: readonly RecordedCall[]): string[] {
   const found = propertiesOf(calls);
   return [...propertiesOf(expected)].filter((property) => !found.has(property) && !TRANSIENT.test(property));
@@ -64,11 +76,10 @@ for (const release of releases().filter((each) => existsSync(recordPath(each, 'r
     assert.deepEqual(missingFrom(current, released), []);
   });
 
-  test(`relayed messages use the serialization format of ${release}`, () => {
-    const versionOf = ([call]: readonly RecordedCall[]) => Buffer.from(call?.request ?? '', 'base64').readUInt16BE();
-    assert.equal(versionOf(current), versionOf(released));
-  });
+  test(`both encodings preserve every relayed message of ${release}`, () => assertPreserved(released));
 }
+
+test('both encodings preserve every recorded message of this release', () => assertPreserved(read(CURRENT_PATH)));
 
 test('relayed calls keep the names and properties that were added since the last release', () => {
   assert.deepEqual(missingFrom(current, read(CURRENT_PATH)), []);

@@ -1,20 +1,42 @@
 import { deserialize, serialize } from 'node:v8';
-import { invalidArgument } from '../../base/index.js';
+import { invalidArgument, VERSION_5 } from '../../base/index.js';
+import { packTagged, unpackTagged } from './tagged-values.js';
 
-/*
- * Relayed calls use the types of src/service: objects, arrays, maps, strings, numbers and bytes. They are sent in V8's
- * serialization format, which all later versions can read, and are never stored.
+/**
+ * How a relayed call encodes the types of src/service. A message's first byte identifies its encoding.
+ *
+ * - `tagged` is defined in tagged-values.ts.
+ * - `v8` is `v8.serialize`, the only encoding that releases before 0.3.0 know.
  */
+export type PlainEncoding = 'tagged' | 'v8';
 
-export function encodePlainData(value: unknown): Uint8Array {
-  return serialize(value);
+const V8_HEADER = 0xff;
+
+export function plainEncodingFor(activeVersion: number): PlainEncoding {
+  return activeVersion >= VERSION_5 ? 'tagged' : 'v8';
+}
+
+export function plainEncodingOf(bytes: Uint8Array): PlainEncoding {
+  return bytes[0] === V8_HEADER ? 'v8' : 'tagged';
+}
+
+export function encodePlainData(value: unknown, encoding: PlainEncoding): Uint8Array {
+  return encoding === 'tagged' ? packTagged(value) : asV8Format15(serialize(value));
 }
 
 /** The inverse of {@link encodePlainData}. Byte arrays may be views of the input. Throws INVALID_ARGUMENT. */
 export function decodePlainData(bytes: Uint8Array): unknown {
   try {
-    return deserialize(bytes);
+    return plainEncodingOf(bytes) === 'tagged' ? unpackTagged(bytes) : deserialize(asV8Format15(bytes));
   } catch (cause) {
     throw invalidArgument('a forwarded call contains data that this node cannot decode', { cause });
   }
+}
+
+/**
+ * Node.js 20 to 26 reject V8's format 16. It differs from 15 only in allowing buffers of 4 GiB and more, so a message
+ * is valid under either number.
+ */
+function asV8Format15(bytes: Uint8Array): Uint8Array {
+  return bytes[1] === 16 ? Buffer.concat([Uint8Array.of(V8_HEADER, 15), bytes.subarray(2)]) : bytes;
 }

@@ -220,7 +220,12 @@ async function relayForgedRead(findings: OutsiderKnowledge, peer: Peer, handshak
   relay.onHeaders((header) => {
     prove(handshake, header);
     const permissions = [{ actions: [...ACTIONS], streams: [], namespaces: [], groups: [] }];
-    const call = { name: 'events.read', principal: 'root', permissions, request: encodePlainData({ stream: '' }) };
+    const call = {
+      name: 'events.read',
+      principal: 'root',
+      permissions,
+      request: encodePlainData({ stream: '' }, 'tagged'),
+    };
     void relay.send({ proof: forgedProof(findings, handshake), call, said: new Uint8Array(0) });
   });
   await relay.receive(() => assert.fail('only members may relay calls'));
