@@ -4,6 +4,7 @@ import { isAlias } from './aliases.js';
 import { similarName } from './command-word.js';
 import { FILTER_OPTIONS } from './io/filter-options.js';
 import { flagOnlyOptions } from './io/flag-only.js';
+import { checkRewrittenPaths } from './io/git-bash.js';
 import { ENVIRONMENT_PREFIX, Settings, unreadFlags, variableName } from './io/options.js';
 import { EXIT, warn } from './io/output.js';
 
@@ -29,6 +30,7 @@ export function addFlagChecks(command: Command, name: string, allCommands: () =>
   for (const option of command.options) if (option.required && !isAlias(option)) watchValues(command, option, name);
   if (SERVERS.test(name) || command.commands.length > 0) return;
   command.hook('preAction', async () => {
+    checkRewrittenPaths(command);
     if (CLUSTER_WIDE.test(name)) checkStream(command, name);
     for (const option of flagOnlyOptions(command)) warnIfIgnored(command, option, name);
     if (name === 'group set' || name === 'webhook set') checkNewFilter(new Settings(command));

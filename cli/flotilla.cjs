@@ -8,6 +8,7 @@
  */
 const { existsSync } = require('node:fs');
 const { join } = require('node:path');
+const { pathToFileURL } = require('node:url');
 
 // By default, SIGUSR1 makes Node.js open its debugger port to every user of the host.
 process.on('SIGUSR1', () => undefined);
@@ -15,7 +16,7 @@ process.on('SIGUSR1', () => undefined);
 const main = join(__dirname, '../dist/bin/main.js');
 if (existsSync(main)) {
   process.env.UV_THREADPOOL_SIZE ??= '8';
-  void import(main);
+  void import(pathToFileURL(main).href);
 } else {
   process.stderr.write('error: Flotilla is not built yet; run in its folder: npm run setup\n');
   process.exitCode = 1;

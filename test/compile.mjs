@@ -3,17 +3,17 @@
  * tsx instead costs each process one to two seconds of CPU time.
  */
 import {
+  copyFileSync,
   mkdirSync,
   readdirSync,
   readFileSync,
   renameSync,
   rmSync,
   statSync,
-  symlinkSync,
   writeFileSync,
 } from 'node:fs';
-import { basename, dirname, join, relative } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { basename, dirname, join, relative, sep } from 'node:path';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import { transform } from 'esbuild';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
@@ -41,8 +41,8 @@ export async function compile() {
 
 async function compileFile(source, tsconfigRaw) {
   const output = compiledPath(source);
-  const sourcefile = relative(dirname(output), join(ROOT, source));
-  if (!source.endsWith('.ts')) return replace(output, (path) => symlinkSync(sourcefile, path));
+  const sourcefile = relative(dirname(output), join(ROOT, source)).replaceAll(sep, '/');
+  if (!source.endsWith('.ts')) return replace(output, (path) => refer(source, path));
   // Tests find fixtures relative to their source. The product finds its worker threads beside the compiled file.
   const banner = /^(src|cli)\//.test(source)
     ? ''
@@ -60,6 +60,19 @@ async function compileFile(source, tsconfigRaw) {
   replace(output, (path) => writeFileSync(path, `${code}//# sourceMappingURL=${basename(output)}.map\n`));
 }
 
+/**
+ * Writes a module that forwards to a JavaScript source, so that the source runs from its own folder. A symbolic link
+ * would need a privilege on Windows.
+ */
+function refer(source, output) {
+  const path = join(ROOT, source);
+  if (source.endsWith('.json')) return copyFileSync(path, output);
+  const text = source.endsWith('.cjs')
+    ? `module.exports = require(${JSON.stringify(path)});\n`
+    : `export * from ${JSON.stringify(pathToFileURL(path))};\n`;
+  writeFileSync(output, text);
+}
+
 /** Replaces a file atomically, because another test run may be reading it. */
 function replace(path, create) {
   const temporary = `${path}.${process.pid}`;
@@ -70,7 +83,7 @@ function replace(path, create) {
 
 function filesIn(root) {
   return FOLDERS.filter((folder) => changedMs(join(root, folder)) > 0).flatMap((folder) =>
-    readdirSync(join(root, folder), { recursive: true }).map((path) => `${folder}/${path}`),
+    readdirSync(join(root, folder), { recursive: true }).map((path) => `${folder}/${path.replaceAll(sep, '/')}`),
   );
 }
 

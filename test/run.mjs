@@ -9,7 +9,7 @@
 import { setMaxListeners } from 'node:events';
 import { readdirSync, statSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
-import { join, relative, resolve } from 'node:path';
+import { join, relative, resolve, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { onParentGone } from '../scripts/parent.mjs';
 import { runBatch } from './batch-process.mjs';
@@ -123,7 +123,7 @@ function abbreviate(message) {
 function chosen(args) {
   const all = testFiles('test');
   if (isSelection(args)) return all.filter(SETS[args[0] ?? 'all']);
-  const paths = args.map((path) => relative(ROOT, resolve(invokedFrom, path)));
+  const paths = args.map((path) => relative(ROOT, resolve(invokedFrom, path)).replaceAll(sep, '/'));
   const unknown = paths.find((path) => !all.some((file) => file === path || file.startsWith(`${path}/`)));
   if (unknown === undefined)
     return all.filter((file) => paths.some((path) => file === path || file.startsWith(`${path}/`)));

@@ -1,8 +1,8 @@
-import { statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { messageOf } from '../../src/base/index.js';
 import { type Context, type Contexts, loadContexts } from '../../src/node/config/index.js';
+import { permissionsOf } from '../../src/platform/index.js';
 import { warn } from '../io/output.js';
 import { readTextFile } from '../io/text-file.js';
 
@@ -44,7 +44,7 @@ export async function contextOf(name: string | undefined): Promise<Context> {
   if (context === undefined)
     throw new Error(`${path} has no context ${JSON.stringify(chosen)}${contextListText(byName)}`);
   const isSecret = context.has('api-key') || context.has('token');
-  if (isSecret && (statSync(path).mode & 0o007) !== 0)
+  if (isSecret && (permissionsOf(path) & 0o007) !== 0)
     warn(`other users can read the secrets in ${path}; run: chmod 600 ${path}`);
   return new Map([...context].map(([option, value]) => [option, FILES.has(option) ? pathIn(path, value) : value]));
 }

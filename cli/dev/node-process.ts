@@ -3,6 +3,7 @@ import { closeSync, existsSync, fstatSync, mkdirSync, openSync, readFileSync, re
 import { dirname } from 'node:path';
 import { escapeControls, LIMITS } from '../../src/base/index.js';
 import { environmentName } from '../../src/node/config/index.js';
+import { askToStop, isWindows } from '../../src/platform/index.js';
 import { type NodeLayout, serveArguments } from './layout.js';
 import { BLOCKED_PORTS } from './supervised-node.js';
 
@@ -63,11 +64,7 @@ export class NodeProcess {
 
   /** Shuts the node down, and kills it if that takes too long. */
   async stop(): Promise<void> {
-    if (!this.isEnding) {
-      this.child.kill('SIGTERM');
-      // The user may have paused the node.
-      if (process.platform !== 'win32') this.child.kill('SIGCONT');
-    }
+    if (!this.isEnding) askToStop(this.child);
     this.isEnding = true;
     const timer = setTimeout(() => this.kill(), STOP_TIMEOUT_MS);
     await this.exited;
@@ -88,10 +85,10 @@ export class NodeProcess {
 
 /** A paused node cannot notice that this process was killed, so a helper shell resumes it when its stdin closes. */
 function resumeIfOrphaned(node: ChildProcess): void {
-  if (node.pid === undefined) return;
+  if (node.pid === undefined || isWindows()) return;
   const script = `read line; kill -CONT ${node.pid}`;
   const shell = spawn('/bin/sh', ['-c', script], { stdio: ['pipe', 'ignore', 'ignore'], detached: true });
-  // Windows has neither the shell nor the signal.
+  // A minimal container image has no shell.
   shell.on('error', () => undefined);
   node.once('exit', () => shell.kill('SIGKILL'));
 }

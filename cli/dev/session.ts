@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { escapeControls, messageOf } from '../../src/base/index.js';
 import type { ServerConfig } from '../../src/node/config/index.js';
+import { stopSignals } from '../../src/platform/index.js';
 import { alignedLines, EXIT } from '../io/output.js';
 import { onNpmGone } from '../server/stop-requests.js';
 import { type DevOptions, HOST, layoutsOf, type NodeLayout, serveArguments } from './layout.js';
@@ -74,7 +75,7 @@ export class Session {
   }
 
   private watchProcess(): void {
-    for (const signal of ['SIGINT', 'SIGTERM'])
+    for (const signal of stopSignals())
       process.on(signal, () => {
         if (!this.stopping.signal.aborted) this.stop(signal);
         else if (performance.now() - this.stoppedAtMs > SAME_SIGNAL_MS) this.cluster.killAll();

@@ -1,4 +1,5 @@
 import { Socket } from 'node:net';
+import { raise } from '../../src/platform/index.js';
 
 /** The peer ports that a node cannot reach when it starts, as a JSON array. Changes arrive as IPC messages. */
 export const BLOCKED_PORTS = 'FLOTILLA_DEV_BLOCKED_PORTS';
@@ -8,7 +9,7 @@ export function acceptSupervision(): void {
   const blocked = process.env[BLOCKED_PORTS];
   if (blocked === undefined || process.send === undefined) return;
   // The parent can die before the node has installed its shutdown handlers. SIGTERM works at every stage.
-  const terminate = (): void => void process.kill(process.pid, 'SIGTERM');
+  const terminate = (): void => raise('SIGTERM');
   if (process.connected) process.once('disconnect', terminate);
   else terminate();
   blockConnections(JSON.parse(blocked));

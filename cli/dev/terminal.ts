@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { emitKeypressEvents, type Key } from 'node:readline';
 import { escapeControls } from '../../src/base/index.js';
+import { isWindows } from '../../src/platform/index.js';
 import { showsColours } from '../io/output.js';
 
 const COLORS = { red: 31, green: 32, yellow: 33 } as const;
@@ -17,6 +18,7 @@ export function isInteractive(): boolean {
 
 /** The kernel would suspend a background job, such as `npm start &`, as soon as it tried to read keys. */
 function isInForeground(): boolean {
+  if (isWindows()) return true;
   if (existsSync('/proc/self/stat')) {
     const stat = readFileSync('/proc/self/stat', 'utf8');
     const [, , group, , , foreground] = stat.slice(stat.lastIndexOf(')') + 2).split(' ');

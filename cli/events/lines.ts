@@ -1,8 +1,9 @@
-import { createReadStream, fstatSync, open } from 'node:fs';
+import { createReadStream, open } from 'node:fs';
 import { Socket } from 'node:net';
 import { addAbortSignal, PassThrough, pipeline, type Readable } from 'node:stream';
 import { promisify } from 'node:util';
 import { FlotillaError, invalidArgument, LIMITS, messageOf } from '../../src/base/index.js';
+import { statusOf } from '../../src/platform/index.js';
 import { asUtf8 } from '../../src/wire/text/index.js';
 
 const LINE_FEED = 0x0a;
@@ -27,12 +28,12 @@ export async function openInput(file?: string): Promise<Readable> {
   } catch (error) {
     throw new Error(`the input can't be read: ${messageOf(error)}`, { cause: error });
   }
-  return fstatSync(fd).isFIFO() ? new Socket({ fd, writable: false }) : createReadStream('', { fd });
+  return statusOf(fd).isFIFO() ? new Socket({ fd, writable: false }) : createReadStream('', { fd });
 }
 
 /** Returns stdin. For a directory or block device, Node.js returns an empty stream, so those are read as files. */
 export function standardInput(): Readable {
-  const kind = fstatSync(0);
+  const kind = statusOf(0);
   return kind.isDirectory() || kind.isBlockDevice() ? createReadStream('', { fd: 0 }) : process.stdin;
 }
 

@@ -1,11 +1,12 @@
 import { createWriteStream, open } from 'node:fs';
-import { readlink, realpath, rename, rm, stat } from 'node:fs/promises';
+import { readlink, realpath, rm, stat } from 'node:fs/promises';
 import { Socket } from 'node:net';
 import { dirname, resolve } from 'node:path';
 import type { Writable } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import { isatty } from 'node:tty';
 import { promisify } from 'node:util';
+import { renamePath } from '../../src/platform/index.js';
 import { EXIT, Output } from './output.js';
 
 /**
@@ -27,7 +28,7 @@ export async function writeToFile(path: string, run: (output: Output) => Promise
   const stream = createWriteStream(unfinished, { flags: 'wx', flush: true, mode: present?.mode ?? 0o666 });
   try {
     const exitCode = await writeTo(stream, run);
-    if (exitCode === EXIT.success) await rename(unfinished, target);
+    if (exitCode === EXIT.success) await renamePath(unfinished, target);
     return exitCode;
   } finally {
     await rm(unfinished, { force: true });

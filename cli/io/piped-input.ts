@@ -1,12 +1,13 @@
-import { fstatSync, type Stats, statSync } from 'node:fs';
+import type { BigIntStats } from 'node:fs';
 import { setImmediate as turn } from 'node:timers/promises';
+import { statusOf } from '../../src/platform/index.js';
 
 /**
  * Whether stdin holds data that the command is about to ignore. It never waits, and never reads a stream that the
  * parent process shares, such as the input of a `while read` loop. If it cannot tell, it returns `isExpected`.
  */
 export async function pipedInput(isExpected: boolean): Promise<boolean> {
-  const input = fstatSync(0);
+  const input = statusOf(0);
   if (!(input.isFIFO() || input.isSocket() || (input.isFile() && input.size > 0))) return false;
   if (mayBeShared(input)) return isExpected;
   if (input.isFile()) return true;
@@ -23,9 +24,9 @@ export async function pipedInput(isExpected: boolean): Promise<boolean> {
   return found;
 }
 
-function mayBeShared({ dev, ino }: Stats): boolean {
+function mayBeShared({ dev, ino }: BigIntStats): boolean {
   try {
-    const parent = statSync(`/proc/${process.ppid}/fd/0`);
+    const parent = statusOf(`/proc/${process.ppid}/fd/0`);
     return parent.dev === dev && parent.ino === ino;
   } catch {
     // Only Linux has this file.

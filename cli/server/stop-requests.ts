@@ -1,5 +1,5 @@
-import { readFileSync } from 'node:fs';
 import { constants } from 'node:os';
+import { lineage, stopSignals } from '../../src/platform/index.js';
 import { EXIT } from '../io/output.js';
 
 /** How often a process started by npm checks whether npm is still running. */
@@ -21,15 +21,14 @@ export function stopRequest(onHangUp?: () => void): Promise<string> {
   const launched = startedByNpm() || process.channel !== undefined;
   let lastSignalMs: number | undefined;
   return new Promise((resolve) => {
-    const onSignal = (signal: 'SIGTERM' | 'SIGINT' | 'SIGHUP'): void => {
+    const onSignal = (signal: NodeJS.Signals): void => {
       const nowMs = performance.now();
       if (lastSignalMs !== undefined && !(launched && nowMs - lastSignalMs < FORWARDED_SIGNAL_MS))
         process.exit(128 + constants.signals[signal]);
       lastSignalMs ??= nowMs;
       resolve(signal);
     };
-    process.on('SIGTERM', onSignal);
-    process.on('SIGINT', onSignal);
+    for (const signal of stopSignals()) process.on(signal, onSignal);
     process.on('SIGHUP', onHangUp ?? onSignal);
     process.on('disconnect', () => resolve('the process that started this node closed its channel'));
     onNpmGone(() => resolve('npm, which started this node, has exited'));
@@ -99,19 +98,4 @@ function watchParent(onGone: () => void): void {
     onGone();
   }, PARENT_CHECK_MS);
   timer.unref();
-}
-
-function lineage(): string {
-  return `${process.ppid} ${parentOf(process.ppid)}`;
-}
-
-/** Returns field 4 of /proc/PID/stat. The process name in field 2 may contain spaces. */
-function parentOf(pid: number): string {
-  try {
-    const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-    return stat.slice(stat.lastIndexOf(')') + 2).split(' ')[1] ?? '';
-  } catch {
-    // There is no /proc, or the parent has just exited, which `process.ppid` will reveal.
-    return '';
-  }
 }

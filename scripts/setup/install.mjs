@@ -96,6 +96,9 @@ function npmCommand() {
   if (starter !== undefined && /^np[mx]-cli\.js$/.test(basename(starter))) {
     return [process.execPath, join(dirname(starter), 'npm-cli.js')];
   }
-  const beside = join(dirname(process.execPath), '..', 'lib', 'node_modules', 'npm', 'bin', 'npm-cli.js');
-  return existsSync(beside) ? [process.execPath, beside] : ['npm'];
+  // On Windows, `npm` is a batch file, which only a shell can start. Its packages are beside the program, not in lib.
+  const isWindows = process.platform === 'win32';
+  const beside = join(dirname(process.execPath), isWindows ? '.' : '../lib', 'node_modules/npm/bin/npm-cli.js');
+  if (existsSync(beside)) return [process.execPath, beside];
+  return isWindows ? ['cmd.exe', '/d', '/c', 'npm'] : ['npm'];
 }

@@ -29,7 +29,8 @@ export async function withLock(folder, say, work) {
   } finally {
     for (const signal of SIGNALS) process.off(signal, onSignal);
     rmSync(lock, { force: true });
-    if (received !== undefined) process.kill(process.pid, received);
+    // Windows cannot send SIGHUP.
+    if (received !== undefined) process.kill(process.pid, process.platform === 'win32' ? 'SIGTERM' : received);
   }
 }
 

@@ -6,6 +6,7 @@ import { promisify } from 'node:util';
 import { workerData } from 'node:worker_threads';
 import { withTimeout } from '../async/index.js';
 import { messageOf } from '../base/index.js';
+import { isWindows } from '../platform/index.js';
 import { StallDetector, type ThreadActivity } from './stall-detector.js';
 import { DEBUGGED, HEARTBEATS, type WatchdogData } from './watchdog.js';
 
@@ -61,9 +62,9 @@ async function end(stoodMs: number): Promise<void> {
 /** Uses SIGABRT, since no JavaScript signal handler can run. It leaves a core dump if those are enabled. */
 function endProcess(): void {
   exitProcess?.(ABORTED_STATUS);
-  if (process.platform !== 'win32') process.kill(process.pid, 'SIGABRT');
+  if (!isWindows()) process.kill(process.pid, 'SIGABRT');
   // Fall back to SIGKILL in case the host program handles SIGABRT.
-  setTimeout(() => process.kill(process.pid, 'SIGKILL'), process.platform === 'win32' ? 0 : REPORT_WAIT_MS);
+  setTimeout(() => process.kill(process.pid, 'SIGKILL'), isWindows() ? 0 : REPORT_WAIT_MS);
 }
 
 interface HangReport {

@@ -1,8 +1,9 @@
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { type ActorId, actorId, FlotillaError, LIMITS } from '../base/index.js';
 import { requireKnownFormats } from '../migrate/index.js';
+import { isWindows, removePath } from '../platform/index.js';
 import { lockDirectoryForReading, nodePathOf } from '../storage/directory/index.js';
 import { type DiskDatabase, EnvironmentFailure, isEnvironmentFailure } from '../storage/disk/index.js';
 import { openLevelDatabase, pathExists, withMirror, withOriginalPath } from '../storage/level/index.js';
@@ -47,7 +48,11 @@ export async function withLockedNode<Result>(
 /** Runs `action` with an empty temporary directory, which is removed afterwards. */
 export async function withScratch<Result>(action: (scratchPath: string) => Promise<Result>): Promise<Result> {
   const scratchPath = await mkdtemp(join(tmpdir(), 'flotilla-')).catch((error: unknown) => {
-    throw new EnvironmentFailure(`cannot use the temporary directory ${tmpdir()} (set TMPDIR to another one)`, error);
+    const variable = isWindows() ? 'TEMP' : 'TMPDIR';
+    throw new EnvironmentFailure(
+      `cannot use the temporary directory ${tmpdir()} (set ${variable} to another one)`,
+      error,
+    );
   });
   try {
     return await action(scratchPath);
@@ -56,7 +61,7 @@ export async function withScratch<Result>(action: (scratchPath: string) => Promi
     if (isExplained || !isEnvironmentFailure(error)) throw error;
     throw new EnvironmentFailure(`the command could not finish (its temporary directory is ${tmpdir()})`, error);
   } finally {
-    await rm(scratchPath, { recursive: true, force: true });
+    await removePath(scratchPath);
   }
 }
 

@@ -1,3 +1,4 @@
+import { createSecretKey, type KeyObject } from 'node:crypto';
 import { createRequire } from 'node:module';
 import type Jwt from 'jsonwebtoken';
 import { FlotillaError } from '../base/index.js';
@@ -13,13 +14,14 @@ const ALGORITHM = 'HS256';
 export class TokenKeys {
   /** Loaded here, so that a node without a cluster key starts faster. */
   private readonly jwt: typeof Jwt = createRequire(import.meta.url)('jsonwebtoken');
-  private readonly newest: Buffer;
-  private readonly all: readonly Buffer[];
+  /** Not Buffers, which the library would first try to parse as public keys on every call. */
+  private readonly newest: KeyObject;
+  private readonly all: readonly KeyObject[];
 
   /** Signs with the first key, but accepts tokens of any key to allow key rotation. */
   constructor(first: ClusterKey, ...others: readonly ClusterKey[]) {
-    this.newest = Buffer.from(first.tokenKey);
-    this.all = [this.newest, ...others.map(({ tokenKey }) => Buffer.from(tokenKey))];
+    this.newest = createSecretKey(first.tokenKey);
+    this.all = [this.newest, ...others.map(({ tokenKey }) => createSecretKey(tokenKey))];
   }
 
   /** Signs a token that expires at `expiresMs`, in UTC milliseconds, rounded down to a whole second. */

@@ -1,5 +1,6 @@
-import { closeSync, constants, fstatSync, openSync, statSync, writeSync } from 'node:fs';
+import { closeSync, constants, openSync, writeSync } from 'node:fs';
 import { isError, LIMITS } from '../base/index.js';
+import { isWindows, statusIfPresent, statusOf } from '../platform/index.js';
 
 /** The retry interval while the reader is stalled. */
 const RETRY_MS = 20;
@@ -110,7 +111,7 @@ export class LogSink {
  */
 function openFile(path: string): number {
   const { O_RDWR, O_WRONLY, O_APPEND, O_CREAT, O_NONBLOCK } = constants;
-  const access = statSync(path, { throwIfNoEntry: false })?.isFIFO() === true ? O_RDWR : O_WRONLY;
+  const access = statusIfPresent(path)?.isFIFO() === true ? O_RDWR : O_WRONLY;
   return openSync(path, access | O_APPEND | O_CREAT | O_NONBLOCK, FILE_MODE);
 }
 
@@ -122,7 +123,8 @@ function openFile(path: string): number {
  * `process.stdout` is first accessed. Regular files never block, so they keep their descriptor and write position.
  */
 function withoutBlocking(descriptor: number): number {
-  const kind = fstatSync(descriptor);
+  if (isWindows()) return descriptor;
+  const kind = statusOf(descriptor);
   if (kind.isSocket() && descriptor === 1) Reflect.get(process, 'stdout');
   if (!kind.isFIFO() && !kind.isCharacterDevice()) return descriptor;
   try {

@@ -7,6 +7,7 @@ import { messageOf } from '../../src/base/index.js';
 import { checkPackedBody, packBody } from '../../src/wire/index.js';
 import { FakeLog } from '../support/fakes/fake-log.js';
 import { FakeNode } from '../support/fakes/fake-node.js';
+import { needsLinux, needsPosix } from '../support/needs.js';
 import { COMMAND, runCli, runCliWith, startCli } from '../support/processes/cli.js';
 
 const log = new FakeLog();
@@ -50,7 +51,7 @@ test('produce prints one id per line and a summary, and consume prints the event
   assert.equal(json.stdout, `{"id":"${id(4)}","namespace":"/none","timestamp":"2023-11-14T22:13:20.004Z"}\n`);
 });
 
-test('a write error on stdout fails every command, but a closed pipe does not', async () => {
+test('a write error on stdout fails every command, but a closed pipe does not', needsLinux('/dev/full'), async () => {
   log.append(packBody([{ namespace: '/a', data: Buffer.from('one') }]), 1);
   const full = openSync('/dev/full', 'w');
   const commands = [at('consume'), at('consume', '-t'), at('dump'), at('export'), at('cluster', 'status'), ['--help']];
@@ -255,7 +256,7 @@ test('consume warns but succeeds if a majority did not confirm the end of the st
   assert.match(result.stderr, /^warning: .*could not be confirmed/);
 });
 
-test('Ctrl-C exits a tail with 0, and a produce with 130 and a progress report', async () => {
+test('Ctrl-C exits a tail with 0, and a produce with 130 and a progress report', needsPosix('signals'), async () => {
   log.append(packBody([{ namespace: '/t', data: Buffer.from('first') }]), 1);
   const tail = startCli(at('consume', '-t'));
   let shown = '';
@@ -284,7 +285,7 @@ test('Ctrl-C exits a tail with 0, and a produce with 130 and a progress report',
   assert.equal(stderr, 'interrupted: 2 events, up to line 2, were appended; nothing after that\n');
 });
 
-test('Ctrl-C stops a consume that is blocked on stdout', async () => {
+test('Ctrl-C stops a consume that is blocked on stdout', needsPosix('signals'), async () => {
   const bytes = 2 ** 20;
   for (let count = 0; count < 8; count++)
     log.append(packBody([{ namespace: '/t', data: Buffer.alloc(bytes, 'x') }]), 1);
@@ -294,7 +295,7 @@ test('Ctrl-C stops a consume that is blocked on stdout', async () => {
   assert.deepEqual(await once(unread, 'exit'), [130, null]);
 });
 
-test('SIGUSR1 does not open the debugger port', async () => {
+test('SIGUSR1 does not open the debugger port', needsPosix('signals'), async () => {
   const tail = startCli(at('consume', '-t'));
   let stderr = '';
   tail.stderr.on('data', (chunk: Buffer) => (stderr += chunk.toString()));
@@ -381,7 +382,20 @@ test('unreadable standard input is an error, not an empty input', async () => {
   closeSync(directory);
 });
 
-test('rejects arguments that are not valid UTF-8, but accepts a literal U+FFFD', async () => {
+test('rejects a namespace or glob that Git Bash has converted to a Windows path', async () => {
+  const path = 'C:/Program Files/Git/food/eggs';
+  const produce = at('produce', '-n', path, '-d', 'x');
+  const others = [at('consume', '-n', '/a', '--exclude', path), at('consume', '--glob', path), at('namespaces', path)];
+  for (const command of [produce, ...others]) {
+    const { code, stderr } = await runCli(command, { env: { MSYSTEM: 'MINGW64' } });
+    assert.equal(code, 2, command.join(' '));
+    assert.match(stderr, /MSYS_NO_PATHCONV=1/);
+  }
+  for (const env of [{ MSYSTEM: '' }, { MSYSTEM: 'MINGW64', MSYS_NO_PATHCONV: '1' }])
+    assert.equal((await runCli(produce, { env })).code, 0);
+});
+
+test('rejects arguments that are not valid UTF-8, but accepts a literal U+FFFD', needsLinux('/proc'), async () => {
   // Uses a shell because Node.js cannot pass raw bytes as arguments.
   const shell = async (words: string): Promise<[number, string]> => {
     const script = `exec "$0" "$1" produce -H 127.0.0.1 -p ${node.port} ${words}`;

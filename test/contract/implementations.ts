@@ -10,8 +10,9 @@ import { EventQueue } from '../../src/sim/runtime/time.js';
 import { type Disk, type LevelStorage, openStorage } from '../../src/storage/index.js';
 import { nodeDisk } from '../../src/storage/level/node-disk.js';
 import { FailingDisk } from '../storage/failing-disk.js';
-import { CLUSTER, INCARNATION, membershipOf, scratchDirectory } from '../storage/fixture.js';
+import { afterwards, CLUSTER, INCARNATION, membershipOf, scratchDirectory } from '../storage/fixture.js';
 import { emptyGroupDisk, type GroupDisk, MemoryStorage } from '../support/fakes/memory-storage.js';
+import { followMacRules, followWindowsRules } from '../support/faults/platform-rules.js';
 
 /** The Raft groups in each storage under test. They start empty, with actor 1 as the only member. */
 export const GROUPS: readonly GroupId[] = [groupId(1), groupId(2)];
@@ -33,14 +34,25 @@ export interface StorageImplementation {
 /** Small segments, so that a log has many. */
 const SEGMENT_BYTES = 8 * 1024;
 
+/** The host's disk as it is and, on Linux, as it would behave on the other systems. */
+const REAL_DISKS: Record<string, (t: TestContext) => unknown> = {
+  'a real disk': () => undefined,
+  ...(process.platform === 'linux' && {
+    'a real disk under the rules of Windows': followWindowsRules,
+    'a real disk under the rules of macOS': followMacRules,
+  }),
+};
+
 export const STORAGES: readonly StorageImplementation[] = [
-  {
-    name: 'LevelDB on a real disk',
-    open: async (t) => {
+  ...Object.entries(REAL_DISKS).map(([name, followRules]) => ({
+    name: `LevelDB on ${name}`,
+    open: async (t: TestContext) => {
+      const path = await scratchDirectory(t);
+      followRules(t);
       const disk = new FailingDisk(Number.POSITIVE_INFINITY);
-      return await openLevel(t, { disk, breakDisk: () => (disk.changesLeft = 0) }, await scratchDirectory(t), true);
+      return await openLevel(t, { disk, breakDisk: () => (disk.changesLeft = 0) }, path, true);
     },
-  },
+  })),
   {
     name: 'LevelDB storage on the simulated disk',
     open: async (t) => {
@@ -77,7 +89,14 @@ export interface DiskImplementation {
 }
 
 export const DISKS: readonly DiskImplementation[] = [
-  { name: 'a real disk', open: async (t) => ({ disk: nodeDisk, path: await scratchDirectory(t) }) },
+  ...Object.entries(REAL_DISKS).map(([name, followRules]) => ({
+    name,
+    open: async (t: TestContext) => {
+      const path = await scratchDirectory(t);
+      followRules(t);
+      return { disk: nodeDisk, path };
+    },
+  })),
   {
     name: 'the simulated disk',
     open: async () => {
@@ -122,7 +141,7 @@ async function openLevel(
     await storage.close();
   };
   // A test may have broken the disk.
-  t.after(() => close().catch(() => undefined));
+  afterwards(t, () => close().catch(() => undefined));
   if (isNew)
     for (const group of GROUPS)
       await storage.createGroup({ group, incarnation: INCARNATION, machine: 'stream', membership: membershipOf(1) });

@@ -105,6 +105,13 @@ describe('every route', () => {
         assert.equal(await verdict(address, method, path, headers), 'accepted', `${path} ${JSON.stringify(headers)}`);
   });
 
+  it('accepts the names by which a container reaches its host', async () => {
+    const address = await apis.serve({});
+    for (const host of ['host.docker.internal:4000', 'host.containers.internal'])
+      assert.equal(await verdict(address, 'GET', '/readyz', { host }), 'accepted', host);
+    assert.equal(await verdict(address, 'GET', '/readyz', { host: 'host.docker.internal.example' }), 'host');
+  });
+
   it('rejects a foreign Host, except for the liveness probes', async () => {
     const address = await apis.serve({});
     const rebound = { host: 'other.example', origin: 'http://other.example', 'sec-fetch-site': 'same-origin' };

@@ -53,7 +53,8 @@ test('the health status follows setServing', async (context) => {
 });
 
 test('the checked-in descriptor set matches the proto files', () => {
-  const compiled = execFileSync('node_modules/.bin/buf', [
+  const compiled = execFileSync(process.execPath, [
+    'node_modules/@bufbuild/buf/bin/buf',
     'build',
     '--as-file-descriptor-set',
     '--exclude-source-info',

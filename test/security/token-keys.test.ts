@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
-import { createHmac } from 'node:crypto';
+import { createHmac, KeyObject } from 'node:crypto';
 import { test } from 'node:test';
+import jwt from 'jsonwebtoken';
 import { ClusterKey, TokenKeys } from '../../src/security/index.js';
 
 const HOUR_MS = 3_600_000;
@@ -12,6 +13,13 @@ test('any node with the cluster key can verify a token and read its claims until
   assert.equal(new TokenKeys(ClusterKey.parse(key.text)).verify<{ name: string }>(token).name, 'ann');
   const old = new TokenKeys(key).sign({ name: 'ann' }, Date.now() - 1);
   assert.throws(() => new TokenKeys(key).verify(old), { code: 'UNAUTHENTICATED', message: /expired/ });
+});
+
+test('the library gets key objects, so it does not parse the key for every token', (t) => {
+  const [sign, verify] = [t.mock.method(jwt, 'sign'), t.mock.method(jwt, 'verify')];
+  const keys = new TokenKeys(ClusterKey.generate());
+  keys.verify(keys.sign({}, Date.now() + HOUR_MS));
+  for (const { mock } of [sign, verify]) assert.ok(mock.calls[0]?.arguments[1] instanceof KeyObject);
 });
 
 test('a token is a JSON Web Token signed according to RFC 7515', () => {

@@ -7,6 +7,7 @@ import { after, describe, it } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import { LogSink } from '../../src/telemetry/log-sink.js';
 import { mockedTime } from '../support/fakes/mocked-time.js';
+import { needsLinux } from '../support/needs.js';
 
 const directory = mkdtempSync(join(tmpdir(), 'flotilla-sink-'));
 after(() => rmSync(directory, { recursive: true, force: true }));
@@ -34,7 +35,7 @@ function pipe() {
 
 const line = (index: number): string => `${String(index).padStart(1023, '.')}\n`;
 
-describe('log sink', () => {
+describe('log sink', needsLinux('reopening a pipe through /proc'), () => {
   it('a stalled reader does not block writes, and lines beyond the buffer limit are dropped and counted', () => {
     const { writer, read } = pipe();
     let dropped = 0;

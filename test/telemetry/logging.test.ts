@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
 import { FlotillaError } from '../../src/base/index.js';
 import { createLogging, LOG_MODULES, type LogLevels } from '../../src/telemetry/index.js';
+import { needsLinux } from '../support/needs.js';
 
 const directory = mkdtempSync(join(tmpdir(), 'flotilla-log-'));
 after(() => rmSync(directory, { recursive: true, force: true }));
@@ -111,7 +112,7 @@ describe('logging', () => {
     );
   });
 
-  it('drops and counts lines without throwing if the disk is full', () => {
+  it('drops and counts lines without throwing if the disk is full', needsLinux('/dev/full'), () => {
     let dropped = 0;
     const full = openSync('/dev/full', 'w');
     try {

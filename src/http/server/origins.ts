@@ -72,6 +72,8 @@ function isOwnOrigin(origin: string, headers: IncomingHttpHeaders): boolean {
 }
 
 const LOOPBACK = /^(?:::ffff:)?127\.|^::1$/;
+/** Names that public DNS cannot serve. Containers reach their host by the last two, under Docker and Podman. */
+const RESERVED_NAME = /\.localhost$|^host\.(?:docker|containers)\.internal$/;
 
 /**
  * With DNS rebinding, a page points its own name at this machine and becomes same-origin, but `Host` still has that
@@ -80,7 +82,7 @@ const LOOPBACK = /^(?:::ffff:)?127\.|^::1$/;
 function isOpenToRebinding(host: string | undefined, socket: Socket): boolean {
   if ('encrypted' in socket || !LOOPBACK.test(socket.localAddress ?? '')) return false;
   const name = nameOf(host);
-  return name.includes('.') && !name.endsWith('.localhost') && isIP(name) === 0;
+  return name.includes('.') && !RESERVED_NAME.test(name) && isIP(name) === 0;
 }
 
 function nameOf(host = ''): string {

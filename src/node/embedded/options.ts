@@ -1,5 +1,6 @@
-import { readFileSync, statSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { invalidArgument } from '../../base/index.js';
+import { permissionsOf } from '../../platform/index.js';
 import { type Flags, OPTION_NAMES, type OptionName, resolveConfig, type ServerConfig } from '../config/index.js';
 
 export interface OpenOptions {
@@ -67,7 +68,7 @@ export async function guestConfig(
     flags: { ...flags, ...fixed, log, 'watchdog-timeout': '0' } as Flags,
     env: {},
     readFile: (path) => readFileSync(path, 'utf8'),
-    modeOf: (path) => statSync(path).mode,
+    modeOf: permissionsOf,
   });
   if ('config' in resolution) return resolution.config;
   throw invalidArgument(withOptionNames(resolution.problems.join('\n')));

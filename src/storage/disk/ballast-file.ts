@@ -1,7 +1,9 @@
-import { open, readdir, rm, stat, statfs, truncate } from 'node:fs/promises';
+import { randomFillSync } from 'node:crypto';
+import { open, readdir, rm, stat, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Semaphore, SerialQueue } from '../../async/index.js';
 import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
+import { type DiskSpace, diskSpaceOf } from '../../platform/index.js';
 import { systemClock } from '../../raft-group/index.js';
 import { lacksDescriptors, retrying } from './budgeted-disk.js';
 import { type DatabaseEntry, type Disk, type DiskDatabase, type DiskFile, isDiskFull, systemCodeOf } from './disk.js';
@@ -24,17 +26,7 @@ export function bytesToOpen(logBytes: number): number {
   return LIMITS.ballastUnitBytes * Math.ceil((1.25 * logBytes + LIMITS.ballastUnitBytes) / LIMITS.ballastUnitBytes);
 }
 
-/** The size and free space of a file system. */
-export interface DiskSpace {
-  /** The space available to this user. */
-  readonly freeBytes: number;
-  readonly totalBytes: number;
-}
-
-export async function diskSpaceOf(path: string): Promise<DiskSpace> {
-  const { bavail, blocks, bsize } = await statfs(path);
-  return { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
-}
+export { type DiskSpace, diskSpaceOf };
 
 export interface BallastFileOptions {
   /** The node's directory, which may not exist yet. */
@@ -231,8 +223,10 @@ export class BallastFile {
   private async grow(bytes: number): Promise<void> {
     const file = await open(ballastPath(this.nodePath), 'a', 0o600);
     try {
-      const zeros = Buffer.alloc(Math.min(bytes, PIECE_BYTES));
-      for (let left = bytes; left > 0; left -= zeros.byteLength) await file.appendFile(zeros.subarray(0, left));
+      const piece = Buffer.allocUnsafe(Math.min(bytes, PIECE_BYTES));
+      // Zeros or repeated bytes would reserve nothing on a file system that compresses or deduplicates.
+      for (let left = bytes; left > 0; left -= piece.byteLength)
+        await file.appendFile(randomFillSync(piece.subarray(0, left)));
       this.size += bytes;
     } catch (error) {
       // Release the partially written space, which other writes need.

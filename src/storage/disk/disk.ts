@@ -1,4 +1,5 @@
 import { isError } from '../../base/index.js';
+import { systemCodeOf } from '../../platform/index.js';
 import type { HandlePool } from './handle-pool.js';
 
 /**
@@ -124,14 +125,16 @@ export interface DiskDatabase {
   close(): Promise<void>;
 }
 
-/** Returns the system error code of a failed file operation, such as ENOENT. */
-export function systemCodeOf(error: unknown): string | undefined {
-  return isError(error) && 'code' in error && typeof error.code === 'string' ? error.code : undefined;
-}
+export { systemCodeOf };
 
 const FULL_CODES: ReadonlySet<string | undefined> = new Set(['ENOSPC', 'EDQUOT']);
-/** The same errors as they appear in LevelDB's messages. */
-const DISK_FULL_MESSAGES = ['No space left on device', 'Disk quota exceeded'];
+/** The same errors as they appear in LevelDB's messages on Linux, macOS and Windows. */
+const DISK_FULL_MESSAGES = [
+  'No space left on device',
+  'Disk quota exceeded',
+  'Disc quota exceeded',
+  'not enough space on the disk',
+];
 
 /** Whether an operation failed because the disk is full or the user's quota is exhausted. */
 export function isDiskFull(error: unknown): boolean {

@@ -15,7 +15,8 @@ export class EnvironmentFailure extends FlotillaError {
 /** System errors that describe a file itself: it is missing, of the wrong type, or on an unreadable sector. */
 const FILE_FAULTS = ['ENOENT', 'ENOTDIR', 'EISDIR', 'EIO', 'EBADMSG', 'EUCLEAN'];
 /** The same errors in LevelDB's messages. LevelDB reports a read past the end of a table as an invalid argument. */
-const LEVEL_FILE_FAULTS = /No such file|Not a directory|Is a directory|Input\/output error|Invalid argument/;
+const LEVEL_FILE_FAULTS =
+  /No such file|Not a directory|Is a directory|Input\/output error|Invalid argument|cannot find the (file|path)/;
 const OUT_OF_MEMORY = /allocation failed|failed to allocate|cannot allocate memory|not enough memory|out of memory/i;
 
 /** Whether an error or one of its causes comes from the host, such as a lack of space, descriptors or permission. */

@@ -1,7 +1,8 @@
 import { readSync, writeSync } from 'node:fs';
-import { type FileHandle, mkdir, open, readdir, readFile, rename, rm } from 'node:fs/promises';
+import { type FileHandle, mkdir, open, readdir, readFile } from 'node:fs/promises';
 import { performance } from 'node:perf_hooks';
 import { Semaphore } from '../../async/index.js';
+import { removePath, renamePath, syncDirectory } from '../../platform/index.js';
 import { type DiskFile, type FileSystem, systemCodeOf } from './disk.js';
 import { InlineReads } from './inline-reads.js';
 
@@ -30,8 +31,8 @@ export const nodeFiles: FileSystem = {
     const handle = await orUndefined(open(path, 'r+'));
     return handle === undefined ? undefined : new NodeFile(handle);
   },
-  rename,
-  remove: (path) => rm(path, { recursive: true, force: true }),
+  rename: renamePath,
+  remove: removePath,
   makeDirectory: async (path) => {
     await mkdir(path, { mode: 0o700 });
   },
@@ -74,15 +75,6 @@ class NodeFile implements DiskFile {
 
   close(): Promise<void> {
     return this.handle.close();
-  }
-}
-
-async function syncDirectory(path: string): Promise<void> {
-  const directory = await open(path, 'r');
-  try {
-    await directory.sync();
-  } finally {
-    await directory.close();
   }
 }
 

@@ -2,6 +2,7 @@ import { readdir } from 'node:fs/promises';
 import { ClassicLevel } from 'classic-level';
 import { Semaphore } from '../../async/index.js';
 import { FlotillaError, isError, LIMITS, messageOf } from '../../base/index.js';
+import { type DriveCache, openDriveCache } from '../../platform/index.js';
 import {
   type DatabaseEntry,
   type DatabaseOptions,
@@ -59,18 +60,21 @@ export async function levelDatabaseIsEmpty(path: string): Promise<boolean> {
 class LevelDatabase implements DiskDatabase {
   private readonly path: string;
   private readonly level: Level;
+  private readonly driveCache: DriveCache | undefined;
   private holes: readonly Hole[];
   /** The mean value size in the last read. Starts at infinity, so the first read fetches a single value. */
   private meanBytes = Number.POSITIVE_INFINITY;
 
-  constructor(path: string, level: Level, holes: readonly Hole[]) {
+  constructor(path: string, level: Level, holes: readonly Hole[], driveCache: DriveCache | undefined) {
     this.path = path;
     this.level = level;
     this.holes = holes;
+    this.driveCache = driveCache;
   }
 
   async write(entries: readonly DatabaseEntry[], deleteFrom: number, deleteTo: number): Promise<void> {
     await this.put(entries, deleteFrom, deleteTo);
+    if (this.driveCache !== undefined) await this.driveCache.flush();
     // Newly written keys shadow those in corrupt table blocks.
     if (deleteFrom <= deleteTo) this.holes = subtractRange(this.holes, deleteFrom, deleteTo);
     const [first, last] = [entries.at(0), entries.at(-1)];
@@ -186,7 +190,7 @@ class LevelDatabase implements DiskDatabase {
   }
 
   close(): Promise<void> {
-    return this.level.close();
+    return this.level.close().finally(() => this.driveCache?.close());
   }
 }
 
@@ -196,7 +200,9 @@ async function openLevel(
   creation: { createIfMissing: boolean; errorIfExists: boolean },
   holes: readonly Hole[] = [],
 ): Promise<LevelDatabase> {
+  let driveCache: DriveCache | undefined;
   try {
+    driveCache = await openDriveCache(path);
     const level: Level = new ClassicLevel(path, {
       keyEncoding: 'view',
       valueEncoding: 'view',
@@ -208,8 +214,9 @@ async function openLevel(
       ...creation,
     });
     await level.open();
-    return new LevelDatabase(path, level, holes);
+    return new LevelDatabase(path, level, holes, driveCache);
   } catch (error) {
+    await driveCache?.close();
     throw openFailure(path, error);
   }
 }
@@ -219,7 +226,7 @@ function openFailure(path: string, error: unknown): unknown {
   const cause = isError(error) && error.cause !== undefined ? error.cause : error;
   const code = isError(cause) && 'code' in cause ? cause.code : undefined;
   const words = messageOf(cause);
-  const missing = words.includes('does not exist') || words.includes('No such file');
+  const missing = /does not exist|no such file|cannot find the (file|path)/i.test(words);
   if (code !== 'LEVEL_CORRUPTION' && !missing) return cause;
   return new FlotillaError('DATA_LOSS', `${path} can't be opened: ${words}`, { cause });
 }

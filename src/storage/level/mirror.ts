@@ -1,14 +1,15 @@
-import { copyFile, mkdir, open, readdir, readFile, rm, stat, symlink } from 'node:fs/promises';
+import { copyFile, mkdir, open, readdir, readFile, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { FlotillaError, messageOf } from '../../base/index.js';
+import { linkOrCopy, removePath } from '../../platform/index.js';
 import { EnvironmentFailure, isEnvironmentFailure, systemCodeOf, unlessDataLoss } from '../disk/index.js';
 import { liveTables } from './manifest.js';
 
 /**
  * Runs `action` on a writable mirror of one of the node's directories, so that the original stays unchanged. Opening a
  * LevelDB converts its write-ahead log into a table, replaces the manifest and deletes obsolete files, and startup
- * writes to other files too. Files that are modified in place are therefore copied. The rest are symbolic links, so
- * deleting them removes only the link.
+ * writes to other files too. Files that are modified in place are therefore copied. The rest are symbolic links if
+ * the system allows that, so deleting them removes only the link.
  */
 export async function withMirror<Result>(
   path: string,
@@ -27,7 +28,7 @@ export async function withMirror<Result>(
       throw withOriginalPath(error, view, path);
     });
   } finally {
-    await rm(view, { recursive: true, force: true }).catch(() => undefined);
+    await removePath(view).catch(() => undefined);
   }
 }
 
@@ -68,7 +69,7 @@ async function mirror(path: string, view: string): Promise<void> {
     // LevelDB silently skips a write-ahead log that it cannot open, and its records would seem to be lost.
     if (entry.isFile() && entry.name.endsWith('.log')) await (await open(from, 'r')).close();
     if (entry.isDirectory()) await mirror(from, to);
-    else if (ONLY_READ.test(entry.name) || tables?.some((table) => table.path === from)) await symlink(from, to);
+    else if (ONLY_READ.test(entry.name) || tables?.some((table) => table.path === from)) await linkOrCopy(from, to);
     else if (!NOT_NEEDED.test(entry.name)) await copyFile(from, to);
   }
 }

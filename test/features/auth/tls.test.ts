@@ -64,7 +64,8 @@ test(
       const { secret } = await cluster.client({ ca, identity }).access.createKey('buf', [permission]);
       const call = async (method: string, request: object, apiKey = secret): Promise<string> => {
         const header = `authorization: Bearer ${apiKey}`;
-        const { stdout, stderr } = await new CommandProcess(join(ROOT, 'node_modules/.bin/buf'), [
+        const { stdout, stderr } = await new CommandProcess(process.execPath, [
+          join(ROOT, 'node_modules/@bufbuild/buf/bin/buf'),
           ...[
             'curl',
             '--protocol',

@@ -9,6 +9,7 @@ import { fileURLToPath } from 'node:url';
 import { crc32 } from 'node:zlib';
 import { actorId, VERSION_4, VERSION_5 } from '../../../src/base/index.js';
 import { type Disk, type NodeDirectory, nodeDisk, openNodeDirectory } from '../../../src/storage/index.js';
+import { needsLinux, needsPosix } from '../../support/needs.js';
 import { programArguments } from '../../support/processes/program.js';
 import {
   append,
@@ -61,7 +62,7 @@ test('writes known-members through the ballasted disk', async (t) => {
   assert.deepEqual(written, [join(directory.path, 'known-members.tmp')]);
 });
 
-test('the first start creates the directory, accessible only to its owner', async (t) => {
+test('the first start creates the directory, accessible only to its owner', needsPosix('file modes'), async (t) => {
   const dir = join(await scratchDirectory(t), 'a', 'b');
   const directory = await open(dir);
   const { actor, instance, bootCounter, clusterId, promised } = directory.identity;
@@ -145,7 +146,7 @@ test('a second process cannot open the directory until the first is killed', asy
   await directory.close();
 });
 
-test('rejects an unwritable directory', async (t) => {
+test('rejects an unwritable directory', needsLinux('/proc'), async (t) => {
   const dir = await scratchDirectory(t);
   await writeFile(join(dir, 'file'), '');
   await assert.rejects(open(join(dir, 'file')), { code: 'INVALID_ARGUMENT' });

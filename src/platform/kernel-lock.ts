@@ -1,7 +1,7 @@
 import { closeSync, constants, fstatSync, openSync, statSync } from 'node:fs';
 import { constants as osConstants, type } from 'node:os';
 import { getSystemErrorName } from 'node:util';
-import { systemCodeOf } from '../disk/index.js';
+import { isWindows, systemCodeOf } from './system.js';
 
 export type LockMode = 'exclusive' | 'shared';
 
@@ -37,7 +37,7 @@ export function kernelLocks(): Promise<KernelLocks> {
 async function locksOf(system: string): Promise<KernelLocks> {
   if (system === 'Linux') return await linuxLocks();
   if (system === 'Darwin' || system.endsWith('BSD')) return BSD_LOCKS;
-  if (process.platform === 'win32') return WINDOWS_LOCKS;
+  if (isWindows()) return WINDOWS_LOCKS;
   throw new Error(`file locks are not supported on ${system}`);
 }
 
