@@ -23,6 +23,15 @@ export const LIMITS = {
   /** The number of terms in one filter, and their total size. */
   filterTerms: 32,
   filterBytes: 8 * KiB,
+  /** Tags per event or query item, and the size of one. */
+  tags: 32,
+  tagBytes: 256,
+  /** Items per query. The other limits apply to all of its items together. */
+  queryItems: 64,
+  queryGlobs: 256,
+  queryGlobBytes: 16 * KiB,
+  queryTemplates: 1024,
+  queryBytes: 64 * KiB,
   /** Ancestor paths under which a namespace is indexed. */
   indexedPaths: 16,
   /** Conditions per append, and globs per condition. */

@@ -6,6 +6,7 @@ const SYNONYMS: Readonly<Record<string, string>> = {
   actions: 'allow role',
   after: 'afterId startAfter since from cursor position offset',
   afterMs: 'delay backoff wait retryAfter timeout',
+  anyOf: 'or items',
   apiKey: 'key secret auth credential',
   backoffMaxMs: 'maxBackoff maxDelay',
   backoffMs: 'retryDelay delay',
@@ -53,6 +54,7 @@ const SYNONYMS: Readonly<Record<string, string>> = {
   startAfter: 'after afterId from fromId start startFrom cursor offset position lastEventId',
   stream: 'streamName',
   streams: 'on',
+  tags: 'label',
   tail: 'follow live watch',
   token: 'accessToken bearer jwt',
   type: 'eventType kind',
@@ -87,7 +89,7 @@ export function intendedOption(key: string, names: readonly string[]): string | 
 }
 
 const RESTRICTIONS = new Set(
-  `glob namespace exclude type where filter channel stream group limit last since until start startAfter startAt
+  `glob namespace exclude type tag anyOf subtree where filter channel stream group limit last since until start startAfter startAt
   after endBefore endAt expectNone expectLast ifNone condition expectedVersion idempotencyKey dryRun permissions deny
   readOnly rateLimits lifetime expiresIn expiresAt ttl maxEvents maxBytes maxAge replicas settings secret metadata
   parentId contentType durable nonDurable deliverAt delay`

@@ -1,36 +1,32 @@
 import { invalidArgument, LIMITS } from '../base/index.js';
 import type { EventId } from './event.js';
-import type { NamespaceFilter } from './glob.js';
-import { compileNamespaces } from './namespace-filter.js';
+import { compileNamespaces, narrowed } from './namespace-filter.js';
+import { compileQuery, isEmptyItem, needsVersion5, type Query, type QueryTerms } from './query.js';
 
 /** Selects events whose presence makes an append fail. */
-export interface ConditionTerms {
-  /** The namespace must match one of these 1 to 16 globs. */
+export interface ConditionTerms extends Omit<QueryTerms, 'templates' | 'ignoreCase'> {
+  /** Up to 16 globs, together with `subtrees`. May be empty if other terms select the events. */
   readonly globs: readonly string[];
-  /** The namespace must not match any of these globs. */
-  readonly exclude?: readonly string[] | undefined;
-  /** Event types to match. If empty, all types match. */
-  readonly types?: readonly string[] | undefined;
+  /** If not empty, events outside these globs are ignored. A node sets it to the namespaces of a restricted caller. */
+  readonly within?: readonly string[] | undefined;
   /** Match only events after this one. Default: the whole stream. */
   readonly after?: EventId | undefined;
 }
 
-export interface AppendCondition {
+export interface AppendCondition extends Query {
   readonly terms: ConditionTerms;
-  readonly namespaces: NamespaceFilter;
   /** The approximate cost of matching one character of a namespace against all of its globs. */
   readonly steps: number;
-  /** Event types to match. If empty, all types match. */
-  readonly types: readonly string[];
   /** Only events after this counter match. 0 means the whole stream. */
   readonly afterCounter: number;
 }
 
-/** The last event of a batch that has this namespace and type. */
+/** An event of a batch that has tags, or is the last with its namespace and type. */
 export interface LastEvent {
   readonly namespace: string;
   /** Empty if the event has no type. */
   readonly type: string;
+  readonly tags?: readonly string[] | undefined;
   /** The zero-based position in the batch. */
   readonly position: number;
 }
@@ -44,20 +40,38 @@ export function compileConditions(conditions: readonly ConditionTerms[]): Append
   return conditions.map((terms, at) => compileCondition(terms, `conditions[${at}]`));
 }
 
+/** Whether a node would ignore or reject part of a condition before cluster version 5. */
+export function conditionNeedsVersion5(terms: ConditionTerms): boolean {
+  return terms.globs.length === 0 || needsVersion5(terms) || Boolean(terms.within?.length);
+}
+
 function compileCondition(terms: ConditionTerms, field: string): AppendCondition {
-  const { globs, exclude = [], types = [], after } = terms;
-  const { length } = globs;
-  if (length < 1 || length > LIMITS.conditionGlobs)
+  const { globs, subtrees = [], exclude = [], types = [], anyOf = [], within = [], after } = terms;
+  const length = globs.length + subtrees.length;
+  if (length > LIMITS.conditionGlobs)
     throw invalidArgument(`${field}.globs: ${length} patterns; specify 1 to ${LIMITS.conditionGlobs}`);
+  if (anyOf.length === 0 && isEmptyItem(terms))
+    throw invalidArgument(`${field}.globs: 0 patterns; specify 1 to ${LIMITS.conditionGlobs}, or types, tags or anyOf`);
   const others = exclude.length + types.length;
   if (others > LIMITS.filterTerms)
     throw invalidArgument(`${field}: ${others} exclusions and types exceed the limit of ${LIMITS.filterTerms}`);
   if (types.includes('')) throw invalidArgument(`${field}.types: must not contain an empty type`);
+  if (within.length > LIMITS.queryGlobs)
+    throw invalidArgument(`${field}.within: ${within.length} globs exceed the limit of ${LIMITS.queryGlobs}`);
+  const { namespaces, items } = compileQuery(terms, `${field}.`);
+  let steps = Number(globs.length === 0) + stepsOf(exclude) * Math.max(1, anyOf.length) + stepsOf(within);
+  for (const item of [terms, ...anyOf]) steps += stepsOf(item.globs) + stepsOf(item.subtrees);
+  for (const { templates } of anyOf) steps += (templates?.length ?? 0) / 32;
   return {
     terms,
-    namespaces: compileNamespaces({ globs, exclude }, `${field}.`),
-    steps: [...globs, ...exclude].reduce((sum, { length }) => sum + 1 + length / 32, 0),
-    types,
+    namespaces:
+      within.length === 0 ? namespaces : narrowed(namespaces, compileNamespaces({ globs: within }, `${field}.within.`)),
+    items,
+    steps,
     afterCounter: after?.counter ?? 0,
   };
+}
+
+function stepsOf(globs: readonly string[] = []): number {
+  return globs.reduce((sum, { length }) => sum + 1 + length / 32, 0);
 }

@@ -1,6 +1,7 @@
 import { type ActorId, actorId, type Counter, counter, FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
 import { namespaceProblem } from './names.js';
 import { checkSchedule, type Schedule } from './schedule.js';
+import { checkTags } from './tags.js';
 import { excerpt, utf8Length } from './text.js';
 
 /** An event's position in its stream and the node that accepted it. */
@@ -53,11 +54,15 @@ export interface NewEvent extends EventAttributes, Schedule {
   readonly data: Uint8Array;
   /** The event that caused this one. */
   readonly parentId?: EventId | undefined;
+  /** A set: order and repetitions are not stored. */
+  readonly tags?: readonly string[] | undefined;
 }
 
 /** An event as consumers see it. */
-export interface Event extends Required<Omit<NewEvent, keyof Schedule>> {
+export interface Event extends Required<Omit<NewEvent, keyof Schedule | 'tags'>> {
   readonly id: EventId;
+  /** Sorted and distinct. Absent if there are none. */
+  readonly tags?: readonly string[] | undefined;
   /** Unix milliseconds, set by the stream's leader. Not monotonic. */
   readonly timestampMs: number;
   /** The delivery time of a scheduled event, in Unix milliseconds. */
@@ -83,6 +88,7 @@ export function checkNewEvent(event: NewEvent, limits: EventLimits, field: strin
   if (problem !== undefined) throw invalidArgument(`${field}.namespace: ${problem}`);
   checkDataSize(event.data.length, limits, field);
   checkAttributes(event, field);
+  if (event.tags !== undefined) checkTags(event.tags, `${field}.tags`);
   checkSchedule(event, field);
 }
 
@@ -121,9 +127,13 @@ function textLength(text: string, field: string, part: string): number {
   return bytes;
 }
 
+/** The most that a tag's length and index take in a batch. */
+const TAG_OVERHEAD_BYTES = 7;
+
 /** Returns the approximate size of an event's strings and data. */
-export function sizeOf({ data, namespace, type = '', contentType = '', metadata }: NewEvent): number {
+export function sizeOf({ data, namespace, type = '', contentType = '', metadata, tags }: NewEvent): number {
   let bytes = data.length + namespace.length + type.length + contentType.length;
   if (metadata !== undefined) for (const [key, value] of metadata) bytes += key.length + value.length;
+  if (tags !== undefined) for (const tag of tags) bytes += TAG_OVERHEAD_BYTES + tag.length;
   return bytes;
 }

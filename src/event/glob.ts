@@ -42,7 +42,7 @@ export const DEFAULT_GLOB = '/**/*';
 
 /** Compiles a pattern. Throws INVALID_ARGUMENT, which names `field` and the one-based position of the error. */
 export function compileGlob(pattern: string, field = 'glob'): Glob {
-  checkText(pattern, field);
+  checkGlobText(pattern, field);
   const path = DOTTED_BELOW.exec(pattern)?.[1];
   if (path === undefined) return compileNow(pattern, field);
   // Every aggregate reads with two such patterns, and few names have a leading dot, so they are compiled on demand.
@@ -126,7 +126,7 @@ function parseGlob(pattern: string, field: string): GlobToken[] {
   return tokens;
 }
 
-function checkText(pattern: string, field: string): void {
+export function checkGlobText(pattern: string, field: string): void {
   const refusal = (why: string): FlotillaError => invalidArgument(`${field}: the glob ${excerpt(pattern)} ${why}`);
   if (pattern === '') throw refusal('is empty at character 1; use "/**/*" to match everything');
   const bytes = pattern.length > LIMITS.globBytes ? pattern.length : utf8Length(pattern);

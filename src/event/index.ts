@@ -1,11 +1,15 @@
-/** Events and their ids, batch headers, namespaces, globs and append conditions. */
+/** Events and their ids, batch headers, namespaces, globs, tags, queries and append conditions. */
 
 export * from './append-condition.js';
 export * from './batch-header.js';
+export * from './body-header.js';
 export * from './event.js';
 export * from './glob.js';
 export * from './names.js';
 export * from './namespace-filter.js';
 export * from './plain-size.js';
+export * from './query.js';
+export * from './query-input.js';
 export * from './schedule.js';
+export * from './tags.js';
 export { excerpt, shorten, utf8Length } from './text.js';

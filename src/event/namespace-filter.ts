@@ -1,5 +1,8 @@
-import { LIMITS } from '../base/index.js';
+import { invalidArgument, LIMITS } from '../base/index.js';
 import { compileGlob, DEFAULT_GLOB, type Glob, type NamespaceFilter } from './glob.js';
+import { checkNamespace, isSystemNamespace, SYSTEM_NAMESPACE_PREFIX } from './names.js';
+import { compileTemplates } from './templates.js';
+import { excerpt } from './text.js';
 
 /**
  * A filter prefix that ends with this character matches one exact name. Otherwise the filter for `/a/1` and `/a/1/**`
@@ -7,32 +10,80 @@ import { compileGlob, DEFAULT_GLOB, type Glob, type NamespaceFilter } from './gl
  */
 export const NAME_END = '\0';
 
-/** Namespace globs to include and exclude. */
-export interface NamespaceTerms {
-  /** If empty, matches all namespaces except system namespaces. */
+/** A namespace must match at least one selector. Without any, all namespaces except system namespaces match. */
+export interface NamespaceSelectors {
   readonly globs?: readonly string[] | undefined;
+  /** Each selects a namespace and everything below it, including components with a leading dot. */
+  readonly subtrees?: readonly string[] | undefined;
+  /** Globs in which every component is literal or `*`. Hundreds of them cost little more to match than one. */
+  readonly templates?: readonly string[] | undefined;
+}
+
+/** Namespaces to include and exclude. */
+export interface NamespaceTerms extends NamespaceSelectors {
   readonly exclude?: readonly string[] | undefined;
   readonly ignoreCase?: boolean | undefined;
 }
 
+export function selectsNamespaces({ globs, subtrees, templates }: NamespaceSelectors): boolean {
+  return Boolean(globs?.length || subtrees?.length || templates?.length);
+}
+
 /** Throws INVALID_ARGUMENT, which names the invalid pattern, such as `globs[1]`, prefixed with `path`. */
-export function compileNamespaces(
-  { globs = [], exclude = [], ignoreCase = false }: NamespaceTerms,
-  path = '',
-): NamespaceFilter {
+export function compileNamespaces(terms: NamespaceTerms, path = ''): NamespaceFilter {
+  const { exclude = [], ignoreCase = false } = terms;
+  const wanted = compileSelectors(terms, path);
+  if (exclude.length === 0) return wanted;
+  const compile: typeof compileWithoutCase = ignoreCase ? compileWithoutCase : compileGlob;
+  const unwanted = exclude.map((glob, at) => compile(glob, `${path}exclude[${at}]`));
+  return {
+    prefixes: wanted.prefixes,
+    names: wanted.names,
+    matches: (namespace) => wanted.matches(namespace) && !unwanted.some((filter) => filter.matches(namespace)),
+  };
+}
+
+function compileSelectors(terms: NamespaceTerms, path: string): NamespaceFilter {
+  const { globs = [], subtrees = [], templates = [], ignoreCase = false } = terms;
+  if (subtrees.length + templates.length === 0) return compileGlobs(globs, ignoreCase, path);
+  if (ignoreCase) throw invalidArgument('ignoreCase: cannot be combined with subtrees or templates; use globs');
+  const filters = subtrees.map((root, at) => compileSubtree(root, `${path}subtrees[${at}]`));
+  if (globs.length > 0) filters.push(compileGlobs(globs, false, path));
+  if (templates.length > 0) filters.push(compileTemplates(templates, `${path}templates`));
+  return unionOf(filters);
+}
+
+function compileGlobs(globs: readonly string[], ignoreCase: boolean, path: string): NamespaceFilter {
   // A fast path for exact names, since most conditions use only those and each append compiles one.
-  if (globs.length > 0 && exclude.length === 0 && !ignoreCase && globs.every(isPlainName)) return filterOfNames(globs);
+  if (globs.length > 0 && !ignoreCase && globs.every(isPlainName)) return filterOfNames(globs);
   const compile: typeof compileWithoutCase = ignoreCase ? compileWithoutCase : compileGlob;
   const [only = DEFAULT_GLOB, ...others] = globs;
   const wanted = [compile(only, others.length === 0 && path === '' ? 'glob' : `${path}globs[0]`)];
   for (const [at, glob] of others.entries()) wanted.push(compile(glob, `${path}globs[${at + 1}]`));
-  const unwanted = exclude.map((glob, at) => compile(glob, `${path}exclude[${at}]`));
   const prefixes = wanted.map(({ literalPrefix }) => literalPrefix);
   return {
     prefixes: shortestOf(wanted.map(({ literalPrefix, names }) => (names ? literalPrefix + NAME_END : literalPrefix))),
     names: wanted.every(({ names }) => names !== undefined) ? prefixes : undefined,
-    matches: (namespace) =>
-      wanted.some((filter) => filter.matches(namespace)) && !unwanted.some((filter) => filter.matches(namespace)),
+    matches: (namespace) => wanted.some((filter) => filter.matches(namespace)),
+  };
+}
+
+function compileSubtree(root: string, field: string): NamespaceFilter {
+  // System namespaces can be read, so only their prefix is exempt from the check.
+  checkNamespace(isSystemNamespace(root) ? root.replace(SYSTEM_NAMESPACE_PREFIX, '/_') : root, field);
+  if (root.endsWith('/')) throw invalidArgument(`${field}: ${excerpt(root)} ends with a slash; is an id missing?`);
+  const path = `${root}/`;
+  return { prefixes: [root + NAME_END, path], matches: (name) => name === root || name.startsWith(path) };
+}
+
+/** Returns the union of at least one filter. */
+export function unionOf(filters: readonly NamespaceFilter[]): NamespaceFilter {
+  const [only] = filters;
+  if (only !== undefined && filters.length === 1) return only;
+  return {
+    prefixes: shortestOf(filters.flatMap(({ names, prefixes }) => names?.map((name) => name + NAME_END) ?? prefixes)),
+    names: filters.every(({ names }) => names !== undefined) ? filters.flatMap(({ names }) => names ?? []) : undefined,
+    matches: (namespace) => filters.some((filter) => filter.matches(namespace)),
   };
 }
 

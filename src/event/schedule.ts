@@ -1,5 +1,6 @@
 import { invalidArgument, LIMITS, viewOf } from '../base/index.js';
 import { BATCH_HEADER_BYTES, PROGRESS_FLAG, readBatch, SCHEDULE_FLAG, type StoredBatch } from './batch-header.js';
+import { BODY_HEADERS } from './body-header.js';
 
 /** When consumer groups and webhooks receive an event. At most one of the fields is set. */
 export interface Schedule {
@@ -38,11 +39,13 @@ function isBetween(value: number, min: number, max: number): boolean {
  * lets the state machine and the index read the times without decoding the body.
  */
 export const SCHEDULE_BYTES = 8;
-/** The MessagePack header of an array of 11 columns. */
-const SCHEDULED_BODY = 0x9b;
 
 export function hasSchedules(body: Uint8Array): boolean {
-  return body[0] === SCHEDULED_BODY;
+  return isScheduledHeader(body[0]);
+}
+
+function isScheduledHeader(byte: number | undefined): boolean {
+  return byte === BODY_HEADERS.scheduled || byte === BODY_HEADERS.taggedAndScheduled;
 }
 
 export function encodeSchedule({ deliverAt, delayMs }: Schedule): number {
@@ -80,7 +83,7 @@ export function schedulePartsIn(payload: Uint8Array): StoredBatch[] {
   const found: StoredBatch[] = [];
   for (let offset = 0; offset + BATCH_HEADER_BYTES <= payload.byteLength; ) {
     const flags = payload[offset + 1];
-    const hasTimes = flags !== PROGRESS_FLAG && payload[offset + BATCH_HEADER_BYTES] === SCHEDULED_BODY;
+    const hasTimes = flags !== PROGRESS_FLAG && isScheduledHeader(payload[offset + BATCH_HEADER_BYTES]);
     const part = hasTimes || flags === SCHEDULE_FLAG ? readBatch(payload, offset) : undefined;
     if (part !== undefined) found.push(part);
     offset += BATCH_HEADER_BYTES + view.getUint32(offset + 44, true);

@@ -1,8 +1,8 @@
 import { pageOf } from '../base/index.js';
-import type { Channel, StoredFilter } from '../machine/stream/index.js';
+import type { Channel } from '../machine/stream/index.js';
 import type { Handlers } from '../rpc/index.js';
 import type { ChannelUseCases } from '../service/index.js';
-import type { proto } from '../wire/index.js';
+import { filterToProto, type proto } from '../wire/index.js';
 
 /** Implements proto/flotilla/v1/channel_service.proto. */
 export function channelHandlers(channels: ChannelUseCases): Handlers<typeof proto.ChannelServiceDefinition> {
@@ -22,8 +22,4 @@ export function channelHandlers(channels: ChannelUseCases): Handlers<typeof prot
 
 function channelToProto({ name, filter }: Channel): proto.Channel {
   return { name, filter: filterToProto(filter) };
-}
-
-export function filterToProto({ globs, exclude, types, where, ignoreCase }: StoredFilter): proto.Filter {
-  return { globs: [...globs], exclude: [...exclude], types: [...types], where: [...where], ignoreCase };
 }

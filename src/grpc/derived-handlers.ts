@@ -1,6 +1,6 @@
 import type { Handlers } from '../rpc/index.js';
 import type { AggregateUseCases, ProjectionStatus, ProjectionUseCases } from '../service/index.js';
-import type { proto } from '../wire/index.js';
+import { filterToProto, type proto } from '../wire/index.js';
 
 /** Implements proto/flotilla/v1/aggregate_service.proto. */
 export function aggregateHandlers(aggregates: AggregateUseCases): Handlers<typeof proto.AggregateServiceDefinition> {
@@ -29,7 +29,6 @@ export function projectionHandlers(useCases: ProjectionUseCases): Handlers<typeo
 }
 
 function toProto(status: ProjectionStatus): proto.Projection {
-  const { globs, exclude, types, where, ignoreCase } = status.filter;
-  const filter = { globs: [...globs], exclude: [...exclude], types: [...types], where: [...where], ignoreCase };
+  const filter = filterToProto(status.filter);
   return { ...status, filter };
 }

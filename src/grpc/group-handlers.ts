@@ -11,9 +11,8 @@ import type {
 } from '../service/index.js';
 import { backlogOf } from '../service/index.js';
 import type { ParkedEvent } from '../stream/index.js';
-import { eventToProto, type proto, rejectSeconds } from '../wire/index.js';
+import { eventToProto, filterToProto, type proto, rejectSeconds } from '../wire/index.js';
 import { batchFromProto } from './batch-mapping.js';
-import { filterToProto } from './channel-handlers.js';
 import { deliveriesToProto, responseOf, settledToProto, settlementFromProto } from './consumer-mapping.js';
 
 /** Implements proto/flotilla/v1/group_service.proto. */

@@ -2,8 +2,7 @@ import { GROUP_ORDERS, invalidArgument, mapSettings, pageOf, SHARED_SETTING_NAME
 import { UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../machine/stream/index.js';
 import type { Handlers } from '../rpc/index.js';
 import type { WebhookInfo, WebhookSettings, WebhookUseCases, WebhookWithSecret } from '../service/index.js';
-import { proto } from '../wire/index.js';
-import { filterToProto } from './channel-handlers.js';
+import { filterToProto, proto } from '../wire/index.js';
 import { groupToProto, startFromProto } from './group-handlers.js';
 
 /** Implements proto/flotilla/v1/webhook_service.proto. */

@@ -1,8 +1,24 @@
 import { runSliced, type TimeSlicer } from '../async/index.js';
 import { counter, FlotillaError, type LogIndex, logIndex, type Work } from '../base/index.js';
-import { type AppendCondition, type Event, type EventId, formatEventId, type LastEvent } from '../event/index.js';
+import {
+  type AppendCondition,
+  type Event,
+  type EventId,
+  formatEventId,
+  hasTags,
+  type LastEvent,
+  matchesItems,
+} from '../event/index.js';
 import { type Guard, later, type NewestEvent, UnplacedEvents } from '../machine/stream/index.js';
-import { batchesOf, lastEventsOf, openBody, openingBody, openingStoredBatch, type PackedBody } from '../wire/index.js';
+import {
+  batchesOf,
+  lastEventsOf,
+  openBody,
+  openingBody,
+  openingStoredBatch,
+  type PackedBody,
+  queriedFieldsOf,
+} from '../wire/index.js';
 import { type EventIndex, Search } from './event-index/index.js';
 import type { EventLookup } from './event-lookup.js';
 import type { LogMatches } from './ports.js';
@@ -12,7 +28,7 @@ import { firstOf, retryIfOvertaken, type StreamGroup } from './stream-group.js';
 const UNUSED_RECORDS = 65_536;
 
 /** Batches up to this size are inspected synchronously, which takes a few milliseconds at most. */
-const SMALL_BATCH = { events: 2048, bytes: 512 * 1024 };
+const SMALL_BATCH = { events: 2048, taggedEvents: 256, bytes: 512 * 1024 };
 
 export interface ConditionLookupOptions {
   readonly group: StreamGroup;
@@ -142,7 +158,11 @@ export class ConditionLookup {
 }
 
 function isSmall({ count, body }: PackedBody): boolean {
-  return count <= SMALL_BATCH.events && body.byteLength <= SMALL_BATCH.bytes;
+  return (
+    count <= SMALL_BATCH.events &&
+    body.byteLength <= SMALL_BATCH.bytes &&
+    (count <= SMALL_BATCH.taggedEvents || !hasTags(body))
+  );
 }
 
 function* collectLastEvents(body: Uint8Array): Work<UnplacedEvents> {
@@ -154,13 +174,19 @@ function* collectLastEvents(body: Uint8Array): Work<UnplacedEvents> {
   return events;
 }
 
-/** Finds the last event that matches the condition's namespaces and types. */
+/** Finds the last event that matches the condition. */
 function* newestIn(
   found: LogMatches,
-  { namespaces, types }: AppendCondition,
+  { namespaces, items }: AppendCondition,
 ): Work<Pick<Event, 'id' | 'namespace'> | undefined> {
-  const hasType = (type = ''): boolean => types.length === 0 || types.includes(type);
-  if (found.kind === 'events') return found.events.findLast(({ type }) => hasType(type));
+  let tested = 0;
+  if (found.kind === 'events') {
+    for (const event of found.events.toReversed()) {
+      if (items === undefined || matchesItems(items, event)) return event;
+      if (++tested % NAMES_AT_ONCE === 0) yield;
+    }
+    return undefined;
+  }
   for (const batch of found.records
     .flatMap((record) => (record.kind === 'events' ? batchesOf(record) : []))
     .reverse()) {
@@ -169,8 +195,10 @@ function* newestIn(
     const matches: boolean[] = [];
     for (const name of body.namespaces) if (matches.push(namespaces.matches(name)) % NAMES_AT_ONCE === 1) yield;
     for (let position = count - 1; position >= 0; position--) {
-      if (matches[body.namespaceIndexOf(position)] && hasType(body.typeOf(position)))
+      if (!matches[body.namespaceIndexOf(position)]) continue;
+      if (items === undefined || matchesItems(items, queriedFieldsOf(body, position)))
         return { id: { counter: counter(baseCounter + position), actor }, namespace: body.namespaceOf(position) };
+      if (++tested % NAMES_AT_ONCE === 0) yield;
     }
   }
   return undefined;

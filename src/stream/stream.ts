@@ -1,9 +1,12 @@
 import { runSliced, type TimeSlices } from '../async/index.js';
-import { type ActorId, FlotillaError, LIMITS, type LogIndex, VERSION_4 } from '../base/index.js';
+import { type ActorId, FlotillaError, LIMITS, type LogIndex, VERSION_4, VERSION_5 } from '../base/index.js';
 import {
+  type AppendCondition,
+  conditionNeedsVersion5,
   DEAD_LETTERS_FLAG,
   type Event,
   hasSchedules,
+  hasTags,
   type NamespaceFilter,
   type NewEvent,
   NO_PRODUCER,
@@ -49,11 +52,16 @@ import { listNamespaces, type NamespaceListing } from './namespace-list.js';
 import { type BatchOptions, type NamespaceCount, type SubmittedBatch, UNSLICED } from './ports.js';
 import { Projections } from './projections.js';
 import { Retention } from './retention.js';
-import { maxAgeRejection, requireScheduling } from './schedule/schedule-checks.js';
+import { maxAgeRejection } from './schedule/schedule-checks.js';
 import { Scheduler } from './schedule/scheduler.js';
 import { firstOf, isOvertaken, retryIfOvertaken, type StreamGroup, type StreamOptions } from './stream-group.js';
 import { Subscribers } from './subscribers.js';
 import { ValidationQueue } from './validation-queue.js';
+import { requireFeature, type VersionedFeature } from './version-wait.js';
+
+const SCHEDULING: VersionedFeature = { name: 'scheduled delivery', version: VERSION_4 };
+const TAGS: VersionedFeature = { name: 'an event with tags', version: VERSION_5 };
+const QUERIES: VersionedFeature = { name: 'a condition with a query', version: VERSION_5 };
 
 /** The identity that a named producer stamps on its batches. */
 export interface OpenedProducer {
@@ -180,6 +188,8 @@ export class Stream {
         'PERMISSION_DENIED',
         `only producer "${writer}" may write to this stream, and only durable events`,
       );
+    const missing = this.missingFeature(body);
+    if (missing !== undefined) await requireFeature(this.options, missing, this.startedMs, this.options.clock.nowMs());
     const check = (): Promise<CheckedBatch> => this.checks.check(body, false);
     const isChecked = !this.validationQueue.isEmpty || this.checks.areNeededFor(body);
     const { refusal } = isChecked ? await this.validationQueue.run(body.body.byteLength, check) : {};
@@ -229,7 +239,8 @@ export class Stream {
       throw new FlotillaError('NOT_READY', 'the stream was just created and is not accepting events yet; try again');
     let guard: Guard | undefined;
     for (let tries = 1; ; tries++) {
-      const { check, unplaced } = this.mustQueue(sent) ? await this.validateQueued(sent) : {};
+      const missing = this.missingFeature(sent, conditions);
+      const { check, unplaced } = missing || this.mustQueue(sent) ? await this.validateQueued(sent, missing) : {};
       const body = check?.body ?? sent;
       if (conditions.length > 0) guard = await this.conditions.lookUp(conditions, guard);
       const lastEvents = unplaced ?? this.conditions.lastEventsSync(body);
@@ -244,6 +255,16 @@ export class Stream {
     }
   }
 
+  /** The feature of an append that needs a higher cluster version than the active one, if any. */
+  private missingFeature(
+    { body }: PackedBody,
+    conditions: readonly AppendCondition[] = [],
+  ): VersionedFeature | undefined {
+    if (this.options.activeVersion.current >= VERSION_5) return undefined;
+    if (hasTags(body)) return TAGS;
+    return conditions.some(({ terms }) => conditionNeedsVersion5(terms)) ? QUERIES : undefined;
+  }
+
   /** Whether a batch must pass through the validation queue. Later batches wait for a slow one, to preserve order. */
   private mustQueue(body: PackedBody): boolean {
     const mustWait = !this.validationQueue.isEmpty || this.isThrottled || hasSchedules(body.body);
@@ -254,13 +275,17 @@ export class Stream {
     return this.index.isOverloaded && this.group.role === 'leader';
   }
 
-  private validateQueued(sent: PackedBody): Promise<{ check: CheckedBatch; unplaced: UnplacedEvents | undefined }> {
+  private validateQueued(
+    sent: PackedBody,
+    missing: VersionedFeature | undefined,
+  ): Promise<{ check: CheckedBatch; unplaced: UnplacedEvents | undefined }> {
     const { checks, conditions } = this;
     const arrivedMs = this.options.clock.nowMs();
     return this.validationQueue.run(plainLengthOf(sent.body), async () => {
+      if (missing !== undefined) await requireFeature(this.options, missing, this.startedMs, arrivedMs);
       if (this.isThrottled) await this.index.throttle(arrivedMs);
       const isScheduled = hasSchedules(sent.body);
-      if (isScheduled) await requireScheduling(this.options, this.startedMs, arrivedMs);
+      if (isScheduled) await requireFeature(this.options, SCHEDULING, this.startedMs, arrivedMs);
       const checked = await checks.check(sent);
       const refusal = isScheduled ? maxAgeRejection(this.options, sent) : undefined;
       const check = refusal === undefined ? checked : { ...checked, refusal };

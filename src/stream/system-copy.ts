@@ -20,11 +20,11 @@ export function namespaceBelow(root: string, namespace: string): string {
  */
 export function systemCopy(
   root: string,
-  { namespace, data, parentId, type, contentType, metadata = new Map() }: NewEvent,
+  { namespace, data, parentId, type, contentType, metadata = new Map(), tags }: NewEvent,
   about: Readonly<Record<string, string>>,
 ): NewEvent {
   const said = Object.entries(about);
-  const copy: NewEvent = { namespace: namespaceBelow(root, namespace), parentId, data, metadata: new Map(said) };
+  const copy: NewEvent = { namespace: namespaceBelow(root, namespace), parentId, data, tags, metadata: new Map(said) };
   const whole: NewEvent = { ...copy, type, contentType, metadata: new Map([...metadata, ...said]) };
   return attributesFit(whole) ? whole : copy;
 }

@@ -38,6 +38,7 @@ export * from './peer/plain-data.js';
 export * from './peer/versions.js';
 export * from './protobuf/event-mapping.js';
 export * from './protobuf/failure.js';
+export * from './protobuf/filter-mapping.js';
 export * from './protobuf/finding-mapping.js';
 export * from './protobuf/message-schema.js';
 export * from './protobuf/messages.js';

@@ -13,6 +13,7 @@ const event = (parentId = ''): proto.NewEvent => ({
   type: '',
   contentType: '',
   metadata: new Map(),
+  tags: [],
   deliverAtMs: 0,
   delayMs: 0,
 });

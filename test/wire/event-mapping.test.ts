@@ -11,6 +11,7 @@ const message: proto.NewEvent = {
   type: '',
   contentType: '',
   metadata: new Map(),
+  tags: [],
   deliverAtMs: 0,
   delayMs: 0,
 };

@@ -34,6 +34,7 @@ const newEvent = fc.record({
   data: fc.uint8Array(),
   type: fc.string(),
   contentType: fc.string(),
+  tags: fc.array(fc.string()),
   deliverAtMs: fc.nat(),
   delayMs: fc.nat(),
   metadata: fc.array(fc.tuple(fc.string(), fc.string()), { maxLength: 4 }).map((pairs) => new Map(pairs)),

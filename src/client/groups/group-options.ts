@@ -70,7 +70,7 @@ export const checkGroupChanges = optionsCheck<Omit<GroupOptions, 'start'>>(SETTI
 
 const checkStart = optionsCheck<{ after: unknown; since: unknown }>({ after: 'string', since: 'any' });
 
-const FILTER = ['glob', 'exclude', 'type', 'where', 'ignoreCase'] as const satisfies readonly (keyof FilterOptions)[];
+const FILTER = Object.keys(FILTER_KINDS) as (keyof FilterOptions)[];
 
 /**
  * Converts options to protocol settings. An omitted setting gets its default in a new consumer group, and is unchanged

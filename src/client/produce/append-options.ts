@@ -5,10 +5,13 @@ import {
   compileConditions,
   literalGlob,
   parseEventId,
+  queryItemFrom,
+  textsFrom,
 } from '../../event/index.js';
-import { checkText, checkTexts } from '../arguments.js';
+import { checkText } from '../arguments.js';
 import type { CallOptions } from '../connection/signals.js';
 import { optionsCheck } from '../option-check.js';
+import type { QueryItem } from '../read/filter-options.js';
 import { EVENT_KEYS } from './event-input.js';
 
 /** The expected last event of a namespace. */
@@ -23,8 +26,13 @@ export interface ExpectedLast {
  * which names the newest conflicting event.
  */
 export interface AppendConditions {
-  /** Requires that no event matches these globs, in the whole stream or after `after`. */
-  readonly expectNone?: string | readonly string[] | undefined;
+  /**
+   * Requires that no event matches any of these globs or query items, in the whole stream or after `after`.
+   *
+   * @example
+   * await client.append(events, { expectNone: [{ tags: ['course:c1'] }, { tags: ['student:s1'] }], after });
+   */
+  readonly expectNone?: string | QueryItem | readonly (string | QueryItem)[] | undefined;
   /** Limits `expectNone` to events after this id, usually the last one that you read. */
   readonly after?: string | undefined;
   /** Requires that these events are still the last in their namespaces. */
@@ -51,13 +59,28 @@ export function conditionsOf(options: AppendConditions, stream?: string): Condit
   const { expectNone, after, expectLast = [] } = options;
   const conditions: ConditionTerms[] = [];
   if (expectNone !== undefined) {
-    const globs = typeof expectNone === 'string' ? [expectNone] : expectNone;
-    checkTexts(globs, 'expectNone');
-    conditions.push({ globs, after: after === undefined ? undefined : parseEventId(after, 'after') });
+    const { globs, anyOf } = queryOf(expectNone);
+    conditions.push({
+      globs,
+      ...(anyOf && { anyOf }),
+      after: after === undefined ? undefined : parseEventId(after, 'after'),
+    });
   } else if (after !== undefined) throw invalidArgument('after: requires expectNone');
   for (const last of isList(expectLast) ? expectLast : [expectLast]) conditions.push(conditionOf(last));
   compileConditions(conditions);
   return conditions;
+}
+
+/** A query has no globs at the top level, so that an older node rejects it instead of ignoring the items. */
+function queryOf(expectNone: unknown): ConditionTerms {
+  const isOne = typeof expectNone === 'string' || (typeof expectNone === 'object' && !Array.isArray(expectNone));
+  const entries: unknown = isOne ? [expectNone] : expectNone;
+  if (!Array.isArray(entries)) throw invalidArgument('expectNone: must be a glob, a query item or an array of them');
+  if (entries.every((entry) => typeof entry === 'string')) return { globs: textsFrom(entries, 'expectNone') };
+  const anyOf = Array.from(entries, (entry: unknown, at) =>
+    typeof entry === 'string' ? { globs: [entry] } : queryItemFrom(entry, `expectNone[${at}]`),
+  );
+  return { globs: [], anyOf };
 }
 
 function isList(value: ExpectedLast | readonly ExpectedLast[]): value is readonly ExpectedLast[] {

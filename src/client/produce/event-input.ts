@@ -1,5 +1,13 @@
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
-import { checkNewEvent, type EventId, type NewEvent, parseEventId, sizeOf } from '../../event/index.js';
+import {
+  checkNewEvent,
+  type EventId,
+  type NewEvent,
+  parseEventId,
+  sizeOf,
+  textsFrom,
+  withTags,
+} from '../../event/index.js';
 import { encodePayload, invalidPayload, scheduleFrom } from '../../wire/index.js';
 import { type KindsOf, optionsCheck } from '../option-check.js';
 
@@ -16,6 +24,11 @@ export interface EventInput {
   readonly parentId?: string | undefined;
   /** A name for the kind of event. */
   readonly type?: string | undefined;
+  /**
+   * The entities that the event concerns, such as `course:c1`, for queries and conditions. A set of up to 32 tags, each 1
+   * to 256 bytes without control characters.
+   */
+  readonly tags?: readonly string[] | undefined;
   /** The MIME type that {@link Event.value} uses to decode the data. `application/msgpack` also sets the encoding. */
   readonly contentType?: string | undefined;
   /** Limited to 8 KiB, including `type` and `contentType`. */
@@ -34,6 +47,7 @@ const KINDS: KindsOf<EventInput> = {
   data: 'any',
   parentId: 'any',
   type: 'any',
+  tags: 'any',
   contentType: 'any',
   metadata: 'any',
   deliverAt: 'any',
@@ -88,6 +102,7 @@ export function toNewEvent(input: EventInput, field: string, parentId?: EventId)
     contentType,
     metadata: metadataOf(input.metadata),
   };
+  if (input.tags !== undefined) withTags(event, textsFrom(input.tags, `${field}.tags`));
   checkTypes(event, field);
   checkNewEvent(event, LARGEST, field);
   if (input.deliverAt === undefined && input.delayMs === undefined) return event;

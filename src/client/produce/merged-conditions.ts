@@ -1,13 +1,15 @@
 import { LIMITS } from '../../base/index.js';
 import {
   type ConditionTerms,
-  type EventId,
   isLiteralGlob,
   isSystemNamespace,
   type NewEvent,
+  NO_TAGS,
+  type QueryItem,
+  selectsNamespaces,
 } from '../../event/index.js';
 
-/** A call's events and append conditions. The client's conditions never use exclusions or event types. */
+/** A call's events and append conditions. A condition has either items or the fields of one. */
 interface ConditionalCall {
   readonly events: readonly NewEvent[];
   readonly conditions: readonly ConditionTerms[];
@@ -21,10 +23,11 @@ interface ConditionalCall {
  * share a batch only if their events violate their own conditions: once they are appended, the earlier attempt fails.
  */
 export class MergedConditions {
-  private readonly joint: { readonly globs: string[]; readonly after: EventId | undefined }[] = [];
+  private readonly joint: ConditionTerms[] = [];
   private readonly appended = new Set<string>();
   /** The ancestor paths of the appended namespaces, each with a trailing slash. */
   private readonly appendedBelow = new Set<string>();
+  private readonly appendedTags = new Set<string>();
   private isClosed = false;
 
   /** Merges the conditions of calls that were admitted in this order. Some may have been removed since. */
@@ -37,35 +40,44 @@ export class MergedConditions {
   /** Returns false if the call cannot share a batch with those already admitted. The first call is always admitted. */
   admit({ events, conditions }: ConditionalCall): boolean {
     if (this.isClosed || this.joint.length + conditions.length > LIMITS.appendConditions) return false;
-    const areIndependent = conditions.every(({ globs }) => globs.every(this.isIndependent));
+    const items = conditions.flatMap((terms) => (terms.anyOf?.length ? terms.anyOf : terms));
     const mayShare =
-      areIndependent &&
-      events.some(({ namespace }) => conditions.some(({ globs }) => globs.some((glob) => selects(glob, namespace))));
+      items.every(this.isIndependentItem) && events.some((event) => items.some((item) => isSurelyMatched(item, event)));
     if (!mayShare) {
       this.isClosed = true;
       return this.joint.length === 0;
     }
     this.add(conditions);
-    for (const { namespace } of events) this.noteAppended(namespace);
+    for (const event of events) this.noteAppended(event);
     return true;
   }
 
   /** Merges adjacent conditions that have the same `after` id. */
   private add(conditions: readonly ConditionTerms[]): void {
-    for (const { globs, after } of conditions) {
+    for (const terms of conditions) {
       const last = this.joint.at(-1);
-      const fits = last !== undefined && last.globs.length + globs.length <= LIMITS.conditionGlobs;
-      if (fits && last.after?.counter === after?.counter && last.after?.actor === after?.actor)
-        last.globs.push(...globs);
-      else this.joint.push({ globs: [...globs], after });
+      const both = last && merged(last, terms);
+      if (both === undefined) this.joint.push(terms);
+      else this.joint[this.joint.length - 1] = both;
     }
   }
 
-  private noteAppended(namespace: string): void {
+  private noteAppended({ namespace, tags = NO_TAGS }: NewEvent): void {
+    for (const tag of tags) this.appendedTags.add(tag);
     this.appended.add(namespace);
     for (let slash = namespace.indexOf('/', 1); slash !== -1; slash = namespace.indexOf('/', slash + 1))
       this.appendedBelow.add(namespace.slice(0, slash + 1));
   }
+
+  /** Whether the item cannot match the events of any earlier call. */
+  private readonly isIndependentItem = (item: QueryItem): boolean => {
+    const { globs = [], subtrees = [], templates = [], tags = NO_TAGS } = item;
+    if (tags.some((tag) => !this.appendedTags.has(tag))) return true;
+    if (templates.length > 0 || !selectsNamespaces(item)) return false;
+    const isUntouched = (root: string): boolean =>
+      !isSystemNamespace(root) && !this.appended.has(root) && !this.appendedBelow.has(`${root}/`);
+    return globs.every(this.isIndependent) && subtrees.every(isUntouched);
+  };
 
   /**
    * Whether the glob is a name or a subtree that no earlier call appends to. System namespaces never qualify, because
@@ -79,6 +91,31 @@ export class MergedConditions {
   };
 }
 
+/** Joins two conditions that have the same `after` id, and either only globs or only subtrees. */
+function merged(first: ConditionTerms, second: ConditionTerms): ConditionTerms | undefined {
+  const { after } = first;
+  if (after?.counter !== second.after?.counter || after?.actor !== second.after?.actor) return undefined;
+  if ([first, second].some(({ types, tags, anyOf }) => types?.length || tags?.length || anyOf?.length))
+    return undefined;
+  const globs = [...first.globs, ...second.globs];
+  const subtrees = [...(first.subtrees ?? []), ...(second.subtrees ?? [])];
+  if (globs.length + subtrees.length > LIMITS.conditionGlobs) return undefined;
+  if (subtrees.length === 0) return { globs, after };
+  // An older node would check the globs and ignore the subtrees.
+  return globs.length === 0 ? { globs, subtrees, after } : undefined;
+}
+
+/** May return false for a match that only a compiled pattern would find. */
+function isSurelyMatched(item: QueryItem, { namespace, type = '', tags: eventTags = NO_TAGS }: NewEvent): boolean {
+  const { globs = [], subtrees = [], types = [], tags = NO_TAGS } = item;
+  if ((types.length > 0 && !types.includes(type)) || !tags.every((tag) => eventTags.includes(tag))) return false;
+  if (!selectsNamespaces(item)) return namespace !== '';
+  return (
+    globs.some((glob) => selects(glob, namespace)) ||
+    subtrees.some((root) => namespace === root || namespace.startsWith(`${root}/`))
+  );
+}
+
 /** The path of a glob such as `/a/b/**`, with its trailing slash; undefined for other globs. */
 function subtreeOf(glob: string): string | undefined {
   return /^[^*?[]+\/\*\*$/.test(glob) ? glob.slice(0, -2) : undefined;
@@ -86,7 +123,7 @@ function subtreeOf(glob: string): string | undefined {
 
 function selects(glob: string, namespace: string): boolean {
   const path = subtreeOf(glob);
-  if (path === undefined) return glob === namespace;
+  if (path === undefined) return glob === namespace && isLiteralGlob(glob);
   // Wildcards do not match a component that starts with a dot.
   return namespace.startsWith(path) && !namespace.includes('/.', path.length - 1);
 }

@@ -4,6 +4,7 @@ import { actorId, counter, FlotillaError, messageOf } from '../../base/index.js'
 import {
   type EventId,
   formatEventId,
+  NO_TAGS,
   type Event as PlainEvent,
   type NonDurableEvent as PlainNonDurableEvent,
   readBatch,
@@ -22,7 +23,15 @@ import {
 /** The source from which an event's fields are lazily decoded. Positions are zero-based. */
 export type EventSource = Pick<
   BodyReader,
-  'namespaceOf' | 'dataOf' | 'parentOf' | 'typeOf' | 'contentTypeOf' | 'metadataOf' | 'deliverAtOf' | 'eventAt'
+  | 'namespaceOf'
+  | 'dataOf'
+  | 'parentOf'
+  | 'typeOf'
+  | 'contentTypeOf'
+  | 'metadataOf'
+  | 'tagsOf'
+  | 'deliverAtOf'
+  | 'eventAt'
 >;
 
 const NO_METADATA: ReadonlyMap<string, string> = new Map();
@@ -92,6 +101,11 @@ export class Event {
     return this.source.typeOf(this.position);
   }
 
+  /** Sorted, and empty if the event has none. */
+  get tags(): readonly string[] {
+    return this.source.tagsOf(this.position) ?? NO_TAGS;
+  }
+
   get contentType(): string | undefined {
     return this.source.contentTypeOf(this.position);
   }
@@ -127,7 +141,7 @@ export class Event {
     }
   }
 
-  /** The event's JSON form: id, parentId, namespace, timestamp, type, contentType, metadata, data or dataBase64. */
+  /** The event's JSON form: id, parentId, namespace, timestamp, type, tags, contentType, metadata, data or dataBase64. */
   toJSON(): EventJson | NonDurableEventJson {
     const { source, position, timestampMs } = this;
     if (this.durable) return eventToJson(source.eventAt(position, this.eventId, timestampMs));
@@ -181,6 +195,10 @@ class SingleEvent implements EventSource {
 
   metadataOf(): PlainEvent['metadata'] {
     return this.event.metadata;
+  }
+
+  tagsOf(): PlainEvent['tags'] {
+    return this.event.tags;
   }
 
   deliverAtOf(): PlainEvent['deliverAt'] {

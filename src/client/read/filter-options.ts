@@ -1,15 +1,39 @@
-import { checkFilterToStore, compileFilter, type proto } from '../../wire/index.js';
+import { invalidArgument } from '../../base/index.js';
+import { queryItemsFrom, requiredTextsFrom } from '../../event/index.js';
+import { checkFilterToStore, compileFilter, filterToProto, type proto } from '../../wire/index.js';
 import { checkTexts } from '../arguments.js';
 import type { KindsOf } from '../option-check.js';
 import { warnOnce } from '../warnings.js';
 
-/** Selects the events that satisfy all given options. */
-export interface FilterOptions {
+/**
+ * An event matches if it is in one of the namespaces, has one of the types and has all of the tags. An item of a query
+ * needs at least one of these keys, and its lists must not be empty.
+ */
+export interface QueryItem {
   /** One or more namespace globs. Default: all namespaces except system namespaces. */
   readonly glob?: string | readonly string[] | undefined;
+  /** An alternative to `glob`: these namespaces and everything below them. */
+  readonly subtree?: string | readonly string[] | undefined;
+  /** An alternative to `glob` for up to 1,024 patterns in which every component is literal or `*`. */
+  readonly templates?: readonly string[] | undefined;
+  /** Only events with one of these types. */
+  readonly types?: readonly string[] | undefined;
+  /** Only events with all of these tags. */
+  readonly tags?: readonly string[] | undefined;
+}
+
+/** Selects the events that satisfy all given options. */
+export interface FilterOptions extends QueryItem {
+  /**
+   * A query: only events that match at least one of up to 64 items.
+   *
+   * @example
+   * client.read({ anyOf: [{ tags: ['course:c1'], types: ['defined', 'enrolled'] }, { tags: ['student:s1'] }] });
+   */
+  readonly anyOf?: readonly QueryItem[] | undefined;
   /** Namespaces to leave out. */
   readonly exclude?: string | readonly string[] | undefined;
-  /** Only events of this type, or of any of these. */
+  /** Like `types`, but also accepts a single type. */
   readonly type?: string | readonly string[] | undefined;
   /**
    * Conditions of the form `FIELD OP VALUE`, such as `metadata.source = web` or `data.total >= 100`. An event that
@@ -22,24 +46,46 @@ export interface FilterOptions {
 
 export const FILTER_KINDS: KindsOf<FilterOptions> = {
   glob: 'any',
+  subtree: 'any',
+  templates: 'any',
+  types: 'any',
+  tags: 'any',
+  anyOf: 'any',
   exclude: 'any',
   type: 'any',
   where: 'any',
   ignoreCase: 'boolean',
 };
 
-/** The filter of a channel or consumer group. */
-export interface FilterInfo {
+/** The filter of a channel or consumer group. The optional keys are present only if they are not empty. */
+export interface FilterInfo extends Pick<FilterOptions, 'templates' | 'tags' | 'anyOf'> {
   /** If empty, matches all namespaces except system namespaces. */
   readonly glob: readonly string[];
+  readonly subtree?: readonly string[];
   readonly exclude: readonly string[];
   readonly type: readonly string[];
   readonly where: readonly string[];
   readonly ignoreCase: boolean;
 }
 
-export function filterInfoFrom({ globs, exclude, types, where, ignoreCase }: proto.Filter): FilterInfo {
-  return { glob: globs, exclude, type: types, where, ignoreCase };
+export function filterInfoFrom(filter: proto.Filter): FilterInfo {
+  const { globs, exclude, types, where, ignoreCase, subtrees, templates, tags, anyOf } = filter;
+  return {
+    glob: globs,
+    exclude,
+    type: types,
+    where,
+    ignoreCase,
+    ...withoutEmpty({ subtree: subtrees, templates, tags, anyOf: anyOf.map(itemInfoFrom) }),
+  };
+}
+
+function itemInfoFrom({ globs, subtrees, templates, types, tags }: proto.QueryItem): QueryItem {
+  return withoutEmpty({ glob: globs, subtree: subtrees, templates, types, tags });
+}
+
+function withoutEmpty<Lists extends Record<string, readonly unknown[]>>(lists: Lists): Partial<Lists> {
+  return Object.fromEntries(Object.entries(lists).filter(([, list]) => list.length > 0)) as Partial<Lists>;
 }
 
 /** Validates the options and converts them to a filter. Throws INVALID_ARGUMENT naming the invalid option. */
@@ -59,14 +105,25 @@ export function storedFilterOf(options: FilterOptions): proto.Filter {
   return filter;
 }
 
-function termsOf({ glob, exclude, type, where, ignoreCase = false }: FilterOptions): proto.Filter {
-  return {
+function termsOf(options: FilterOptions): proto.Filter {
+  const { glob, subtree, templates, exclude, type, types, tags, anyOf, where, ignoreCase } = options;
+  const ofType = textsOf(type, 'type');
+  if (ofType.length > 0 && types !== undefined) throw invalidArgument('types: specify either type or types, not both');
+  return filterToProto({
     globs: textsOf(glob, 'glob'),
+    subtrees: optionalTextsOf(subtree, 'subtree'),
+    templates: optionalTextsOf(templates, 'templates'),
     exclude: textsOf(exclude, 'exclude'),
-    types: textsOf(type, 'type'),
+    types: optionalTextsOf(types, 'types') ?? ofType,
+    tags: optionalTextsOf(tags, 'tags'),
+    anyOf: anyOf === undefined ? undefined : queryItemsFrom(anyOf, 'anyOf'),
     where: textsOf(where, 'where'),
     ignoreCase,
-  };
+  });
+}
+
+function optionalTextsOf(value: unknown, field: string): string[] | undefined {
+  return value === undefined ? undefined : requiredTextsFrom(value, field);
 }
 
 function textsOf(value: string | readonly string[] | undefined, field: string): string[] {

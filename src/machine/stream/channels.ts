@@ -1,8 +1,12 @@
 import { LIMITS, type LogIndex } from '../../base/index.js';
+import type { QueryTerms } from '../../event/index.js';
 import { decodeContent, encodeContent, unknownContent } from '../content.js';
 
-/** An event filter as stored in the stream state. The fields match `FilterTerms` in src/wire. */
-export interface StoredFilter {
+/**
+ * An event filter as stored in the stream state. The fields match `FilterTerms` in src/wire. The optional ones
+ * require cluster version 5, and are stored only if they are not empty.
+ */
+export interface StoredFilter extends QueryTerms {
   readonly globs: readonly string[];
   readonly exclude: readonly string[];
   readonly types: readonly string[];

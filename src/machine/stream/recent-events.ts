@@ -1,5 +1,15 @@
 import { type ActorId, actorId, type Counter, counter, type LogIndex, logIndex, type Work } from '../../base/index.js';
-import { type AppendCondition, indexedPathOf, indexedPathsOf, type LastEvent } from '../../event/index.js';
+import {
+  ANY_NAMESPACE,
+  type AppendCondition,
+  type ItemMatcher,
+  indexedPathOf,
+  indexedPathsOf,
+  type LastEvent,
+  matchesItem,
+  type NamespaceFilter,
+  narrowed,
+} from '../../event/index.js';
 
 /** The position of a batch in the log. */
 export interface BatchPosition {
@@ -27,15 +37,15 @@ export function later(left: NewestEvent | undefined, right: NewestEvent | undefi
 const STEPS_PER_YIELD = 128 * 1024;
 
 export interface RecentEventsOptions {
-  /** The number of namespaces after which a new part starts. Parts are skipped and dropped as a whole. */
+  /** The number of namespaces and tags after which a new part starts. Parts are skipped and dropped as a whole. */
   readonly partNames: number;
   /** The newest parts are kept until they cover this number of namespaces. The last part is always kept. */
   readonly keptNames: number;
 }
 
 /**
- * Tracks the newest event of each namespace and type at the end of the log, so that conditions can be checked without
- * rereading batches.
+ * Tracks the newest event of each namespace and type at the end of the log, and all events with tags, so that conditions
+ * can be checked without rereading batches.
  */
 export class RecentEvents {
   private readonly options: RecentEventsOptions;
@@ -85,27 +95,82 @@ export class RecentEvents {
     // Copy the list, because parts can be added and dropped between steps.
     const parts = this.parts.filter(({ lastIndex }) => lastIndex > after).reverse();
     let newest: NewestEvent | undefined;
-    let steps = 0;
+    const meter = { steps: 0 };
     for (const condition of conditions) {
-      const { afterCounter } = condition;
-      const marks = condition.namespaces.names?.map(markOf) ?? [];
-      for (const part of parts) {
-        let found: NewestEvent | undefined;
-        for (const name of part.namesFor(condition, marks)) {
-          const known = part.newestOf(name);
-          if (known === undefined || known.event.index <= after || known.event.counter <= afterCounter) continue;
-          steps += name.length * condition.steps;
-          if (steps > STEPS_PER_YIELD) {
-            yield;
-            steps = 0;
-          }
-          if (condition.namespaces.matches(name)) found = later(found, newestOfTypes(known, condition));
+      for (const item of condition.items ?? [ANY_EVENT]) {
+        const search = new ItemSearch(condition, item, after, meter);
+        for (const part of parts) {
+          if (part.lastCounter <= condition.afterCounter) break;
+          const found = item.tags.length > 0 ? yield* search.byTags(part) : yield* search.byNamespace(part);
+          newest = later(newest, found);
+          if (found !== undefined) break;
         }
-        newest = later(newest, found);
-        if (found !== undefined) break;
       }
     }
     return newest;
+  }
+}
+
+const ANY_EVENT: ItemMatcher = { namespaces: ANY_NAMESPACE, types: [], tags: [] };
+
+/** The cost of comparing an event's type and tags with an item, in pattern-matching steps. */
+const STEPS_PER_TAG = 4;
+
+/** Finds the newest event of a part that matches one item of a condition. */
+class ItemSearch {
+  private readonly condition: AppendCondition;
+  private readonly item: ItemMatcher;
+  private readonly namespaces: NamespaceFilter;
+  private readonly marks: readonly number[];
+  private readonly after: LogIndex;
+  private readonly meter: { steps: number };
+
+  /** Only records after `after` count. `meter` holds the steps since the last yield. */
+  constructor(condition: AppendCondition, item: ItemMatcher, after: LogIndex, meter: { steps: number }) {
+    this.condition = condition;
+    this.item = item;
+    const isNarrower = item.namespaces !== ANY_NAMESPACE;
+    this.namespaces = isNarrower ? narrowed(item.namespaces, condition.namespaces) : condition.namespaces;
+    this.marks = this.namespaces.names?.map(markOf) ?? [];
+    this.after = after;
+    this.meter = meter;
+  }
+
+  *byNamespace(part: Part): Work<NewestEvent | undefined> {
+    const { namespaces, condition } = this;
+    let found: NewestEvent | undefined;
+    for (const name of part.namesFor(namespaces, condition.afterCounter, this.marks)) {
+      const known = part.newestOf(name);
+      if (known === undefined || !this.isNew(known.event)) continue;
+      if (this.isDue(name.length * condition.steps)) yield;
+      if (namespaces.matches(name)) found = later(found, newestOfTypes(known, this.item.types, condition.afterCounter));
+    }
+    return found;
+  }
+
+  *byTags(part: Part): Work<NewestEvent | undefined> {
+    const { condition, item } = this;
+    const events = part.withRarestOf(item.tags);
+    let found: NewestEvent | undefined;
+    // Later events tend to come last. Once one matches, the earlier ones need no test.
+    for (let at = events.length - 1; at >= 0; at--) {
+      const event = events[at];
+      if (event === undefined || !this.isNew(event) || event.counter < (found?.counter ?? 0)) continue;
+      if (this.isDue(item.tags.length * STEPS_PER_TAG + event.namespace.length * condition.steps)) yield;
+      if (matchesItem(item, event.fields) && condition.namespaces.matches(event.namespace)) found = event;
+    }
+    return found;
+  }
+
+  private isNew({ index, counter }: NewestEvent): boolean {
+    return index > this.after && counter > this.condition.afterCounter;
+  }
+
+  private isDue(steps: number): boolean {
+    this.meter.steps += steps;
+    if (this.meter.steps <= STEPS_PER_YIELD) return false;
+    this.meter.steps = 0;
+    return true;
   }
 }
 
@@ -129,17 +194,17 @@ export class UnplacedEvents {
 /** An event whose counter and index are derived from its batch's position, which may be assigned later. */
 class BatchEvent implements NewestEvent {
   readonly namespace: string;
-  private readonly position: number;
+  readonly fields: LastEvent;
   private readonly batch: BatchPosition;
 
-  constructor({ namespace, position }: LastEvent, batch: BatchPosition) {
-    this.namespace = namespace;
-    this.position = position;
+  constructor(fields: LastEvent, batch: BatchPosition) {
+    this.namespace = fields.namespace;
+    this.fields = fields;
     this.batch = batch;
   }
 
   get counter(): Counter {
-    return counter(this.batch.baseCounter + this.position);
+    return counter(this.batch.baseCounter + this.fields.position);
   }
 
   get actor(): ActorId {
@@ -166,9 +231,15 @@ class Part {
   private readonly marks = new Uint8Array(MARKS / 8);
   /** The newest event under each path prefix that ends in a slash, to rule out patterns by their prefix. */
   private readonly paths = new Map<string, NewestEvent | undefined>();
+  private readonly byTag = new Map<string, BatchEvent[]>();
+  private tagCount = 0;
 
   get size(): number {
-    return this.names.size;
+    return this.names.size + this.tagCount;
+  }
+
+  get lastCounter(): number {
+    return this.last?.counter ?? 0;
   }
 
   get lastIndex(): LogIndex {
@@ -181,6 +252,7 @@ class Part {
       const event = new BatchEvent(each, place);
       this.last = later(this.last, event);
       this.addEvent(event, each.type);
+      if (each.tags !== undefined) this.addTags(event, each.tags);
       for (const path of indexedPathsOf(event.namespace)) this.paths.set(path, later(this.paths.get(path), event));
     }
   }
@@ -195,19 +267,33 @@ class Part {
       return;
     }
     if (known.type !== type) known.byType ??= new Map([[known.type, known.event]]);
-    known.byType?.set(type, event);
+    known.byType?.set(type, later(known.byType.get(type), event) ?? event);
     if (event.counter < known.event.counter) return;
     known.event = event;
     known.type = type;
+  }
+
+  private addTags(event: BatchEvent, tags: readonly string[]): void {
+    this.tagCount += tags.length;
+    for (const tag of tags) {
+      const events = this.byTag.get(tag);
+      if (events === undefined) this.byTag.set(tag, [event]);
+      else events.push(event);
+    }
+  }
+
+  /** The events that have the rarest of these tags. */
+  withRarestOf(tags: readonly string[]): readonly BatchEvent[] {
+    const lists = tags.map((tag) => this.byTag.get(tag) ?? []);
+    return lists.reduce((rarest, events) => (events.length < rarest.length ? events : rarest));
   }
 
   newestOf(name: string): Newest | undefined {
     return this.names.get(name);
   }
 
-  /** The namespaces that might match a condition. `marks` holds the hashes of the condition's literal namespaces. */
-  namesFor({ namespaces, afterCounter }: AppendCondition, marks: readonly number[]): Iterable<string> {
-    if ((this.last?.counter ?? 0) <= afterCounter) return [];
+  /** The namespaces that might match a filter. `marks` holds the hashes of the filter's literal namespaces. */
+  namesFor(namespaces: NamespaceFilter, afterCounter: number, marks: readonly number[]): Iterable<string> {
     return (
       namespaces.names?.filter((_, at) => this.isMarked(marks[at] ?? 0)) ??
       this.namesBelow(namespaces.prefixes, afterCounter)
@@ -237,8 +323,11 @@ function markOf(name: string): number {
   return (hash ^ (hash >>> 15)) & (MARKS - 1);
 }
 
-function newestOfTypes({ event, type, byType }: Newest, condition: AppendCondition): NewestEvent | undefined {
-  const { types, afterCounter } = condition;
+function newestOfTypes(
+  { event, type, byType }: Newest,
+  types: readonly string[],
+  afterCounter: number,
+): NewestEvent | undefined {
   if (types.length === 0 || types.includes(type)) return event;
   let newest: NewestEvent | undefined;
   for (const each of types) newest = later(newest, byType?.get(each));

@@ -1,7 +1,8 @@
 import { FIRST_VERSION, VERSION_4, VERSION_5 } from '../../base/index.js';
-import { progressIn, savedBytesIn, schedulePartsIn } from '../../event/index.js';
+import { hasTagsIn, needsVersion5, progressIn, savedBytesIn, schedulePartsIn } from '../../event/index.js';
 import { traitsOf } from '../record-kinds.js';
 import type { CommittedRecord } from '../state-machine.js';
+import { decodeChannelChange, type StoredFilter } from './channels.js';
 import { decodeGroupChange, decodeProgress } from './consumer-groups.js';
 import { marksLegacyRange } from './legacy/index.js';
 import { decodeProjectionChange } from './projections.js';
@@ -18,7 +19,8 @@ export function versionRequiredByRecord(record: Pick<CommittedRecord, 'kind' | '
   const { kind, payload } = record;
   if (kind === 'events') return versionRequiredByBatch(payload);
   if (kind === 'group') return versionRequiredByGroupChange(payload);
-  if (kind === 'projection' && hasAccountFields(decodeProjectionChange(payload))) return VERSION_5;
+  if (kind === 'channel' && hasQuery(decodeChannelChange(payload))) return VERSION_5;
+  if (kind === 'projection' && hasVersion5Fields(decodeProjectionChange(payload))) return VERSION_5;
   return marksLegacyRange(record) ? VERSION_4 : traitsOf(kind).since;
 }
 
@@ -26,7 +28,7 @@ export function versionRequiredByRecord(record: Pick<CommittedRecord, 'kind' | '
 export function versionRequiredByState(machine: StreamMachine): number {
   const { isLegacy, groups, schedule, projections } = machine;
   if (machine.snapshotLedger !== undefined) return VERSION_5;
-  if (projections.some(hasAccountFields) || groups.all().some(hasAccountFields)) return VERSION_5;
+  if ([...projections, ...groups.all(), ...machine.channels].some(hasVersion5Fields)) return VERSION_5;
   let version = isLegacy || schedule !== undefined || projections.length > 0 ? VERSION_4 : FIRST_VERSION;
   for (const { deferred, isPaused, webhook } of groups.all()) {
     const ofGroup = deferred !== undefined || isPaused === true ? VERSION_4 : FIRST_VERSION;
@@ -36,13 +38,14 @@ export function versionRequiredByState(machine: StreamMachine): number {
 }
 
 function versionRequiredByBatch(payload: Uint8Array): number {
+  if (hasTagsIn(payload)) return VERSION_5;
   if (savedBytesIn(payload) > 0 || schedulePartsIn(payload).length > 0) return VERSION_4;
   return progressIn(payload).some((body) => decodeProgress(body).deferred !== undefined) ? VERSION_4 : FIRST_VERSION;
 }
 
 function versionRequiredByGroupChange(payload: Uint8Array): number {
   const change = decodeGroupChange(payload);
-  if (hasAccountFields(change)) return VERSION_5;
+  if (hasVersion5Fields(change)) return VERSION_5;
   const ofWebhook = 'webhook' in change ? versionRequiredByWebhook(change.webhook) : FIRST_VERSION;
   return Math.max(ofWebhook, 'isPaused' in change ? VERSION_4 : FIRST_VERSION);
 }
@@ -50,6 +53,16 @@ function versionRequiredByGroupChange(payload: Uint8Array): number {
 function versionRequiredByWebhook({ headers, uniqueIds, createdBy, urlChangedBy }: Partial<Webhook> = {}): number {
   if (createdBy !== undefined || urlChangedBy !== undefined) return VERSION_5;
   return headers !== undefined || uniqueIds !== undefined ? VERSION_4 : FIRST_VERSION;
+}
+
+function hasVersion5Fields(content: object): boolean {
+  return hasAccountFields(content) || hasQuery(content);
+}
+
+/** Whether a channel, a projection, a consumer group or an update to one has a filter with the terms of version 5. */
+function hasQuery(content: object): boolean {
+  const { filter, settings }: { filter?: StoredFilter; settings?: { filter?: StoredFilter } } = content;
+  return needsVersion5(filter ?? settings?.filter ?? {});
 }
 
 /** Whether a projection, a consumer group or an update to either records a lease owner or a filter origin. */

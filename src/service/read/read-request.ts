@@ -1,7 +1,14 @@
 import { once } from 'node:events';
 import { PassThrough } from 'node:stream';
 import { invalidArgument, type LogIndex, type TimeBound } from '../../base/index.js';
-import { checkChannelName, type Event, type EventId, narrowed, parseEventId } from '../../event/index.js';
+import {
+  checkChannelName,
+  type Event,
+  type EventId,
+  narrowed,
+  needsVersion5,
+  parseEventId,
+} from '../../event/index.js';
 import type { AggregateSnapshot } from '../../machine/stream/index.js';
 import type { ListenerDelivery, Stream } from '../../stream/index.js';
 import {
@@ -169,8 +176,9 @@ function isPartial(request: ReadRequest): boolean {
   return options.some(Boolean) || hasTerms({ ...request.filter, globs: [] });
 }
 
-function hasTerms({ globs = [], exclude = [], types = [], where = [], ignoreCase = false }: FilterTerms): boolean {
-  return ignoreCase || [globs, exclude, types, where].some(({ length }) => length > 0);
+function hasTerms(terms: FilterTerms): boolean {
+  const { globs = [], exclude = [], types = [], where = [], ignoreCase = false } = terms;
+  return ignoreCase || needsVersion5(terms) || [globs, exclude, types, where].some(({ length }) => length > 0);
 }
 
 function boundOf(id: string | undefined, included: boolean, field: string): EventBound | undefined {

@@ -1,5 +1,5 @@
 import type { ErrorCode, FlotillaError } from '../../base/index.js';
-import type { AppendCondition } from '../../event/index.js';
+import { type AppendCondition, compileGlob, isSystemNamespace, type QueryItem } from '../../event/index.js';
 import { decodeLogBegin } from '../../machine/stream/index.js';
 import { batchesOf, eventsOf, type LogRecord, type PackedBody } from '../../wire/index.js';
 import { Violation } from './violation.js';
@@ -11,6 +11,7 @@ interface CommittedEvent {
   readonly counter: number;
   readonly namespace: string;
   readonly type: string;
+  readonly tags: readonly string[];
 }
 
 /**
@@ -44,8 +45,8 @@ export class ConditionHistory {
               `${breaking.namespace}, which its conditions exclude`,
           );
       }
-      for (const { id, namespace, type = '' } of eventsOf(batch))
-        this.events.push({ counter: id.counter, namespace, type });
+      for (const { id, namespace, type = '', tags = [] } of eventsOf(batch))
+        this.events.push({ counter: id.counter, namespace, type, tags });
     }
   }
 
@@ -65,7 +66,16 @@ export class ConditionHistory {
   }
 }
 
-function breaks(event: CommittedEvent, { namespaces, types, afterCounter }: AppendCondition): boolean {
-  const isOfType = types.length === 0 || types.includes(event.type);
-  return event.counter > afterCounter && isOfType && namespaces.matches(event.namespace);
+/** Interprets the terms directly, so that it does not share mistakes with the compiled query. */
+function breaks(event: CommittedEvent, { terms, afterCounter }: AppendCondition): boolean {
+  const { anyOf = [] } = terms;
+  if (event.counter <= afterCounter || !matches(event, terms)) return false;
+  return anyOf.length === 0 || anyOf.some((item) => matches(event, item));
+}
+
+function matches(event: CommittedEvent, { globs = [], subtrees = [], types = [], tags = [] }: QueryItem): boolean {
+  if ((types.length > 0 && !types.includes(event.type)) || tags.some((tag) => !event.tags.includes(tag))) return false;
+  if (globs.length + subtrees.length === 0) return !isSystemNamespace(event.namespace);
+  const isBelow = (root: string): boolean => `${event.namespace}/`.startsWith(`${root}/`);
+  return subtrees.some(isBelow) || globs.some((glob) => compileGlob(glob).matches(event.namespace));
 }

@@ -1,13 +1,14 @@
 import type { Counter } from '../../base/index.js';
-import { type Event, sizeOf } from '../../event/index.js';
+import { type Event, sizeOf, withTags } from '../../event/index.js';
 import type { CounterRange } from '../../machine/stream/index.js';
 import type { QueuedEvent } from '../schedule/due-copies.js';
 import type { Lease } from './consumer.js';
 import { DeliveryHistory } from './delivery-history.js';
 
-/** Approximate memory overhead of an event, excluding its strings and data, and of each metadata pair. */
+/** Approximate memory overhead of an event, excluding its strings and data, of each metadata pair and of each tag. */
 const EVENT_OBJECT_BYTES = 512;
 const PAIR_BYTES = 80;
+const TAG_BYTES = 24;
 
 /** Small events share a buffer of this size, because an allocation costs more than all other work per event. */
 const SLAB_BYTES = 2048;
@@ -59,6 +60,7 @@ export class OpenEvent {
   private readonly length: number;
   private readonly parentId: Event['parentId'];
   private readonly metadata: Event['metadata'];
+  private readonly tags: Event['tags'];
 
   /** See {@link EventCopier}. */
   constructor(event: Event, shared: Shared, offset: number) {
@@ -71,6 +73,7 @@ export class OpenEvent {
     this.length = event.data.byteLength;
     this.parentId = event.parentId;
     this.metadata = event.metadata;
+    this.tags = event.tags;
   }
 
   get event(): Event {
@@ -78,6 +81,7 @@ export class OpenEvent {
     const { slab, actor, timestampMs, type, contentType, scheduled } = this.shared;
     const data = new Uint8Array(slab, this.offset, this.length);
     const event = { id: { counter, actor }, parentId, namespace, timestampMs, data, type, contentType, metadata };
+    withTags(event, this.tags);
     return scheduled === undefined ? event : Object.assign(event, scheduled);
   }
 
@@ -93,7 +97,9 @@ export class OpenEvent {
 
   /** The estimated total memory usage in bytes. */
   get weight(): number {
-    return this.size + EVENT_OBJECT_BYTES + PAIR_BYTES * (this.metadata?.size ?? 0);
+    return (
+      this.size + EVENT_OBJECT_BYTES + PAIR_BYTES * (this.metadata?.size ?? 0) + TAG_BYTES * (this.tags?.length ?? 0)
+    );
   }
 
   /** The key under which the consumer group's state records the event's failed attempts. */

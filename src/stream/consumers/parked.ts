@@ -56,7 +56,7 @@ export function parkedNamespaces(group: string): NamespaceFilter {
  * be replayed after retention has removed the original.
  */
 export function parkedCopy(group: string, { event, history }: OpenEvent, reason: string): PackedBody {
-  const { id, parentId, namespace, timestampMs, data, type, contentType, metadata } = event;
+  const { id, parentId, namespace, timestampMs, data, type, contentType, metadata, tags } = event;
   const about = new Map<string, string>([
     [PARKED_KEYS.id, formatEventId(id)],
     [PARKED_KEYS.namespace, namespace],
@@ -73,6 +73,7 @@ export function parkedCopy(group: string, { event, history }: OpenEvent, reason:
       data,
       type,
       contentType,
+      tags,
       // Drop user metadata that would collide with the reserved keys.
       metadata: new Map([...[...(metadata ?? [])].filter(([key]) => !KEYS.has(key)), ...about]),
     },
@@ -83,7 +84,7 @@ export function parkedCopy(group: string, { event, history }: OpenEvent, reason:
 export function parkedEventOf(copy: Event): ParkedEvent {
   const about = (name: keyof typeof PARKED_KEYS): string => copy.metadata?.get(PARKED_KEYS[name]) ?? '';
   const metadata = new Map([...(copy.metadata ?? [])].filter(([key]) => !KEYS.has(key)));
-  const { data, type, contentType } = copy;
+  const { data, type, contentType, tags } = copy;
   const deliverAt = Date.parse(about('deliverAt'));
   return {
     event: {
@@ -95,6 +96,7 @@ export function parkedEventOf(copy: Event): ParkedEvent {
       type,
       contentType,
       metadata: metadata.size === 0 ? undefined : metadata,
+      ...(tags && { tags }),
       ...(deliverAt > 0 && { deliverAt }),
     },
     attempts: Number(about('attempts')),

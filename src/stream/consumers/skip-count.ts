@@ -1,5 +1,5 @@
 import { FlotillaError } from '../../base/index.js';
-import { DEFAULT_GLOB } from '../../event/index.js';
+import { DEFAULT_GLOB, needsVersion5 } from '../../event/index.js';
 import type { ConsumerGroup, StoredFilter } from '../../machine/stream/index.js';
 import { firstOf } from '../stream-group.js';
 import { groupFilter } from './selected.js';
@@ -108,6 +108,8 @@ function estimateDeferred({ counters, firstDeferred, through }: Preview, passed:
   return Math.round((passed * deferred) / (through - firstDeferred + 1));
 }
 
-function isUnfiltered({ globs, exclude, types, where }: StoredFilter): boolean {
+function isUnfiltered(filter: StoredFilter): boolean {
+  const { globs, exclude, types, where } = filter;
+  if (needsVersion5(filter)) return false;
   return globs.every((glob) => glob === DEFAULT_GLOB) && exclude.length + types.length + where.length === 0;
 }

@@ -1,5 +1,5 @@
 import { actorId, type ByteSink, ByteSource, counter } from '../../base/index.js';
-import type { BatchHeader, Event } from '../../event/index.js';
+import { type BatchHeader, type Event, NO_TAGS, withTags } from '../../event/index.js';
 import type { BodyReader } from '../../wire/index.js';
 import { verified } from './block.js';
 import { IndexFault } from './folder.js';
@@ -18,6 +18,7 @@ const METADATA = 8;
 const IS_JSON = 16;
 const JSON_TYPE = 'application/json';
 const DELIVER_AT = 32;
+const TAGS = 64;
 
 /** The approximate size of an event's fixed fields. */
 const COPY_OVERHEAD_BYTES = 12;
@@ -39,13 +40,15 @@ export function copiedSize(body: BodyReader, position: number): number {
   bytes += (body.typeOf(position)?.length ?? 0) + (body.contentTypeOf(position)?.length ?? 0);
   const metadata = body.columns.metadata?.[position];
   if (metadata !== undefined) for (const text of metadata) bytes += text.length;
+  for (const tag of body.tagsOf(position) ?? NO_TAGS) bytes += tag.length;
   return bytes;
 }
 
 /** {@link copiedSize} without the data, if that is the same for all events of the batch. */
 export function commonCopiedSize(body: BodyReader): number | undefined {
-  const { types, contentTypes, metadata } = body.columns;
-  if (types?.index !== undefined || contentTypes?.index !== undefined || metadata !== undefined) return undefined;
+  const { types, contentTypes, metadata, tags } = body.columns;
+  if (types?.index !== undefined || contentTypes?.index !== undefined || (metadata ?? tags) !== undefined)
+    return undefined;
   return copiedSize(body, 0) - body.dataLengthOf(0);
 }
 
@@ -54,13 +57,14 @@ export function writeEvent(sink: ByteSink, { header, body }: OpenBatch, position
   const type = body.typeOf(position);
   const contentType = body.contentTypeOf(position);
   const metadata = body.columns.metadata?.[position];
+  const tags = body.tagsOf(position);
   const contentFlag = contentType === JSON_TYPE ? IS_JSON : CONTENT_TYPE;
   const deliverAt = body.deliverAtOf(position, header.timestampMs);
   const flags = (parent ? PARENT : 0) | (type ? TYPE : 0) | (contentType ? contentFlag : 0);
   sink.varint(header.baseCounter + position);
   sink.varint(header.actor);
   sink.varint(header.timestampMs);
-  sink.varint(flags | (metadata ? METADATA : 0) | (deliverAt ? DELIVER_AT : 0));
+  sink.varint(flags | (metadata ? METADATA : 0) | (tags ? TAGS : 0) | (deliverAt ? DELIVER_AT : 0));
   sink.prefixed(body.dataOf(position));
   if (parent) {
     sink.varint(parent.counter);
@@ -71,6 +75,10 @@ export function writeEvent(sink: ByteSink, { header, body }: OpenBatch, position
   if (metadata) {
     sink.varint(metadata.length / 2);
     for (const text of metadata) writeKey(sink, keyOf(text));
+  }
+  if (tags) {
+    sink.varint(tags.length);
+    for (const tag of tags) writeKey(sink, keyOf(tag));
   }
   if (deliverAt) sink.varint(deliverAt);
 }
@@ -98,6 +106,11 @@ function readEvent(bytes: Buffer, source: ByteSource, namespace: string): Event 
   for (let pairs = metadata ? source.varint() : 0; pairs > 0; pairs--)
     metadata?.set(readText(bytes, source), readText(bytes, source));
   const event: Event = { id, parentId, namespace, timestampMs, data, type, contentType, metadata };
+  if (flags & TAGS)
+    withTags(
+      event,
+      Array.from({ length: source.varint() }, () => readText(bytes, source)),
+    );
   return flags & DELIVER_AT ? Object.assign(event, { deliverAt: source.varint() }) : event;
 }
 

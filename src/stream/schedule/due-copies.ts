@@ -1,4 +1,11 @@
-import { type Event, type EventId, type NamespaceFilter, type NewEvent, parseEventId } from '../../event/index.js';
+import {
+  ANY_NAMESPACE,
+  type Event,
+  type EventId,
+  type NamespaceFilter,
+  type NewEvent,
+  parseEventId,
+} from '../../event/index.js';
 import type { Filter } from '../../wire/index.js';
 
 /*
@@ -29,12 +36,12 @@ function deliveredNamespace(stored: string): string {
 
 /** The copy has no parent, so traces show the event only once. */
 export function dueCopy(event: Event): NewEvent {
-  const { id, timestampMs, deliverAt = timestampMs, parentId, namespace, data, type, contentType } = event;
+  const { id, timestampMs, deliverAt = timestampMs, parentId, namespace, data, type, contentType, tags } = event;
   const shadowed = event.metadata?.get(ORIGIN);
   const origin = [shortId(id), timestampMs, deliverAt, parentId ? shortId(parentId) : ''] as const satisfies Origin;
   const text = JSON.stringify(shadowed === undefined ? origin : [...origin, shadowed]);
   const metadata = new Map(event.metadata).set(ORIGIN, text);
-  return { namespace: dueNamespace(namespace), data, type, contentType, metadata };
+  return { namespace: dueNamespace(namespace), data, type, contentType, metadata, tags };
 }
 
 function shortId({ counter, actor }: EventId): string {
@@ -42,7 +49,7 @@ function shortId({ counter, actor }: EventId): string {
 }
 
 /** The inverse of {@link dueCopy}. */
-function originalOf({ namespace, data, type, contentType, metadata: stored }: Event): Event {
+function originalOf({ namespace, data, type, contentType, metadata: stored, tags }: Event): Event {
   const metadata = new Map(stored);
   const [id, timestampMs, deliverAt, parentId, shadowed] = JSON.parse(metadata.get(ORIGIN) ?? '') as Origin;
   if (shadowed === undefined) metadata.delete(ORIGIN);
@@ -56,6 +63,7 @@ function originalOf({ namespace, data, type, contentType, metadata: stored }: Ev
     type,
     contentType,
     metadata: metadata.size === 0 ? undefined : metadata,
+    ...(tags && { tags }),
     deliverAt,
   };
 }
@@ -78,10 +86,13 @@ function queued(stored: Event): QueuedEvent | undefined {
 }
 
 /** Makes a filter select the copies of due events instead of the scheduled originals. */
-export function withDueCopies({ namespaces, condition }: Filter): GroupFilter {
+export function withDueCopies({ namespaces, items, condition }: Filter): GroupFilter {
   return {
     view: queued,
     namespaces: withDueNamespaces(namespaces),
+    items: items?.map((item) =>
+      item.namespaces === ANY_NAMESPACE ? item : { ...item, namespaces: withDueNamespaces(item.namespaces) },
+    ),
     condition: condition && ((event) => condition(isDueNamespace(event.namespace) ? originalOf(event) : event)),
   };
 }

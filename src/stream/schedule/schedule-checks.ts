@@ -1,33 +1,7 @@
-import { FlotillaError, invalidArgument, LIMITS, VERSION_4 } from '../../base/index.js';
+import { type FlotillaError, invalidArgument } from '../../base/index.js';
 import { dueTimesIn } from '../../event/index.js';
 import type { PackedBody } from '../../wire/index.js';
 import type { StreamOptions } from '../stream-group.js';
-
-const POLL_MS = 20;
-/** Shorter than the timeout after which a client abandons a node and treats the outcome as unknown. */
-const WAIT_MS = 300;
-
-/**
- * Throws UPGRADE_NEEDED unless every cluster member supports delivery times. Followers check too, before they forward.
- * A new cluster takes a moment to activate its version, so a replica that has just started waits briefly and then
- * throws the retryable NOT_READY.
- */
-export async function requireScheduling(
-  { activeVersion, clock }: StreamOptions,
-  startedMs: number,
-  arrivedMs: number,
-): Promise<void> {
-  while (activeVersion.current < VERSION_4) {
-    const isStarting = arrivedMs - startedMs < LIMITS.scheduleActivationMs;
-    if (!isStarting || clock.nowMs() - arrivedMs >= WAIT_MS)
-      throw new FlotillaError(
-        isStarting ? 'NOT_READY' : 'UPGRADE_NEEDED',
-        `scheduled delivery requires cluster version ${VERSION_4}, but version ${activeVersion.current} is active; ` +
-          'upgrade and start every member',
-      );
-    await new Promise<void>((resolve) => clock.after(POLL_MS, resolve));
-  }
-}
 
 /** Returns an error if the batch has an event that would expire before it is due. */
 export function maxAgeRejection(options: StreamOptions, { body, count }: PackedBody): FlotillaError | undefined {

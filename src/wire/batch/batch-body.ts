@@ -15,13 +15,17 @@ import {
   dueMsOf,
   type Event,
   type EventId,
+  hasSchedules,
+  hasTags,
   isCompressed,
   plainLengthOf,
   SCHEDULE_BYTES,
   type Schedule,
+  withTags,
 } from '../../event/index.js';
 import { BodyCursor, binaryHeader, malformed } from './body-cursor.js';
 import { DataBlocks } from './data-blocks.js';
+import { readTags, type TagsColumn, tagsAt } from './tags-column.js';
 
 /**
  * A batch's body is encoded once, when its events enter the system. The same bytes are replicated, stored, cached and
@@ -42,15 +46,16 @@ import { DataBlocks } from './data-blocks.js';
  *     8  content types    like element 7
  *     9  metadata         array, per event nil or [key, value, key, value …]; nil if no event has any
  *
- * If any event has a delivery time, an eleventh column follows (see src/event/schedule.ts). A compressed body differs
- * only in elements 0 and 5 (see compressed-body.ts).
+ * If any event has tags, two more columns follow (see tags-column.ts). If any has a delivery time, a last column follows
+ * (see src/event/schedule.ts). A compressed body differs only in elements 0 and 5 (see compressed-body.ts).
  *
  * Numbers inside a bin are little-endian. Metadata is sorted by key, comparing UTF-16 code units. Every MessagePack
  * value uses its shortest form, and nothing follows the array. The encoding is therefore canonical, and a digest of the
  * body identifies its events.
  */
 export const BODY_VERSION = 1;
-export const BODY_COLUMNS = 10;
+const BODY_COLUMNS = 10;
+const BODY_COLUMNS_MAX = 13;
 export const PARENT_BYTES = 10;
 export const COMPRESSED_VERSION = 2;
 /** The array header and the version of a plain body. */
@@ -78,6 +83,7 @@ interface Columns {
   readonly contentTypes: TextColumn | undefined;
   /** Each event's keys and values, alternating. */
   readonly metadata: readonly (readonly string[] | undefined)[] | undefined;
+  readonly tags: TagsColumn | undefined;
   readonly schedules: DataView | undefined;
 }
 
@@ -151,6 +157,12 @@ export class BodyReader {
     return metadata;
   }
 
+  /** Sorted and distinct, or undefined if the event has none. */
+  tagsOf(position: number): readonly string[] | undefined {
+    const { tags } = this.columns;
+    return tags === undefined ? undefined : tagsAt(tags, position);
+  }
+
   /** The schedule as the producer specified it. */
   scheduleOf(position: number): Schedule {
     return decodeSchedule(this.encodedScheduleOf(position));
@@ -176,6 +188,7 @@ export class BodyReader {
       contentType: this.contentTypeOf(position),
       metadata: this.metadataOf(position),
     };
+    withTags(event, this.tagsOf(position));
     const deliverAt = this.columns.schedules && this.deliverAtOf(position, timestampMs);
     return deliverAt === undefined ? event : Object.assign(event, { deliverAt });
   }
@@ -200,7 +213,7 @@ export function openBody(body: Uint8Array): BodyReader {
 /** Like {@link openBody}, but yields periodically. */
 export function* openingBody(body: Uint8Array): Work<BodyReader> {
   const cursor = new BodyCursor(body);
-  const columns = cursor.array('it', BODY_COLUMNS + 1);
+  const columns = cursor.array('it', BODY_COLUMNS_MAX);
   if (columns < BODY_COLUMNS) throw malformed(`it does not have ${BODY_COLUMNS} columns`);
   readVersion(cursor);
   const count = cursor.number('count');
@@ -216,9 +229,10 @@ export function* openingBody(body: Uint8Array): Work<BodyReader> {
   const types = cursor.skipNil() ? undefined : yield* readPair(cursor, count, 'types');
   const contentTypes = cursor.skipNil() ? undefined : yield* readPair(cursor, count, 'content types');
   const metadata = cursor.skipNil() ? undefined : yield* readMetadata(cursor, count);
-  const schedules = columns > BODY_COLUMNS ? readSchedules(cursor, count) : undefined;
+  const tags = hasTags(body) ? yield* readTags(cursor, count) : undefined;
+  const schedules = hasSchedules(body) ? readSchedules(cursor, count) : undefined;
   cursor.end();
-  return new BodyReader(count, { namespaces, lengths, data, parents, types, contentTypes, metadata, schedules });
+  return new BodyReader(count, { namespaces, lengths, data, parents, types, contentTypes, metadata, tags, schedules });
 }
 
 function readVersion(cursor: BodyCursor): void {
@@ -276,7 +290,7 @@ export function hasEmptyNamespace(body: Uint8Array): boolean {
 
 function cursorAtNamespaces(body: Uint8Array): BodyCursor {
   const cursor = new BodyCursor(body);
-  cursor.array('it', BODY_COLUMNS + 1);
+  cursor.array('it', BODY_COLUMNS_MAX);
   readVersion(cursor);
   cursor.number('count');
   return cursor;

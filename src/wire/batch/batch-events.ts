@@ -1,5 +1,12 @@
 import { consecutive, counter, FlotillaError, finish, messageOf, type Work } from '../../base/index.js';
-import { DEAD_LETTERS_FLAG, type Event, type StoredBatch } from '../../event/index.js';
+import {
+  ANY_NAMESPACE,
+  DEAD_LETTERS_FLAG,
+  type Event,
+  matchesItems,
+  type QueriedFields,
+  type StoredBatch,
+} from '../../event/index.js';
 import type { Filter } from '../filter/filter.js';
 import { type BodyReader, openingBody } from './batch-body.js';
 
@@ -68,7 +75,7 @@ export function* selectingEvents(
   opened?: BodyReader,
 ): Work<Selection> {
   const { baseCounter, count } = batch.header;
-  const { namespaces, condition } = filter;
+  const { namespaces, items, condition } = filter;
   const first = Math.max(0, afterCounter - baseCounter + 1);
   const end = Math.min(count, beforeCounter - baseCounter);
   if (first >= end) return 'none';
@@ -79,18 +86,26 @@ export function* selectingEvents(
     if (wanted.length % NAMES_PER_YIELD === 0) yield;
   }
   if (!wanted.includes(true)) return 'none';
-  if (condition === undefined && first === 0 && end === count && !wanted.includes(false)) return 'all';
+  const isByNamespace = items === undefined && condition === undefined;
+  if (isByNamespace && first === 0 && end === count && !wanted.includes(false)) return 'all';
+  const hasPatterns = items?.some((item) => item.namespaces !== ANY_NAMESPACE);
   const positions: number[] = [];
+  let tested = 0;
   for (let position = first; position < end; position++) {
     if (wanted[reader.namespaceIndexOf(position)] !== true) continue;
-    if (condition === undefined) positions.push(position);
-    else {
-      if (yield* condition(eventIn(batch, reader, position))) positions.push(position);
-      if (position % EVENTS_PER_YIELD === 0) yield;
-    }
+    // The items need only a few columns, so most events are rejected without being decoded.
+    const mayMatch = items === undefined || matchesItems(items, queriedFieldsOf(reader, position));
+    if (mayMatch && (condition === undefined || (yield* condition(eventIn(batch, reader, position)))))
+      positions.push(position);
+    if (!isByNamespace && ++tested % (hasPatterns ? NAMES_PER_YIELD : EVENTS_PER_YIELD) === 0) yield;
   }
   if (positions.length === count) return 'all';
   return positions.length === 0 ? 'none' : positions;
+}
+
+/** Decodes only the fields of an event that a query tests. */
+export function queriedFieldsOf(reader: BodyReader, position: number): QueriedFields {
+  return { namespace: reader.namespaceOf(position), type: reader.typeOf(position), tags: reader.tagsOf(position) };
 }
 
 /** Decodes the selected events of a stored batch. Their data are views of the batch's bytes. */

@@ -1,17 +1,17 @@
 import { LIMITS } from '../../base/index.js';
-import type { LastEvent } from '../../event/index.js';
+import { type LastEvent, withTags } from '../../event/index.js';
 import type { BodyReader } from './batch-body.js';
 
 /** The number of events per slice, which takes a few milliseconds with the longest namespaces. */
 const SLICE_EVENTS = 256;
 
 /**
- * Yields the last event of each namespace and type, for one slice of the batch at a time, so that other work can run in
- * between. Slices are in event order, but the events within a slice are not.
+ * Yields the last event of each namespace and type, and every event with tags, for one slice of the batch at a time, so
+ * that other work can run in between. Slices are in event order, but the events within a slice are not.
  */
 export function* lastEventsOf(reader: BodyReader): Generator<LastEvent[], void, void> {
   const { count, namespaces, columns } = reader;
-  const isUniform = namespaces.length === 1 && columns.types?.index === undefined;
+  const isUniform = namespaces.length === 1 && columns.types?.index === undefined && columns.tags === undefined;
   for (let from = isUniform ? count - 1 : 0; from < count; from += SLICE_EVENTS)
     yield lastEventsBetween(reader, from, Math.min(count, from + SLICE_EVENTS));
 }
@@ -22,9 +22,12 @@ function lastEventsBetween(reader: BodyReader, from: number, end: number): LastE
   for (let position = end - 1; position >= from; position--) {
     const type = reader.columns.types?.index?.[position] ?? 0;
     const pair = type * LIMITS.eventsPerBatch + reader.namespaceIndexOf(position);
-    if (met.has(pair)) continue;
+    const tags = reader.tagsOf(position);
+    if (met.has(pair) && tags === undefined) continue;
     met.add(pair);
-    found.push({ namespace: reader.namespaceOf(position), type: reader.typeOf(position) ?? '', position });
+    found.push(
+      withTags({ namespace: reader.namespaceOf(position), type: reader.typeOf(position) ?? '', position }, tags),
+    );
   }
   return found;
 }

@@ -2,18 +2,19 @@ import { crc32 } from 'node:zlib';
 import { Packr } from 'msgpackr';
 import { assert, finish, invalidArgument, LIMITS, viewOf, type Work, writeUint64 } from '../../base/index.js';
 import {
+  bodyHeaderOf,
   checkAttributes,
   checkDataSize,
   checkSchedule,
   type EventLimits,
   encodeSchedule,
+  hasTags,
   type NewEvent,
   namespaceProblem,
   SCHEDULE_BYTES,
   utf8Length,
 } from '../../event/index.js';
 import {
-  BODY_COLUMNS,
   BODY_VERSION,
   type BodyReader,
   openingBody,
@@ -24,6 +25,7 @@ import {
 import { binaryHeader, malformed } from './body-cursor.js';
 import { checkingBlocks } from './compressed-body.js';
 import { DataBlocks } from './data-blocks.js';
+import { checkingTags, encodeTags } from './tags-column.js';
 
 /** Encodes a batch of 1 to 65,536 events that have passed `checkNewEvent`. Each event's data is copied once. */
 export function packBody(events: readonly NewEvent[]): PackedBody {
@@ -39,6 +41,7 @@ export function encodeBody(events: readonly NewEvent[], before = 0): Buffer {
   const lengths = new Uint32Array(count);
   let dataBytes = 0;
   let plain = true;
+  let isTagged = false;
   let isScheduled = false;
   let position = 0;
   for (const event of events) {
@@ -47,6 +50,7 @@ export function encodeBody(events: readonly NewEvent[], before = 0): Buffer {
     lengths[position++] = length;
     dataBytes += length;
     plain &&= event.parentId === undefined && !event.type && !event.contentType && event.metadata === undefined;
+    isTagged ||= event.tags !== undefined && event.tags.length > 0;
     isScheduled ||= encodeSchedule(event) !== 0;
   }
 
@@ -60,11 +64,12 @@ export function encodeBody(events: readonly NewEvent[], before = 0): Buffer {
         textsColumn(events, (event) => event.contentType),
         metadataColumn(events),
       ]);
-  const back = isScheduled ? Buffer.concat([optional, ...schedulesColumn(events)]) : optional;
+  const tagged = isTagged ? Buffer.concat([optional, packElements(encodeTags(events))]) : optional;
+  const back = isScheduled ? Buffer.concat([tagged, ...schedulesColumn(events)]) : tagged;
 
   const bodyBytes = 1 + front.byteLength + dataHeader.byteLength + dataBytes + back.byteLength;
   const body = Buffer.allocUnsafe(before + bodyBytes);
-  body[before] = FIXED_ARRAY | (isScheduled ? BODY_COLUMNS + 1 : BODY_COLUMNS);
+  body[before] = bodyHeaderOf(isTagged, isScheduled);
   body.set(front, before + 1);
   let offset = before + 1 + front.byteLength;
   body.set(dataHeader, offset);
@@ -83,12 +88,11 @@ export function encodeBody(events: readonly NewEvent[], before = 0): Buffer {
 export function withoutSchedules(scheduled: Uint8Array, count: number): PackedBody {
   const columnBytes = count * SCHEDULE_BYTES;
   const body = Buffer.from(scheduled.subarray(0, -columnBytes - binaryHeader(columnBytes).byteLength));
-  body[0] = FIXED_ARRAY | BODY_COLUMNS;
+  body[0] = bodyHeaderOf(hasTags(scheduled), false);
   return { body, count, checksum: crc32(body) };
 }
 
 const packr = new Packr({ useRecords: false, structuredClone: false, moreTypes: false, bundleStrings: false });
-const FIXED_ARRAY = 0x90;
 const NIL = 0xc0;
 /** The encoding of empty parent, type, content type and metadata columns. */
 const NO_OPTIONAL_COLUMNS = new Uint8Array([NIL, NIL, NIL, NIL]);
@@ -225,7 +229,7 @@ export function* checkingPackedBody({ body, count, checksum }: PackedBody, limit
   const reader = yield* openingBody(body);
   if (reader.count !== count)
     throw invalidArgument(`packed.count: it is ${count}, but the body has ${reader.count} events`);
-  const { namespaces, data, types, contentTypes, parents, metadata, schedules } = reader.columns;
+  const { namespaces, data, types, contentTypes, parents, metadata, tags, schedules } = reader.columns;
   yield* checkTexts(namespaces, count, 'namespaces');
   yield* checkNamespaces(reader);
   checkData(reader, limits);
@@ -233,6 +237,7 @@ export function* checkingPackedBody({ body, count, checksum }: PackedBody, limit
   if (contentTypes !== undefined) yield* checkOptionalTexts(contentTypes, count, 'content types');
   if (parents !== undefined) checkParents(reader);
   if (schedules !== undefined) yield* checkSchedules(reader);
+  if (tags !== undefined) yield* checkingTags(tags, count);
   if (metadata !== undefined) yield* checkMetadata(metadata);
   if (types !== undefined || contentTypes !== undefined || metadata !== undefined) yield* checkEachAttributes(reader);
   if (data instanceof DataBlocks) yield* checkingBlocks({ body, count, checksum }, data);

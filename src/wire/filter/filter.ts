@@ -1,19 +1,23 @@
 import { invalidArgument, LIMITS } from '../../base/index.js';
-import { compileNamespaces, type NamespaceFilter, type NamespaceTerms, narrowed } from '../../event/index.js';
+import {
+  compileNamespaces,
+  compileQuery,
+  matchesItems,
+  narrowed,
+  type Query,
+  type QueryTerms,
+} from '../../event/index.js';
 import { compileCondition, type EventCondition } from './event-condition.js';
 import { parseStoredTerm, parseTerm } from './where-term.js';
 
 /** Selects the events that satisfy all given options. */
-export interface FilterTerms extends NamespaceTerms {
-  /** An event must have one of these types. */
-  readonly types?: readonly string[] | undefined;
+export interface FilterTerms extends QueryTerms {
   /** Conditions of the form `FIELD OP VALUE`, all of which must hold. */
   readonly where?: readonly string[] | undefined;
 }
 
-export interface Filter {
-  readonly namespaces: NamespaceFilter;
-  /** Undefined if the filter depends only on namespaces. */
+export interface Filter extends Query {
+  /** Tests everything except `namespaces`, including the items. Undefined if there is nothing else to test. */
   readonly condition?: EventCondition | undefined;
 }
 
@@ -35,21 +39,22 @@ export function filterKeyOf(terms: FilterTerms, scope: readonly string[] | undef
 /** Compiles a validated filter again, on another thread. */
 export function filterOfKey(key: string): Filter {
   const [terms, globs]: [FilterTerms, string[] | null] = JSON.parse(key);
-  const { namespaces, condition } = compileStoredFilter(terms);
-  return { namespaces: globs === null ? namespaces : narrowed(namespaces, compileNamespaces({ globs })), condition };
+  const filter = compileStoredFilter(terms);
+  return globs === null ? filter : { ...filter, namespaces: narrowed(filter.namespaces, compileNamespaces({ globs })) };
 }
 
 function compile(terms: FilterTerms, parse: typeof parseTerm): Filter {
   checkCount(terms);
-  const namespaces = compileNamespaces(terms);
+  const { namespaces, items } = compileQuery(terms);
   checkBytes(terms);
-  const { types = [], where = [] } = terms;
+  const { where = [] } = terms;
   const conditions = where.map((term, at) => compileCondition(parse(term, `where[${at}]`)));
-  if (types.length === 0 && conditions.length === 0) return { namespaces };
+  if (items === undefined && conditions.length === 0) return { namespaces };
   return {
     namespaces,
+    items,
     *condition(event) {
-      if (types.length > 0 && !types.includes(event.type ?? '')) return false;
+      if (items !== undefined && !matchesItems(items, event)) return false;
       for (const holds of conditions) if (!(yield* holds(event))) return false;
       return true;
     },

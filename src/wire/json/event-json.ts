@@ -8,6 +8,8 @@ import {
   type NewEvent,
   type NonDurableEvent,
   parseEventId,
+  textsFrom,
+  withTags,
 } from '../../event/index.js';
 import { isJsonType } from '../batch/payload.js';
 import { repeatedKey, valueText } from './json-keys.js';
@@ -27,6 +29,7 @@ export interface EventJson {
   /** The delivery time of a scheduled event, in the same format. */
   readonly deliverAt?: string;
   readonly type?: string;
+  readonly tags?: readonly string[];
   readonly contentType?: string;
   readonly metadata?: Readonly<Record<string, string>>;
   readonly data?: string;
@@ -53,6 +56,7 @@ function contentToJson(event: NonDurableEvent): Omit<EventJson, 'id'> {
     timestamp: new Date(event.timestampMs).toISOString(),
     ...(event.deliverAt === undefined ? {} : { deliverAt: new Date(event.deliverAt).toISOString() }),
     ...(event.type === undefined ? {} : { type: event.type }),
+    ...(event.tags === undefined ? {} : { tags: event.tags }),
     ...(event.contentType === undefined ? {} : { contentType: event.contentType }),
     // `Object.fromEntries` treats "__proto__" as an ordinary key.
     ...(event.metadata === undefined ? {} : { metadata: Object.fromEntries(event.metadata) }),
@@ -90,6 +94,7 @@ const KEYS = [
   'namespace',
   'timestamp',
   'type',
+  'tags',
   'contentType',
   'metadata',
   'data',
@@ -168,6 +173,7 @@ function newEventOf(record: ReadonlyMap<string, unknown>, field: string, default
     metadata: metadataOf(record, field),
     data: dataOf(record, field),
   };
+  withTags(event, textsFrom(record.get('tags') ?? [], `${field}.tags`));
   if (!record.has('deliverAt') && !record.has('delayMs')) return event;
   return Object.assign(
     event,

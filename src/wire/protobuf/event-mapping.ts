@@ -1,6 +1,5 @@
 import { invalidArgument, logIndex } from '../../base/index.js';
 import {
-  type ConditionTerms,
   type Event,
   type EventAttributes,
   type EventId,
@@ -21,6 +20,7 @@ export function newEventFromProto(message: proto.NewEvent, field: string): NewEv
     data: message.data,
     parentId: message.parentId === '' ? undefined : parseEventId(message.parentId, `${field}.parent_id`),
     ...attributesOf(message),
+    ...(message.tags.length > 0 && { tags: message.tags }),
     ...(message.deliverAtMs !== 0 && { deliverAt: message.deliverAtMs }),
     ...(message.delayMs !== 0 && { delayMs: message.delayMs }),
   };
@@ -37,6 +37,7 @@ export function eventToProto(event: Event | NonDurableEvent): proto.Event {
     type: event.type ?? '',
     contentType: event.contentType ?? '',
     metadata: new Map(event.metadata),
+    tags: event.tags === undefined ? [] : [...event.tags],
     deliverAtMs: event.deliverAt ?? 0,
   };
 }
@@ -57,6 +58,7 @@ export function nonDurableFromProto(message: proto.Event): NonDurableEvent {
     timestampMs: message.timestampMs,
     data: message.data,
     ...attributesOf(message),
+    ...(message.tags.length > 0 && { tags: message.tags }),
     ...(message.deliverAtMs !== 0 && { deliverAt: message.deliverAtMs }),
   };
 }
@@ -69,25 +71,6 @@ function attributesOf(message: Pick<proto.Event, keyof EventAttributes>): Requir
     contentType: contentType || undefined,
     metadata: metadata.size === 0 ? undefined : metadata,
   };
-}
-
-/** Throws INVALID_ARGUMENT if an event id is invalid. */
-export function conditionsFromProto(messages: readonly proto.AppendCondition[]): ConditionTerms[] {
-  return messages.map(({ globs, exclude, types, after }, at) => ({
-    globs,
-    exclude,
-    types,
-    after: after === '' ? undefined : parseEventId(after, `conditions[${at}].after`),
-  }));
-}
-
-export function conditionsToProto(conditions: readonly ConditionTerms[]): proto.AppendCondition[] {
-  return conditions.map(({ globs, exclude = [], types = [], after }) => ({
-    globs: [...globs],
-    exclude: [...exclude],
-    types: [...types],
-    after: after === undefined ? '' : formatEventId(after),
-  }));
 }
 
 /** A producer's receipt, with parsed event ids. */

@@ -90,13 +90,13 @@ class Scan {
 
   private *scanBatches(): Work<boolean> {
     const { input, afterCounter, beforeCounter, backwards } = this.task;
-    const byNamespace = { namespaces: this.filter.namespaces };
+    const query = { namespaces: this.filter.namespaces, items: this.filter.items };
     for (const batch of this.inOrder(splitBatches(input))) {
       const { baseCounter, count } = batch.header;
       const lastCounter = baseCounter + count - 1;
       if (count === 0 || lastCounter <= afterCounter || baseCounter >= beforeCounter) continue;
       const body = yield* openingStoredBatch(batch);
-      const selection = yield* selectingEvents(batch, byNamespace, afterCounter, beforeCounter, body);
+      const selection = yield* selectingEvents(batch, query, afterCounter, beforeCounter, body);
       if (!(yield* this.examine(eventsIn(batch, body, this.inOrder(positionsOf(selection, count)))))) return false;
       this.through = backwards ? baseCounter : lastCounter;
       yield;

@@ -75,7 +75,17 @@ test(
     assert.ok(follower !== undefined);
     const groups = new RpcClient(proto.GroupServiceDefinition, follower.address);
     context.after(() => groups.close());
-    const filter = { globs: ['/orders/*'], exclude: [], types: [], where: [], ignoreCase: false };
+    const filter = {
+      globs: ['/orders/*'],
+      exclude: [],
+      types: [],
+      where: [],
+      tags: [],
+      anyOf: [],
+      subtrees: [],
+      templates: [],
+      ignoreCase: false,
+    };
     const settings = { ...NO_SETTINGS, filter };
     await groups.unary('createGroup', { stream: '', name: 'billing', settings, start: undefined });
     const seen = new Map<string, number>();

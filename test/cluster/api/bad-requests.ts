@@ -187,7 +187,17 @@ function badChannels(): BadRequest[] {
     bytes: encode(proto.CreateChannelRequest, { stream: '', name: 'orders', filter: undefined, ...request }),
     says,
   });
-  const filter = { globs: [], exclude: [], types: [], where: [], ignoreCase: false };
+  const filter = {
+    globs: [],
+    exclude: [],
+    types: [],
+    where: [],
+    tags: [],
+    anyOf: [],
+    subtrees: [],
+    templates: [],
+    ignoreCase: false,
+  };
   return [
     create('without a name', { name: '' }, /^name: /),
     create('with a name of 51 characters', { name: 'c'.repeat(51) }, /^name: /),

@@ -64,7 +64,9 @@ async function read(node: ClusterNode, request: Partial<proto.ReadRequest>): Pro
 /** Appends on the condition that no event matches the hostile glob. */
 async function appendUnless(node: ClusterNode): Promise<void> {
   const client = node.connect();
-  const conditions = [{ globs: [HOSTILE_GLOB], exclude: [], types: [], after: '' }];
+  const conditions = [
+    { globs: [HOSTILE_GLOB], exclude: [], types: [], tags: [], anyOf: [], subtrees: [], within: [], after: '' },
+  ];
   try {
     const request = { stream: '', events: [newEvent({ namespace: '/one' })], packed: undefined, producer: undefined };
     await client.unary('append', { ...request, conditions }, { timeoutMs: CALL_TIMEOUT_MS });

@@ -16,6 +16,7 @@ export interface NewEvent {
   metadata: Map<string, string>;
   deliverAtMs: number;
   delayMs: number;
+  tags: string[];
 }
 
 export interface NewEvent_MetadataEntry {
@@ -33,11 +34,20 @@ export interface Event {
   contentType: string;
   metadata: Map<string, string>;
   deliverAtMs: number;
+  tags: string[];
 }
 
 export interface Event_MetadataEntry {
   key: string;
   value: string;
+}
+
+export interface QueryItem {
+  globs: string[];
+  types: string[];
+  tags: string[];
+  subtrees: string[];
+  templates: string[];
 }
 
 export interface PackedBody {
@@ -60,6 +70,10 @@ export interface AppendCondition {
   exclude: string[];
   types: string[];
   after: string;
+  tags: string[];
+  anyOf: QueryItem[];
+  subtrees: string[];
+  within: string[];
 }
 
 export interface Receipt {
@@ -83,6 +97,7 @@ function createBaseNewEvent(): NewEvent {
     metadata: new Map(),
     deliverAtMs: 0,
     delayMs: 0,
+    tags: [],
   };
 }
 
@@ -111,6 +126,9 @@ export const NewEvent: MessageFns<NewEvent> = {
     }
     if (message.delayMs !== 0) {
       writer.uint32(64).int64(message.delayMs);
+    }
+    for (const v of message.tags) {
+      writer.uint32(74).string(v!);
     }
     return writer;
   },
@@ -195,6 +213,14 @@ export const NewEvent: MessageFns<NewEvent> = {
             message.delayMs = longToNumber(reader.int64());
             continue;
           }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.tags.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -276,6 +302,7 @@ function createBaseEvent(): Event {
     contentType: "",
     metadata: new Map(),
     deliverAtMs: 0,
+    tags: [],
   };
 }
 
@@ -307,6 +334,9 @@ export const Event: MessageFns<Event> = {
     });
     if (message.deliverAtMs !== 0) {
       writer.uint32(72).int64(message.deliverAtMs);
+    }
+    for (const v of message.tags) {
+      writer.uint32(82).string(v!);
     }
     return writer;
   },
@@ -399,6 +429,14 @@ export const Event: MessageFns<Event> = {
             message.deliverAtMs = longToNumber(reader.int64());
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.tags.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -454,6 +492,96 @@ export const Event_MetadataEntry: MessageFns<Event_MetadataEntry> = {
             }
 
             message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseQueryItem(): QueryItem {
+  return { globs: [], types: [], tags: [], subtrees: [], templates: [] };
+}
+
+export const QueryItem: MessageFns<QueryItem> = {
+  encode(message: QueryItem, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.globs) {
+      writer.uint32(10).string(v!);
+    }
+    for (const v of message.types) {
+      writer.uint32(18).string(v!);
+    }
+    for (const v of message.tags) {
+      writer.uint32(26).string(v!);
+    }
+    for (const v of message.subtrees) {
+      writer.uint32(34).string(v!);
+    }
+    for (const v of message.templates) {
+      writer.uint32(42).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): QueryItem {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseQueryItem();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.globs.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.types.push(reader.string());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.tags.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.subtrees.push(reader.string());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.templates.push(reader.string());
             continue;
           }
         }
@@ -639,7 +767,7 @@ export const ProducerStamp: MessageFns<ProducerStamp> = {
 };
 
 function createBaseAppendCondition(): AppendCondition {
-  return { globs: [], exclude: [], types: [], after: "" };
+  return { globs: [], exclude: [], types: [], after: "", tags: [], anyOf: [], subtrees: [], within: [] };
 }
 
 export const AppendCondition: MessageFns<AppendCondition> = {
@@ -655,6 +783,18 @@ export const AppendCondition: MessageFns<AppendCondition> = {
     }
     if (message.after !== "") {
       writer.uint32(34).string(message.after);
+    }
+    for (const v of message.tags) {
+      writer.uint32(42).string(v!);
+    }
+    for (const v of message.anyOf) {
+      QueryItem.encode(v!, writer.uint32(50).fork()).join();
+    }
+    for (const v of message.subtrees) {
+      writer.uint32(58).string(v!);
+    }
+    for (const v of message.within) {
+      writer.uint32(66).string(v!);
     }
     return writer;
   },
@@ -702,6 +842,38 @@ export const AppendCondition: MessageFns<AppendCondition> = {
             }
 
             message.after = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.tags.push(reader.string());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.anyOf.push(QueryItem.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.subtrees.push(reader.string());
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.within.push(reader.string());
             continue;
           }
         }

@@ -6,7 +6,7 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
-import { AppendCondition, Event, NewEvent, PackedBody, ProducerStamp, Receipt } from "./event.js";
+import { AppendCondition, Event, NewEvent, PackedBody, ProducerStamp, QueryItem, Receipt } from "./event.js";
 
 export enum Consistency {
   UNSPECIFIED = 0,
@@ -112,6 +112,10 @@ export interface Filter {
   types: string[];
   where: string[];
   ignoreCase: boolean;
+  tags: string[];
+  anyOf: QueryItem[];
+  subtrees: string[];
+  templates: string[];
 }
 
 export interface GetRequest {
@@ -1221,7 +1225,17 @@ export const ReadRequest: MessageFns<ReadRequest> = {
 };
 
 function createBaseFilter(): Filter {
-  return { globs: [], exclude: [], types: [], where: [], ignoreCase: false };
+  return {
+    globs: [],
+    exclude: [],
+    types: [],
+    where: [],
+    ignoreCase: false,
+    tags: [],
+    anyOf: [],
+    subtrees: [],
+    templates: [],
+  };
 }
 
 export const Filter: MessageFns<Filter> = {
@@ -1240,6 +1254,18 @@ export const Filter: MessageFns<Filter> = {
     }
     if (message.ignoreCase !== false) {
       writer.uint32(40).bool(message.ignoreCase);
+    }
+    for (const v of message.tags) {
+      writer.uint32(50).string(v!);
+    }
+    for (const v of message.anyOf) {
+      QueryItem.encode(v!, writer.uint32(58).fork()).join();
+    }
+    for (const v of message.subtrees) {
+      writer.uint32(66).string(v!);
+    }
+    for (const v of message.templates) {
+      writer.uint32(74).string(v!);
     }
     return writer;
   },
@@ -1295,6 +1321,38 @@ export const Filter: MessageFns<Filter> = {
             }
 
             message.ignoreCase = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.tags.push(reader.string());
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.anyOf.push(QueryItem.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.subtrees.push(reader.string());
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.templates.push(reader.string());
             continue;
           }
         }

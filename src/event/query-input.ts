@@ -1,0 +1,56 @@
+/*
+ * Converts the queries that programs and JSON documents supply. Protocol Buffers cannot tell an empty list from an
+ * omitted one, so empty lists must be refused here, before they would silently match everything.
+ */
+import { invalidArgument } from '../base/index.js';
+import type { QueryItem } from './query.js';
+import { excerpt } from './text.js';
+
+/** Stored filters are shown with plural keys, so both forms are accepted. */
+const ITEM_KEYS: ReadonlyMap<string, keyof QueryItem> = new Map([
+  ['glob', 'globs'],
+  ['globs', 'globs'],
+  ['subtree', 'subtrees'],
+  ['subtrees', 'subtrees'],
+  ['templates', 'templates'],
+  ['types', 'types'],
+  ['tags', 'tags'],
+]);
+
+/** Checks only the shape; `compileQuery` checks the values. Throws INVALID_ARGUMENT, which names `field`. */
+export function queryItemsFrom(value: unknown, field: string): QueryItem[] {
+  if (!Array.isArray(value)) throw invalidArgument(`${field}: must be an array of items, such as [{ tags: ['a'] }]`);
+  if (value.length === 0) throw invalidArgument(`${field}: at least one item is required`);
+  return Array.from(value, (item, at) => queryItemFrom(item, `${field}[${at}]`));
+}
+
+export function queryItemFrom(value: unknown, field: string): QueryItem {
+  if (typeof value !== 'object' || value === null || Symbol.iterator in value)
+    throw invalidArgument(`${field}: must be an object with glob, types or tags`);
+  const item: { -readonly [Key in keyof QueryItem]: string[] } = {};
+  for (const [name, texts] of Object.entries(value)) {
+    if (texts === undefined) continue;
+    const key = ITEM_KEYS.get(name);
+    if (key === undefined)
+      throw invalidArgument(`${field}: the key ${excerpt(name)} is unknown: use glob, types or tags`);
+    item[key] = [...(item[key] ?? []), ...requiredTextsFrom(texts, `${field}.${name}`)];
+  }
+  if (Object.keys(item).length > 0) return item;
+  throw invalidArgument(`${field}: an item needs a glob, types or tags; it would match everything`);
+}
+
+/** Accepts a string or a list of at least one. */
+export function requiredTextsFrom(value: unknown, field: string): string[] {
+  const texts = typeof value === 'string' ? [value] : textsFrom(value, field);
+  if (texts.length === 0) throw invalidArgument(`${field}: must not be empty, because it would match everything`);
+  return texts;
+}
+
+/** Copies an array of strings, so that the caller cannot change it later. */
+export function textsFrom(value: unknown, field: string): string[] {
+  if (!Array.isArray(value)) throw invalidArgument(`${field}: must be an array of strings`);
+  return Array.from(value, (text: unknown, at) => {
+    if (typeof text !== 'string') throw invalidArgument(`${field}[${at}]: must be a string`);
+    return text;
+  });
+}

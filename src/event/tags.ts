@@ -1,0 +1,50 @@
+import { invalidArgument, LIMITS } from '../base/index.js';
+import { BATCH_HEADER_BYTES, readBatch } from './batch-header.js';
+import { BODY_HEADERS } from './body-header.js';
+import { excerpt, utf8Length } from './text.js';
+
+export const NO_TAGS: readonly string[] = Object.freeze([]);
+
+/** Returns why a tag is invalid, or undefined if it is valid. */
+export function tagProblem(tag: string): string | undefined {
+  if (tag === '') return 'a tag must not be empty';
+  const bytes = tag.length > LIMITS.tagBytes ? tag.length : utf8Length(tag);
+  if (bytes === undefined) return `${excerpt(tag)} contains a lone surrogate, which is not Unicode text`;
+  if (bytes > LIMITS.tagBytes) return `${excerpt(tag)} is longer than ${LIMITS.tagBytes} bytes`;
+  return /\p{Control}/u.test(tag) ? `${excerpt(tag)} contains a control character` : undefined;
+}
+
+/** Throws INVALID_ARGUMENT, which names `field`, such as `events[3].tags`. A repeated tag counts once. */
+export function checkTags(tags: readonly string[], field: string): void {
+  const count = tags.length > LIMITS.tags ? new Set(tags).size : tags.length;
+  if (count > LIMITS.tags) throw invalidArgument(`${field}: ${count} tags exceed the limit of ${LIMITS.tags}`);
+  for (const [at, tag] of tags.entries()) {
+    const problem = tagProblem(tag);
+    if (problem !== undefined) throw invalidArgument(`${field}[${at}]: ${problem}`);
+  }
+}
+
+/** Sorts tags by UTF-16 code units and removes duplicates, so that equal sets have the same encoding. */
+export function canonicalTags(tags: readonly string[]): readonly string[] {
+  const isCanonical = tags.every((tag, at) => at === 0 || (tags[at - 1] ?? '') < tag);
+  return isCanonical ? tags : [...new Set(tags)].sort();
+}
+
+/** Gives a new event object its tags. An event without tags has no such property, and so costs nothing extra. */
+export function withTags<Fields extends object>(event: Fields, tags: readonly string[] | undefined): Fields {
+  return tags === undefined || tags.length === 0 ? event : Object.assign(event, { tags });
+}
+
+/** Whether any event of a batch body has tags. */
+export function hasTags(body: Uint8Array): boolean {
+  return body[0] === BODY_HEADERS.tagged || body[0] === BODY_HEADERS.taggedAndScheduled;
+}
+
+/** Whether any event of an events record has tags. */
+export function hasTagsIn(payload: Uint8Array): boolean {
+  for (let batch = readBatch(payload, 0), offset = 0; batch !== undefined; batch = readBatch(payload, offset)) {
+    if (batch.header.count > 0 && hasTags(batch.body)) return true;
+    offset += BATCH_HEADER_BYTES + batch.header.bodyLength;
+  }
+  return false;
+}

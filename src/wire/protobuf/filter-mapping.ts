@@ -1,0 +1,42 @@
+import { type ConditionTerms, formatEventId, parseEventId, type QueryItem } from '../../event/index.js';
+import type { FilterTerms } from '../filter/filter.js';
+import type * as proto from './proto.js';
+
+export function filterToProto(terms: FilterTerms): proto.Filter {
+  const { exclude = [], where = [], anyOf = [], ignoreCase = false } = terms;
+  const others = { exclude: [...exclude], where: [...where], anyOf: anyOf.map(itemToProto), ignoreCase };
+  return Object.assign(itemToProto(terms), others);
+}
+
+function itemToProto({ globs = [], subtrees = [], templates = [], types = [], tags = [] }: QueryItem): proto.QueryItem {
+  return { globs: [...globs], subtrees: [...subtrees], templates: [...templates], types: [...types], tags: [...tags] };
+}
+
+/** Throws INVALID_ARGUMENT if an event id is invalid. */
+export function conditionsFromProto(messages: readonly proto.AppendCondition[]): ConditionTerms[] {
+  return messages.map(({ globs, exclude, types, tags, subtrees, anyOf, within, after }, at) => ({
+    globs,
+    exclude,
+    types,
+    tags,
+    subtrees,
+    anyOf,
+    within,
+    after: after === '' ? undefined : parseEventId(after, `conditions[${at}].after`),
+  }));
+}
+
+export function conditionsToProto(conditions: readonly ConditionTerms[]): proto.AppendCondition[] {
+  return conditions.map(
+    ({ globs, exclude = [], types = [], tags = [], subtrees = [], anyOf = [], within = [], after }) => ({
+      globs: [...globs],
+      exclude: [...exclude],
+      types: [...types],
+      tags: [...tags],
+      subtrees: [...subtrees],
+      anyOf: anyOf.map(itemToProto),
+      within: [...within],
+      after: after === undefined ? '' : formatEventId(after),
+    }),
+  );
+}
