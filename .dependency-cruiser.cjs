@@ -53,7 +53,7 @@ const OWNERS = {
   'classic-level': 'src/storage',
   '@node-rs/crc32': 'src/storage',
   koffi: '(src/platform|src/node)',
-  snappyjs: 'src/storage',
+  snappyjs: '(src/storage|src/stream)',
   msgpackr: 'src/wire',
   '@bufbuild/protobuf': 'src/wire',
   '@peculiar/asn1-schema': 'src/security',

@@ -7,8 +7,13 @@ export const INDEX_LIMITS = {
   indexTableBytes: 12 * MiB,
   /** The memory tables of all streams on a node. */
   indexTablesBytes: 32 * MiB,
-  /** The cached blocks of all runs on a node. */
-  indexCacheBytes: 16 * MiB,
+  /** The cached inner blocks, and the cached leaves, of all runs on a node. */
+  indexCacheBytes: 24 * MiB,
+  indexLeafCacheBytes: 8 * MiB,
+  /** A larger merge runs beside the smaller ones, so that it does not delay them. */
+  indexLargeMergeBytes: 128 * MiB,
+  /** An index that receives less than this much log per tick merges its runs more thoroughly. */
+  indexQuietBytes: 2 * MiB,
   /** The index files that a node keeps open. */
   indexOpenFiles: 128,
   /** Background indexing starts when this much of a log is not covered. */

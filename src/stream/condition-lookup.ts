@@ -110,12 +110,12 @@ export class ConditionLookup {
     through: LogIndex,
   ): Promise<NewestEvent | undefined> {
     const { group, index, events, turns } = this.options;
-    const { namespaces, afterCounter } = condition;
+    const { afterCounter } = condition;
     if (turns.isDue) await turns.next();
     if (afterCounter + 1 >= group.state.machine.nextCounter) return undefined;
     const start = await events.locate(counter(afterCounter));
     const from = logIndex(Math.max(seen + 1, firstOf(group).index + 1, start?.index ?? 0));
-    const search = new Search(index, namespaces, { backwards: true, afterCounter, limit: 1, turns });
+    const search = new Search(index, condition, { backwards: true, afterCounter, limit: 1, turns });
     for (let to = through; to >= from; ) {
       const found = await search.next(from, to);
       const event = await runSliced(turns, newestIn(found, condition));

@@ -1,9 +1,9 @@
 import { runSliced, type TimeSlices } from '../async/index.js';
 import { advanced, counter, LIMITS, type LogIndex, logIndex, present, type Work } from '../base/index.js';
 import type { EventId, NamespaceFilter } from '../event/index.js';
-import { batchesOf, type LogRecord, openingStoredBatch } from '../wire/index.js';
+import { batchesOf, eventOfRow, type LogRecord, openingStoredBatch } from '../wire/index.js';
 import { type Descendant, DescendantSearch } from './descendant-search.js';
-import { childPostings, type EventIndex, type IndexTree, type Span } from './event-index/index.js';
+import { childPostings, copiesOf, type EventIndex, FORMS, type IndexTree, type Span } from './event-index/index.js';
 import type { CommittedLog } from './ports.js';
 
 /** The root and the limits of a search for descendants. */
@@ -57,19 +57,20 @@ async function addIndexed(
   const part = tree.parts.find(({ tail }) => from <= tail.index);
   if (part === undefined) return undefined;
   const span = { from, to: Math.min(to, part.tail.index) };
-  // Reading a record or a copy finds the children of all parents known at that time.
-  const additionsWhenRead = new Map<string, number>();
+  // Reading a record finds the children of all parents known at that time.
+  const additionsWhenRead = new Map<number, number>();
   for await (const { parent, posting } of childPostings(part, descent, span)) {
     if (turns.isDue) await turns.next();
-    const { index, first, last, address, length } = posting;
-    const place = length === 0 ? `record ${index}` : `copy ${address}`;
-    if (last < descent.begin || first >= descent.end || descent.wasKnown(parent, additionsWhenRead.get(place) ?? -1))
+    const { index, first, last, form } = posting;
+    if (last < descent.begin || first >= descent.end || descent.wasKnown(parent, additionsWhenRead.get(index) ?? -1))
       continue;
-    if (length === 0) await addRead(descent, { from: index, to: index }, log, turns);
-    else
-      for (const { id, parentId, namespace, type, timestampMs } of await tree.events(posting))
-        if (parentId && descent.wants(id, parentId)) descent.add({ id, parentId, namespace, type, timestampMs });
-    if (additionsWhenRead.size < LIMITS.tracedEvents) additionsWhenRead.set(place, descent.additions);
+    if (form === FORMS.log) {
+      await addRead(descent, { from: index, to: index }, log, turns);
+      if (additionsWhenRead.size < LIMITS.tracedEvents) additionsWhenRead.set(index, descent.additions);
+      continue;
+    }
+    for (const { id, parentId, namespace, type, timestampMs } of (await copiesOf(tree, posting)).map(eventOfRow))
+      if (parentId && descent.wants(id, parentId)) descent.add({ id, parentId, namespace, type, timestampMs });
   }
   return span.to;
 }

@@ -1,8 +1,8 @@
 import { runSliced, type TimeSlices } from '../async/index.js';
 import { actorId, type Counter, type LogIndex, logIndex } from '../base/index.js';
 import type { Event, EventId, StoredBatch } from '../event/index.js';
-import { type BodyReader, batchesOf, eventIn, type LogRecord, openingStoredBatch } from '../wire/index.js';
-import { actorIn, copyOf, type EventIndex, recordOf } from './event-index/index.js';
+import { type BodyReader, batchesOf, eventIn, eventOfRow, type LogRecord, openingStoredBatch } from '../wire/index.js';
+import { copyOf, type EventIndex, pageOf } from './event-index/index.js';
 import { firstOf, type StreamGroup } from './stream-group.js';
 
 export interface LocatedEvent {
@@ -56,9 +56,10 @@ export class EventLookup {
   /** Returns the event's copy from the index or, if it has none, the log index of its record. */
   private fromIndex(sought: Counter): Promise<Event | number | undefined> {
     return this.index.query(this.group.commitIndex, async (tree) => {
-      const record = await recordOf(tree, sought);
-      if (record === undefined || record.index > this.group.commitIndex || this.isRemoved(sought)) return undefined;
-      return (await copyOf(tree, record, sought)) ?? record.index;
+      const page = await pageOf(tree, sought);
+      if (page === undefined || page.index > this.group.commitIndex || this.isRemoved(sought)) return undefined;
+      const copy = await copyOf(tree, page, sought);
+      return copy === undefined ? page.index : eventOfRow(copy);
     });
   }
 
@@ -66,11 +67,10 @@ export class EventLookup {
     const { group, index } = this;
     const cached = this.cached(sought);
     // A plain read locates its bounds too, and should neither open the index nor wait for it.
-    const posting = cached || !index.isOpen ? undefined : await index.query(0, (tree) => recordOf(tree, sought));
-    const actor = posting && actorIn(posting, sought);
-    if (posting !== undefined && actor !== undefined && posting.index <= group.commitIndex)
-      return { id: { counter: sought, actor: actorId(actor) }, index: logIndex(posting.index) };
-    const record = cached ?? (await this.read(sought, posting?.index));
+    const page = cached || !index.isOpen ? undefined : await index.query(0, (tree) => pageOf(tree, sought));
+    if (page !== undefined && page.index <= group.commitIndex)
+      return { id: { counter: sought, actor: actorId(page.firstActor) }, index: logIndex(page.index) };
+    const record = cached ?? (await this.read(sought, page?.index));
     const batch = batchIn(record, sought);
     return record && batch && { id: { counter: sought, actor: batch.header.actor }, index: record.index };
   }

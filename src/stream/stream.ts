@@ -11,6 +11,7 @@ import {
   type NewEvent,
   NO_PRODUCER,
   plainLengthOf,
+  type Query,
 } from '../event/index.js';
 import type { Proposed } from '../machine/index.js';
 import {
@@ -33,7 +34,15 @@ import {
   type ValidationChanges,
 } from '../machine/stream/index.js';
 import { CommitWaiters } from '../raft-group/index.js';
-import { batchesOf, decompressBody, openingStoredBatch, type PackedBody, packBody } from '../wire/index.js';
+import {
+  batchesOf,
+  decompressBody,
+  type EventRows,
+  joinRows,
+  openingStoredBatch,
+  type PackedBody,
+  packBody,
+} from '../wire/index.js';
 import { AggregateSnapshots } from './aggregate-snapshots.js';
 import { type NamespaceReads, namespaceReadsOf } from './compat/namespace-reads.js';
 import { ConditionLookup } from './condition-lookup.js';
@@ -43,7 +52,7 @@ import { Webhooks } from './consumers/webhooks.js';
 import type { Descendant } from './descendant-search.js';
 import { type Ancestor, descendantsOf } from './descendants.js';
 import { type CheckedBatch, deadLettersIn, EventChecks } from './event-checks.js';
-import { EventIndex, Search, type SearchOptions } from './event-index/index.js';
+import { EventIndex, loadRows, Search, type SearchOptions } from './event-index/index.js';
 import { EventLookup } from './event-lookup.js';
 import { Listeners, type NonDurableBatch } from './listeners.js';
 import { arrivalMs, LogPositions } from './log-positions.js';
@@ -69,6 +78,15 @@ export interface OpenedProducer {
   readonly epoch: number;
   /** The sequence of the producer's last stored batch, or 0 if there is none. */
   readonly sequence: number;
+}
+
+export interface LoadOptions {
+  /** The last record to include. It must be committed. */
+  readonly through: LogIndex;
+  /** Only later events are returned. */
+  readonly afterCounter?: number | undefined;
+  /** The size of the largest result. Default: `LIMITS.readResponseBytes`. */
+  readonly maxBytes?: number | undefined;
 }
 
 /** One node's replica of a stream: the event-specific behavior on top of a Raft group. */
@@ -327,9 +345,24 @@ export class Stream {
     return namespaceReadsOf(this, turns);
   }
 
-  /** Starts a search for the committed events of some namespaces. */
-  search(namespaces: NamespaceFilter, options?: SearchOptions): Search {
-    return new Search(this.index, namespaces, options);
+  /** Starts a search for the committed events of a query, or of some namespaces. */
+  search(query: Query | NamespaceFilter, options?: SearchOptions): Search {
+    return new Search(this.index, 'matches' in query ? { namespaces: query } : query, options);
+  }
+
+  /**
+   * Returns all retained events of a query in their stored form, oldest first. Returns undefined if the index cannot
+   * answer in one short step; use {@link search} then.
+   */
+  async load(query: Query, options: LoadOptions): Promise<EventRows | undefined> {
+    const { through, afterCounter = 0, maxBytes = LIMITS.readResponseBytes } = options;
+    const { state } = this.group;
+    if (state.appliedIndex < through) await state.reached(through);
+    const { index, firstCounter } = this.first;
+    const terms = { from: index + 1, to: through, afterCounter: Math.max(afterCounter, firstCounter - 1), maxBytes };
+    const rows = await this.index.query(through, (tree) => loadRows(tree, query, terms));
+    // The index drops removed records silently.
+    return rows === undefined || this.first.firstCounter > firstCounter ? undefined : joinRows(rows);
   }
 
   /** Lists namespaces in byte order. If retention overtakes the listing, it continues after the last name. */

@@ -54,7 +54,7 @@ export class ReadSession {
     this.sink = sink;
     this.reader = reader;
     this.tails = tails;
-    this.matching = stream.search(plan.filter.namespaces, {
+    this.matching = stream.search(plan.filter, {
       backwards: plan.backwards,
       limit: plan.limit,
       turns: reader,

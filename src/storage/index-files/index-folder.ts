@@ -61,7 +61,7 @@ export class StoredIndexFolder implements IndexFolder {
   write(name: string, fill: (output: IndexOutput) => Promise<void>): Promise<void> {
     return this.run(async () => {
       const path = join(this.directory, name);
-      const file = (await this.settings.disk.openFile(path)) ?? (await this.create(path));
+      const file = await this.create(path);
       try {
         await fill(file);
         await file.sync();
@@ -77,6 +77,10 @@ export class StoredIndexFolder implements IndexFolder {
       await disk.rename(join(this.directory, from), join(this.directory, to));
       await disk.syncDirectory(this.directory);
     });
+  }
+
+  sync(): Promise<void> {
+    return this.run(() => unlessCode('ENOENT', this.settings.disk.syncDirectory(this.directory)));
   }
 
   async remove(name: string): Promise<void> {

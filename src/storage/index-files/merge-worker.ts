@@ -7,8 +7,8 @@ import { OpenFiles } from './open-files.js';
 
 const { directory, job } = workerData as MergeRequest;
 // The main thread has checked the disk space and chosen the runs.
-/** These files use the process's reserved descriptors. */
-const openFiles = new OpenFiles(nodeFiles, 12);
+/** These files use the process's reserved descriptors. Inputs are read in large chunks, so reopening them is cheap. */
+const openFiles = new OpenFiles(nodeFiles, 4);
 const settings = { disk: nodeFiles, openFiles, segmentBytes: 0, hasSpaceFor: () => true };
 const folder = new StoredIndexFolder(directory, settings);
 let outcome: MergeOutcome = null;

@@ -4,8 +4,8 @@ import { LIMITS, messageOf } from '../../base/index.js';
 import { IndexFault, type IndexReader } from '../../stream/event-index/index.js';
 import { type Pace, systemCodeOf } from '../disk/index.js';
 
-/** The number of buffered chunks: one for each B-tree level of a run, and one for the event copies. */
-const CHUNKS = 6;
+/** The number of buffered chunks: one for each B-tree level of a run. */
+const CHUNKS = 5;
 
 interface Chunk {
   readonly name: string;
@@ -41,7 +41,7 @@ export class UncachedIndexReader implements IndexReader {
 
   private async load(name: string, wanted: number, bytes: number): Promise<Chunk> {
     const path = join(this.directory, name);
-    // Align the read, because event copies and child blocks precede the entries that point to them.
+    // Align the read, because child blocks precede the rows that point to them.
     const position = wanted - (wanted % LIMITS.scrubReadBytes);
     const buffer = Buffer.allocUnsafeSlow(Math.max(LIMITS.scrubReadBytes, wanted + bytes - position));
     let content: Uint8Array;

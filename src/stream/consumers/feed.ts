@@ -31,7 +31,7 @@ export class Feed {
     this.log = log;
     this.settled = settled;
     this.filter = groupFilter(settings.filter);
-    this.matching = new Search(log.index, this.filter.namespaces, { turns: log.turns });
+    this.matching = new Search(log.index, this.filter, { turns: log.turns });
     this.through = position;
   }
 

@@ -1,13 +1,15 @@
 import { crc32 } from 'node:zlib';
-import { ByteSink, ByteSource } from '../../base/index.js';
+import { compress, uncompress } from 'snappyjs';
+import { ByteSink, ByteSource, messageOf } from '../../base/index.js';
 import { compareKeyAt, keyAt, keyEnd } from './entries.js';
 import { IndexFault } from './folder.js';
 
 /*
- * A block is a node of a run's B-tree. Its rows are sorted by key and then by log index.
+ * A block is a node of a run's B-tree. It is stored as its content, an encoding byte and a CRC-32. Its rows are sorted
+ * by key and then by log index.
  *
  *     rows      key length (2 bytes), key, three varints (index, offset, count), postings
- *     trailer   the start of each row (2 bytes each), the number of rows (2), CRC-32 (4)
+ *     trailer   the start of each row (2 bytes each), the next leaf's first key, its length (2), the number of rows (2)
  *
  * In a leaf, `index` is the record of the row's last posting, `count` the number of events in the row, and `offset` the
  * number of events in the key's earlier rows. In an inner block, key and index repeat the last row of a child, and
@@ -15,6 +17,9 @@ import { IndexFault } from './folder.js';
  */
 
 const CHECKSUM_BYTES = 4;
+const ENCODINGS = { plain: 0, snappy: 1 } as const;
+/** A block stays uncompressed unless it shrinks to this fraction of its size. */
+const COMPRESSED_SHARE = 7 / 8;
 
 /** Appends the checksum of everything that was written from `start` on. */
 export function appendChecksum(sink: ByteSink, start: number, seed: number): void {
@@ -43,13 +48,32 @@ export interface Row {
 export class Block {
   readonly bytes: Buffer;
   readonly rows: number;
+  private readonly nextKeyStart: number;
   private readonly trailer: number;
 
-  /** `bytes` must have been verified. */
-  constructor(bytes: Buffer) {
-    this.bytes = bytes;
-    this.rows = this.uint16(bytes.byteLength - 2);
-    this.trailer = bytes.byteLength - 2 - 2 * this.rows;
+  constructor(content: Buffer) {
+    this.bytes = content;
+    this.rows = this.uint16(content.byteLength - 2);
+    this.nextKeyStart = content.byteLength - 4 - this.uint16(content.byteLength - 4);
+    this.trailer = this.nextKeyStart - 2 * this.rows;
+  }
+
+  /** Verifies and decompresses a stored block. */
+  static open(stored: Uint8Array, seed: number, file: string): Block {
+    const bytes = verified(stored, seed, file);
+    const content = bytes.subarray(0, -1);
+    if (bytes.at(-1) === ENCODINGS.plain) return new Block(content);
+    try {
+      const plain = uncompress(content);
+      return new Block(Buffer.from(plain.buffer, plain.byteOffset, plain.byteLength));
+    } catch (cause) {
+      throw new IndexFault('corrupt', `cannot decompress a block of ${file}: ${messageOf(cause)}`, { cause });
+    }
+  }
+
+  /** The first key of the next leaf, if any. It shows where a range of keys ends without reading that leaf. */
+  get nextKey(): string | undefined {
+    return this.bytes.toString('latin1', this.nextKeyStart, this.bytes.byteLength - 4) || undefined;
   }
 
   key(row: number): string {
@@ -96,20 +120,16 @@ export class Block {
   }
 }
 
-/** A lookup reads and verifies one leaf per run, so blocks are small. */
-const BLOCK_BYTES = 2048;
-/** Keeps the tree shallow if keys are long. */
-const ROWS_MIN = 8;
-
+/** Every row must start within the first 64 KiB of its block. */
 export class BlockBuilder {
   /** Write a row's postings here after {@link addRow}. */
-  readonly sink = new ByteSink(2 * BLOCK_BYTES);
+  readonly sink = new ByteSink(8192);
   lastKey = '';
   lastIndex = 0;
   private readonly starts: number[] = [];
 
-  get isFull(): boolean {
-    return this.sink.byteLength >= BLOCK_BYTES && this.starts.length >= ROWS_MIN;
+  get rows(): number {
+    return this.starts.length;
   }
 
   addRow(key: string, index: number, offset: number, count: number): void {
@@ -124,13 +144,22 @@ export class BlockBuilder {
     this.lastIndex = index;
   }
 
-  /** Appends the block to `target` and starts the next one. */
-  finish(target: ByteSink, seed: number): void {
+  /** Appends the block to `target` and starts the next one. Returns its size before compression. */
+  finish(target: ByteSink, seed: number, nextKey: string, mayCompress: boolean): number {
     const { sink, starts } = this;
     for (const start of starts) sink.uint16(start);
+    sink.latin1(nextKey);
+    sink.uint16(nextKey.length);
     sink.uint16(starts.length);
-    appendChecksum(sink, 0, seed);
-    sink.moveTo(target);
+    const plain = sink.bytes;
+    const compressed = mayCompress ? compress(Buffer.from(plain.buffer, 0, plain.byteLength)) : plain;
+    const content = compressed.byteLength <= COMPRESSED_SHARE * plain.byteLength ? compressed : plain;
+    const start = target.byteLength;
+    target.append(content, 0, content.byteLength);
+    target.varint(content === plain ? ENCODINGS.plain : ENCODINGS.snappy);
+    appendChecksum(target, start, seed);
+    sink.clear();
     starts.length = 0;
+    return plain.byteLength;
   }
 }

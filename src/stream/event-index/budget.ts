@@ -1,7 +1,7 @@
 import { Semaphore, TimeSlicer } from '../../async/index.js';
 import { LIMITS } from '../../base/index.js';
 import type { Clock, Timer } from '../../raft-group/index.js';
-import type { BlockBudget, Run } from './run.js';
+import { BlockQueues } from './block-cache.js';
 
 /** An index that is in use. */
 export interface BudgetUser {
@@ -13,19 +13,19 @@ export interface BudgetUser {
 }
 
 /** The memory and CPU time that the indexes of all streams on a node share. */
-export class IndexBudget implements BlockBudget {
+export class IndexBudget {
   /** Separate from the readers' time slices, so that scans cannot starve a rebuild. */
   readonly turns: TimeSlicer;
   readonly updates = new Semaphore(4);
   readonly flushes = new Semaphore(4);
   readonly merges = new Semaphore(1);
+  /** Large merges and purges. They can take minutes, during which new runs must still be merged. */
+  readonly rewrites = new Semaphore(1);
+  readonly blocks = new BlockQueues();
   private readonly clock: Clock;
   /** The size of each user's memory tables. */
   private readonly users = new Map<BudgetUser, number>();
   private tableBytes = 0;
-  /** The size of each run's cached blocks, in the order in which the runs were first cached. */
-  private readonly runs = new Map<Run, number>();
-  private blockBytes = 0;
   private timer: Timer | undefined;
 
   constructor(clock: Clock) {
@@ -34,7 +34,7 @@ export class IndexBudget implements BlockBudget {
   }
 
   get memoryBytes(): number {
-    return this.tableBytes + this.blockBytes;
+    return this.tableBytes + this.blocks.bytes;
   }
 
   /** If true, no memory table may grow. */
@@ -67,21 +67,6 @@ export class IndexBudget implements BlockBudget {
       if (user.freeableBytes > (largest?.freeableBytes ?? 0)) largest = user;
     }
     if (total >= LIMITS.indexTablesBytes / 2) largest?.shrink();
-  }
-
-  charge(run: Run, bytes: number): void {
-    this.runs.set(run, (this.runs.get(run) ?? 0) + bytes);
-    this.blockBytes += bytes;
-    for (const oldest of this.runs.keys()) {
-      if (this.blockBytes <= LIMITS.indexCacheBytes) return;
-      this.evict(oldest);
-    }
-  }
-
-  evict(run: Run): void {
-    this.blockBytes -= this.runs.get(run) ?? 0;
-    this.runs.delete(run);
-    run.cached.clear();
   }
 
   private schedule(): void {

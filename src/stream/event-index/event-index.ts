@@ -4,9 +4,11 @@ import type { Clock, GroupLog, Timer } from '../../raft-group/index.js';
 import { isSamePosition, type LogRecord, type LogTail, plainSizeOf } from '../../wire/index.js';
 import type { CommittedLog } from '../ports.js';
 import type { BudgetUser, IndexBudget } from './budget.js';
-import { IndexFault, type IndexFolder, type IndexReader } from './folder.js';
+import { IndexFault, type IndexFolder, type IndexReader, type Purge } from './folder.js';
 import { findIndexFault } from './index-check.js';
-import { IndexTree, isRunName } from './index-tree.js';
+import { IndexTree, type Rewrite } from './index-tree.js';
+import { plainBytesOf } from './merge-policy.js';
+import type { Run } from './run.js';
 
 /** The parts of a stream's Raft group that its index uses. */
 export interface IndexedLog extends CommittedLog {
@@ -36,10 +38,12 @@ export interface EventIndexOptions {
   readonly clock: Clock;
   readonly observer: IndexObserver | undefined;
   readonly onFatal: (error: unknown) => void;
+  /** The `through` of the last purge that has finished, as stored with the log. Older runs are deleted. Default: 0. */
+  readonly purgedThrough?: () => number;
 }
 
 /** At most one task of each kind runs at a time. */
-type Task = 'update' | 'flush' | 'compact' | 'discard';
+type Task = 'update' | 'flush' | 'compact' | 'consolidate' | 'purge' | 'discard';
 
 /**
  * Keeps the index of a stream up to date. It holds only applied records, which no leader can replace. They are added in
@@ -50,7 +54,8 @@ export class EventIndex implements BudgetUser {
   private readonly options: EventIndexOptions;
   private tree: IndexTree | undefined;
   private readonly tasks = new Map<Task, Promise<void>>();
-  private merging: AbortController | undefined;
+  /** Stops the merge of a task. */
+  private readonly merging = new Map<Task, AbortController>();
   private timer: Timer | undefined;
   /** A log smaller than this is cheaper to reindex than to store an index for. */
   private readonly smallBytes: number;
@@ -58,10 +63,15 @@ export class EventIndex implements BudgetUser {
   private debtBytes: number;
   private readonly seen: { appliedBytes: number; beginIndex: number };
   private readonly due = { flush: false, compact: false };
+  /** The size of the records indexed since the last tick, and the number of consecutive ticks with few. */
+  private readonly pace = { bytes: 0, quietTicks: 0 };
+  /** The `through` of the last purge that has started. */
+  private purgingThrough = 0;
   private rebuilds = 0;
   private discards = 0;
   private usedMs = 0;
   private pausedUntilMs = Number.NEGATIVE_INFINITY;
+  private pauseReason = '';
   private reportedMs: number | undefined;
   private isStopped = false;
 
@@ -143,6 +153,49 @@ export class EventIndex implements BudgetUser {
     }
   }
 
+  /**
+   * Removes every trace of erased events, by rewriting the runs that cover them. Queries continue meanwhile. Reads of the
+   * log must no longer return the erased data. After a crash or a rejection with NOT_READY, call it again.
+   */
+  async purge(purge: Purge): Promise<void> {
+    // A running update may have read its records before they were purged.
+    await this.tasks.get('update');
+    await this.tasks.get('purge');
+    this.purgingThrough = Math.max(this.purgingThrough, purge.through);
+    for (let isDone = false; !isDone; ) {
+      if (this.isPaused) throw purgeDelayed(this.isStopped ? 'the replica has stopped' : this.pauseReason);
+      this.usedMs = this.options.clock.nowMs();
+      const { tree, tasks } = this;
+      if (tree === undefined) await (tasks.get('discard') ?? this.update());
+      else if (await tree.areTablesPurged(purge)) isDone = await this.purgeRuns(tree, purge);
+      else {
+        if (tree.frozen === undefined) this.due.flush = true;
+        this.startDueTasks();
+        await (tasks.get('flush') ?? tasks.get('update'));
+      }
+    }
+  }
+
+  /** Returns false if the index was closed or discarded meanwhile. */
+  private async purgeRuns(tree: IndexTree, purge: Purge): Promise<boolean> {
+    if (tree !== this.tree) return false;
+    let outcome: 'unfinished' | 'finished' | IndexFault = 'unfinished';
+    // The merge could take minutes, and its output would have to be rewritten.
+    this.merging.get('consolidate')?.abort();
+    await this.start('purge', async () => {
+      try {
+        await tree.purge(purge, this.rewriteFor('purge'));
+        outcome = 'finished';
+      } catch (error) {
+        if (!(error instanceof IndexFault) || error.kind === 'corrupt') throw error;
+        outcome = error;
+      }
+    });
+    if (tree !== this.tree) return false;
+    if (typeof outcome === 'object') throw purgeDelayed((outcome as IndexFault).message);
+    return outcome !== 'unfinished';
+  }
+
   get freeableBytes(): number {
     return this.due.flush ? 0 : (this.tree?.active.memoryBytes ?? 0);
   }
@@ -153,7 +206,11 @@ export class EventIndex implements BudgetUser {
   }
 
   tick(): void {
-    if (!this.options.stored.indexFolder.hasSpaceFor(0)) this.merging?.abort();
+    if (!this.options.stored.indexFolder.hasSpaceFor(0)) this.stopMerges();
+    const { pace } = this;
+    pace.quietTicks = pace.bytes < LIMITS.indexQuietBytes ? pace.quietTicks + 1 : 0;
+    pace.bytes = 0;
+    this.due.compact ||= pace.quietTicks === QUIET_TICKS;
     this.startDueTasks();
     this.reportProgress();
     const { tree } = this;
@@ -194,6 +251,11 @@ export class EventIndex implements BudgetUser {
     return this.isStopped || this.options.clock.nowMs() < this.pausedUntilMs;
   }
 
+  /** Whether writes are light, which leaves CPU time for thorough merges and for compression. */
+  private get isQuiet(): boolean {
+    return this.pace.quietTicks >= QUIET_TICKS && this.pace.bytes < LIMITS.indexQuietBytes;
+  }
+
   private get isBehind(): boolean {
     return (this.tree?.tail.index ?? -1) < this.log.state.appliedIndex;
   }
@@ -220,7 +282,7 @@ export class EventIndex implements BudgetUser {
   private isMostlyExpired(tree: IndexTree): boolean {
     const { begin, storedBytes } = this.log;
     if (storedBytes > LIMITS.rewrittenBytes) return false;
-    return tree.copyBytesSpanning(begin.index) > LIMITS.reclaimedBytesMin + 2 * storedBytes;
+    return tree.bytesSpanning(begin.index) > LIMITS.reclaimedBytesMin + 2 * storedBytes;
   }
 
   /** Starts the tasks that are due. */
@@ -235,9 +297,9 @@ export class EventIndex implements BudgetUser {
     }
     if (tree !== undefined && !tree.frozen && !tasks.has('update') && (due.flush || this.isFull(tree))) {
       due.flush = false;
-      tree.freeze();
+      if (tree.tail.index > tree.active.after) tree.freeze();
     }
-    if (tree?.frozen !== undefined) void this.start('flush', () => budget.flushes.run(() => tree.flush()));
+    if (tree?.frozen !== undefined) void this.start('flush', () => budget.flushes.run(() => tree.flush(this.isQuiet)));
     if (tree !== undefined && due.compact) void this.start('compact', () => this.compact(tree));
     if (this.isBehind && this.canUpdate) void this.update();
   }
@@ -246,8 +308,9 @@ export class EventIndex implements BudgetUser {
   private start(task: Task, run: () => Promise<void>): Promise<void> {
     const finish = (): void => {
       this.tasks.delete(task);
+      this.merging.delete(task);
       if (this.isStopped) return;
-      if (task === 'flush') this.due.compact = true;
+      if (task === 'flush' || task === 'purge') this.due.compact = true;
       this.options.budget.use(this, this.tree?.tableBytes ?? 0);
       this.options.budget.relieve();
       this.startDueTasks();
@@ -275,7 +338,12 @@ export class EventIndex implements BudgetUser {
     const contains = async (tail: LogTail): Promise<boolean> =>
       isSamePosition(tail, (await stored.read(tail.index, tail.index, 1))[0]);
     const { incarnation, begin } = log;
-    const tree = await IndexTree.load({ folder: stored.indexFolder, budget, incarnation }, { begin, contains });
+    const purgedThrough = this.options.purgedThrough ?? (() => 0);
+    const logPurgedThrough = (): number => Math.max(purgedThrough(), this.purgingThrough);
+    const tree = await IndexTree.load(
+      { folder: stored.indexFolder, budget, incarnation, logPurgedThrough },
+      { begin, contains, purgedThrough: purgedThrough() },
+    );
     if (this.isStopped) return;
     this.tree = tree;
     this.due.compact = true;
@@ -294,22 +362,60 @@ export class EventIndex implements BudgetUser {
   private *adding({ active }: IndexTree, records: readonly LogRecord[]): Work<void> {
     for (const record of records) {
       yield* active.adding(record);
-      this.debtBytes = Math.max(0, this.debtBytes - plainSizeOf(record));
+      const bytes = plainSizeOf(record);
+      this.debtBytes = Math.max(0, this.debtBytes - bytes);
+      this.pace.bytes += bytes;
       if (active.memoryBytes >= LIMITS.indexTableBytes) return;
     }
   }
 
-  /** A failed merge does not pause indexing. The next flush starts another attempt. */
+  /** Merges runs until no merge is due. A large merge becomes a separate task, so that small ones continue beside it. */
   private async compact(tree: IndexTree): Promise<void> {
+    const { tasks, log } = this;
     this.due.compact = false;
-    this.merging = new AbortController();
-    const { signal } = this.merging;
+    await tree.expire(log.begin.index);
+    const isLarge = (inputs: readonly Run[]): boolean => plainBytesOf(inputs) > LIMITS.indexLargeMergeBytes;
+    const isAllowed = (inputs: readonly Run[]): boolean =>
+      this.options.stored.indexFolder.hasSpaceFor(plainBytesOf(inputs)) &&
+      !(isLarge(inputs) && (tasks.has('consolidate') || tasks.has('purge')));
+    while (tree === this.tree) {
+      const inputs = tree.planMerge({ removedThrough: log.begin.index, isQuiet: this.isQuiet, isAllowed });
+      if (inputs.length === 0) return;
+      if (isLarge(inputs)) void this.start('consolidate', () => this.consolidate(tree, inputs));
+      else if (!(await this.merge('compact', tree, inputs))) return;
+    }
+  }
+
+  private async consolidate(tree: IndexTree, inputs: readonly Run[]): Promise<void> {
+    if (await this.merge('consolidate', tree, inputs)) this.due.compact = true;
+  }
+
+  /** Returns whether it succeeded. A failed merge does not pause indexing; the next flush starts another attempt. */
+  private async merge(task: Task, tree: IndexTree, inputs: readonly Run[]): Promise<boolean> {
+    const rewrite = this.rewriteFor(task);
     try {
-      await tree.compact(this.log.begin.index, signal);
+      await tree.merge(inputs, rewrite);
+      return true;
     } catch (error) {
       if (!(error instanceof IndexFault) || error.kind === 'corrupt') throw error;
-      if (!signal.aborted) this.options.observer?.paused(error.message);
+      if (!rewrite.signal.aborted) this.options.observer?.paused(error.message);
+      return false;
     }
+  }
+
+  private rewriteFor(task: Task): Rewrite {
+    const { merges, rewrites } = this.options.budget;
+    const controller = new AbortController();
+    this.merging.set(task, controller);
+    return {
+      removedThrough: this.log.begin.index,
+      queue: task === 'compact' ? merges : rewrites,
+      signal: controller.signal,
+    };
+  }
+
+  private stopMerges(): void {
+    for (const controller of this.merging.values()) controller.abort();
   }
 
   private fail(error: unknown): void {
@@ -317,6 +423,7 @@ export class EventIndex implements BudgetUser {
     if (this.isStopped || this.tasks.has('discard')) return;
     if (error instanceof IndexFault && error.kind === 'corrupt') {
       observer?.discarded(error.message);
+      this.pauseReason = error.message;
       // A failing disk may corrupt every rebuild.
       this.pausedUntilMs = clock.nowMs() + Math.min(REBUILD_PAUSE_MS_MAX, this.rebuilds++ * LIMITS.indexRetryMs);
       this.discard();
@@ -332,6 +439,7 @@ export class EventIndex implements BudgetUser {
   private pause({ message }: Error): void {
     const { clock, observer } = this.options;
     if (clock.nowMs() > this.pausedUntilMs + LIMITS.indexIdleMs) observer?.paused(message);
+    this.pauseReason = message;
     this.pausedUntilMs = clock.nowMs() + LIMITS.indexRetryMs;
   }
 
@@ -342,16 +450,14 @@ export class EventIndex implements BudgetUser {
     const running = [...this.tasks.values()];
     const remove = async (): Promise<void> => {
       await Promise.all(running);
-      // Delete runs first, so that a crash cannot leave a run that points to a missing copy.
-      const names = await indexFolder.list();
-      for (const name of new Set([...names.filter(isRunName), ...names])) await indexFolder.remove(name);
+      for (const name of await indexFolder.list()) await indexFolder.remove(name);
     };
     this.close();
     void this.start('discard', () => remove().catch((error: Error) => this.pause(error)));
   }
 
   private close(): void {
-    this.merging?.abort();
+    this.stopMerges();
     this.tree?.close();
     this.tree = undefined;
     this.due.flush = false;
@@ -367,6 +473,11 @@ export class EventIndex implements BudgetUser {
   }
 }
 
+function purgeDelayed(reason: string): FlotillaError {
+  return new FlotillaError('NOT_READY', `cannot purge the index yet: ${reason}`);
+}
+
+const QUIET_TICKS = 2;
 const THROTTLE_STEP_MS = 5;
 const PROGRESS_MS = 10_000;
 const REBUILD_PAUSE_MS_MAX = 60_000;

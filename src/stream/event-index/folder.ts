@@ -1,3 +1,5 @@
+import type { CounterRange } from '../../machine/stream/index.js';
+
 /** A file that is being written. */
 export interface IndexOutput {
   write(content: Uint8Array, position: number): void;
@@ -5,18 +7,20 @@ export interface IndexOutput {
 
 /** The directory that holds one stream's index. Storage implements it, and rejects with {@link IndexFault}. */
 export interface IndexFolder {
-  /** The size of a log segment. Index files scale with it, so that retention frees both at a similar rate. */
+  /** The size of a log segment. Runs scale with it, so that retention frees both at a similar rate. */
   readonly segmentBytes: number;
   /** Whether the disk would keep its minimum free space after writing this many bytes. */
   readonly hasSpaceFor: (bytes: number) => boolean;
   list(): Promise<string[]>;
   /** Reads exactly `bytes` bytes. */
   read(name: string, position: number, bytes: number): Uint8Array | Promise<Uint8Array>;
-  /** Opens or creates a file, runs `fill`, and fsyncs the content. */
+  /** Creates or replaces a file, runs `fill`, and fsyncs the content. */
   write(name: string, fill: (output: IndexOutput) => Promise<void>): Promise<void>;
   /** Renames a file, and makes all names in the directory durable. */
   rename(from: string, to: string): Promise<void>;
   remove(name: string): Promise<void>;
+  /** Makes the creation and removal of files durable. */
+  sync(): Promise<void>;
   /** Closes the files that were kept open for reading. */
   closeFiles(): void;
   /** Registers the check that the scrub runs. It resolves with the fault that it found, if any. */
@@ -33,6 +37,17 @@ export interface MergeJob {
   readonly output: string;
   /** Retention has removed the records up to this log index. */
   readonly removedThrough: number;
+  /** Recorded in the output. */
+  readonly purgedThrough: number;
+  readonly purge?: Purge | undefined;
+}
+
+/** The data that erasures have removed from a log. */
+export interface Purge {
+  /** The log index of the last of these erasures. The aggregate snapshots before it are removed too. */
+  readonly through: number;
+  /** The erased events. The ranges are sorted and disjoint. */
+  readonly counters: readonly CounterRange[];
 }
 
 /** An index file cannot be used. Callers never see this error, because the log can answer every query. */

@@ -1,76 +1,85 @@
-import { crc32 } from 'node:zlib';
-import { runSliced } from '../../async/index.js';
+import { runSliced, type Semaphore } from '../../async/index.js';
 import { present } from '../../base/index.js';
-import type { Event } from '../../event/index.js';
 import type { LogTail } from '../../wire/index.js';
-import { verified } from './block.js';
 import type { IndexBudget } from './budget.js';
-import { CopyFiles } from './copy-files.js';
-import { readCopy } from './event-copy.js';
-import { IndexFault, type IndexFolder } from './folder.js';
+import { IndexFault, type IndexFolder, type Purge } from './folder.js';
 import { MemoryTable } from './memory-table.js';
-import { bytesOf, mergeRuns, runsToMerge } from './merge.js';
-import type { IndexPart, Posting } from './posting.js';
-import { Run } from './run.js';
+import { mergeRuns } from './merge.js';
+import { type MergeTerms, plainBytesOf, runsToMerge } from './merge-policy.js';
+import type { Coverage, IndexPart } from './posting.js';
+import { purgeOf } from './purge.js';
+import { compareRuns, isRunName, Run, runName } from './run.js';
 import { RunWriter } from './run-writer.js';
 
 export interface TreeOptions {
   readonly folder: IndexFolder;
   readonly budget: IndexBudget;
   readonly incarnation: string;
+  /** Records that are read from now on have no trace of the erasures up to this log index. */
+  readonly logPurgedThrough: () => number;
 }
 
 /** The log that stored runs must match. */
 export interface LogHistory {
   readonly begin: LogTail;
+  /** A run that the purge of this erasure has not reached is stale. */
+  readonly purgedThrough: number;
   /** Whether the log contains this record, with the same history before it. */
   contains(tail: LogTail): Promise<boolean>;
 }
 
-const FLUSH_FILE = 'flush.tmp';
-const MERGE_FILE = 'merge.tmp';
+/** The terms of one merge. */
+export interface Rewrite {
+  readonly removedThrough: number;
+  /** Limits the concurrent merges on the node. */
+  readonly queue: Semaphore;
+  readonly signal: AbortSignal;
+}
+
 /** A smaller merge takes less time than starting a thread. */
 const THREAD_MERGE_BYTES = 1024 * 1024;
 
 /**
  * The log-structured merge tree of one stream. Its parts cover the log without a gap: first the runs, then the table
  * that is being flushed, then the active table. There is no manifest: a run gets its name once it is durable, and
- * {@link load} deletes the runs that a wider one covers.
+ * {@link load} deletes the runs that have been replaced.
  */
 export class IndexTree {
   runs: readonly Run[];
   frozen: MemoryTable | undefined;
   active: MemoryTable;
-  /** Changes whenever files are deleted, which can make a concurrent query fail. */
+  /** Changes whenever runs are deleted, which can make a concurrent query fail and its postings outdated. */
   version = 0;
   private readonly options: TreeOptions;
-  private readonly copies: CopyFiles;
-  private readonly seed: number;
+  /** The runs that a merge or a purge is working on, and a promise of its end that never rejects. */
+  private readonly locks = new Map<Run, Promise<unknown>>();
+  /** The names of the runs that are being written. */
+  private readonly unfinished = new Set<string>();
+  /** The purge that is rewriting runs. Merges leave the runs alone that it has yet to reach. */
+  private purging: Purge | undefined;
 
-  private constructor(options: TreeOptions, runs: readonly Run[], names: readonly string[], begin: LogTail) {
+  private constructor(options: TreeOptions, runs: readonly Run[], begin: LogTail) {
     this.options = options;
     this.runs = runs;
-    this.seed = crc32(options.incarnation);
-    this.active = new MemoryTable(runs.at(-1) ?? { tail: begin, copyEnd: 0 }, this.seed);
-    this.copies = new CopyFiles(options.folder, names, this.active.copyEnd);
+    this.active = new MemoryTable(runs.at(-1)?.tail ?? begin, options.logPurgedThrough());
   }
 
   /** Opens the runs that cover the log from its start, and deletes all other files. */
-  static async load(options: TreeOptions, { begin, contains }: LogHistory): Promise<IndexTree> {
+  static async load(options: TreeOptions, { begin, purgedThrough, contains }: LogHistory): Promise<IndexTree> {
     const { folder, budget, incarnation } = options;
     const names = await folder.list();
     const found: Run[] = [];
-    for (const name of names) if (isRunName(name)) found.push(await Run.open(folder, name, budget));
+    for (const name of names) if (isRunName(name)) found.push(await Run.open(folder, name, budget.blocks));
+    for (const run of found) run.purgedThrough = Math.max(run.purgedThrough, ...names.map((name) => markOf(run, name)));
     const runs: Run[] = [];
-    for (const run of found.sort((left, right) => left.after - right.after || right.tail.index - left.tail.index)) {
+    for (const run of found.sort(compareRuns)) {
       if (run.header.incarnation !== incarnation || run.tail.index <= begin.index) continue;
       const last = runs.at(-1);
       const continues = last === undefined ? run.after <= begin.index : run.after === last.tail.index;
-      if (continues && (await contains(run.tail))) runs.push(run);
+      if (continues && run.purgedThrough >= purgedThrough && (await contains(run.tail))) runs.push(run);
     }
-    const tree = new IndexTree(options, runs, names, begin);
-    const used = new Set([...runs.map(({ name }) => name), ...tree.copies.names]);
-    for (const name of names) if (!used.has(name)) await folder.remove(name);
+    const tree = new IndexTree(options, runs, begin);
+    await tree.removeUnused(names);
     return tree;
   }
 
@@ -84,112 +93,186 @@ export class IndexTree {
     return this.active.tail;
   }
 
-  /** The size of the copy files, if the oldest starts before this record. Otherwise 0. */
-  copyBytesSpanning(index: number): number {
-    const { oldest } = this.copies;
-    if (oldest === undefined || oldest.after >= index) return 0;
-    return (this.frozen ?? this.active).copies.address - oldest.address;
+  /** The size of the oldest run, if it starts before this record. Otherwise 0. */
+  bytesSpanning(index: number): number {
+    const [oldest] = this.runs;
+    return oldest === undefined || oldest.after >= index ? 0 : oldest.header.bytes;
   }
 
   get tableBytes(): number {
     return this.active.memoryBytes + (this.frozen?.memoryBytes ?? 0);
   }
 
-  /** Reads from the address space of the copies. */
-  read(address: number, length: number): Uint8Array | Promise<Uint8Array> {
-    const { copies } = (address < this.active.copies.address && this.frozen) || this.active;
-    if (address < copies.address) return this.copies.read(address, length);
-    // Copied, so that a slow reader does not retain the whole table.
-    return Buffer.from(copies.sink.from(address - copies.address).subarray(0, length));
-  }
-
-  events({ address, length, first }: Pick<Posting, 'address' | 'length' | 'first'>): Event[] | Promise<Event[]> {
-    const decode = (copy: Uint8Array): Event[] => readCopy(copy, this.seed, first);
-    const copy = this.read(address, length);
-    return copy instanceof Promise ? copy.then(decode) : decode(copy);
-  }
-
-  async verifiedCopy({ address, length }: Posting): Promise<Uint8Array> {
-    return verified(await this.read(address, length), this.seed, 'a copy');
-  }
-
   /** Starts a new active table. Must not be called while a record is partly added or another table is frozen. */
   freeze(): void {
     this.frozen = this.active;
-    this.active = new MemoryTable(this.frozen, this.seed);
+    this.active = new MemoryTable(this.frozen.tail, this.options.logPurgedThrough());
   }
 
-  /** Replaces the frozen table with a run. The copies become durable before the run that points to them. */
-  async flush(): Promise<void> {
+  /** Replaces the frozen table with a run. */
+  async flush(compresses: boolean): Promise<void> {
     const { folder, budget, incarnation } = this.options;
     const table = present(this.frozen, 'no frozen table');
-    const { after, tail, copyEnd } = table;
-    const run = await this.createRun(FLUSH_FILE, table, table.memoryBytes, async () => {
-      await this.copies.append(folder, table, budget.turns);
-      await folder.write(FLUSH_FILE, async (output) =>
-        runSliced(budget.turns, table.writing(new RunWriter(output, { incarnation, after, tail, copyEnd }))),
+    const { after, tail, firstCounter, purgedThrough } = table;
+    const coverage = { incarnation, after, tail, firstCounter, purgedThrough };
+    const write = (name: string): Promise<void> =>
+      folder.write(name, async (output) =>
+        runSliced(budget.turns, table.writing(new RunWriter(output, coverage, compresses))),
       );
+    await this.createRun(coverage, table.memoryBytes, write, (run) => {
+      this.runs = [...this.runs, run];
+      this.frozen = undefined;
     });
-    this.runs = [...this.runs, run];
-    this.frozen = undefined;
   }
 
-  /** Deletes the files that hold only records up to `removedThrough`, and merges runs until no merge is due. */
-  async compact(removedThrough: number, signal: AbortSignal): Promise<void> {
-    const expired = this.runs.filter(({ tail }) => tail.index <= removedThrough);
+  /** Deletes the runs that hold only records up to `removedThrough`. */
+  async expire(removedThrough: number): Promise<void> {
+    const kept = this.runs.findIndex((run) => run.tail.index > removedThrough || this.locks.has(run));
+    const expired = kept === -1 ? this.runs : this.runs.slice(0, kept);
     this.runs = this.runs.slice(expired.length);
-    await this.remove(expired, this.copies.expire(removedThrough, this.runs.length === 0 && !this.frozen));
-    while (!signal.aborted && runsToMerge(this.runs, removedThrough, this.options.folder.hasSpaceFor).length > 0)
-      await this.options.budget.merges.run(() => this.merge(removedThrough, signal));
+    await this.remove(expired);
+  }
+
+  /** The runs to merge next, if any. They are newer than all runs that are in use by a merge or a purge. */
+  planMerge(terms: MergeTerms): Run[] {
+    const isTaken = (run: Run): boolean => this.locks.has(run) || run.purgedThrough < (this.purging?.through ?? 0);
+    return runsToMerge(this.runs.slice(this.runs.findLastIndex(isTaken) + 1), terms);
+  }
+
+  /** Replaces consecutive runs with one. */
+  merge(inputs: readonly Run[], rewrite: Rewrite): Promise<void> {
+    return this.locking(inputs, () => rewrite.queue.run(() => this.replace(inputs, rewrite)));
+  }
+
+  /**
+   * Returns whether the memory tables are free of a purge's data. If not, they must be flushed, so that {@link purge}
+   * can rewrite them.
+   */
+  async areTablesPurged(purge: Purge): Promise<boolean> {
+    const { active } = this;
+    const isUnaffected = active.purgedThrough < purge.through && (await purgeOf(active, purge)) === undefined;
+    if (isUnaffected && active === this.active) active.purgedThrough = purge.through;
+    return Math.min(this.active.purgedThrough, this.frozen?.purgedThrough ?? purge.through) >= purge.through;
+  }
+
+  /** Rewrites the runs that hold a purge's data, marks the others, and durably deletes all unused files. */
+  async purge(purge: Purge, rewrite: Rewrite): Promise<void> {
+    const { folder } = this.options;
+    this.purging = purge;
+    try {
+      for (;;) {
+        const run = this.runs.find(({ purgedThrough }) => purgedThrough < purge.through);
+        if (run === undefined) break;
+        await (this.locks.get(run) ?? this.locking([run], () => this.purgeRun(run, purge, rewrite)));
+      }
+    } finally {
+      this.purging = undefined;
+    }
+    await this.removeUnused(await folder.list());
+    await folder.sync();
   }
 
   /** Frees the cached blocks and open files. */
   close(): void {
-    for (const run of this.runs) this.options.budget.evict(run);
+    for (const run of this.runs) this.release(run);
     this.options.folder.closeFiles();
   }
 
-  private async merge(removedThrough: number, signal: AbortSignal): Promise<void> {
+  private async purgeRun(run: Run, purge: Purge, rewrite: Rewrite): Promise<void> {
+    const own = await purgeOf(run, purge);
+    if (own !== undefined) return await rewrite.queue.run(() => this.replace([run], rewrite, own));
+    await this.options.folder.write(markName(run, purge.through), async () => undefined);
+    run.purgedThrough = purge.through;
+  }
+
+  private locking(runs: readonly Run[], action: () => Promise<void>): Promise<void> {
+    const running = action().finally(() => {
+      for (const run of runs) this.locks.delete(run);
+    });
+    const ended = running.catch(() => undefined);
+    for (const run of runs) this.locks.set(run, ended);
+    return running;
+  }
+
+  private async replace(inputs: readonly Run[], rewrite: Rewrite, purge?: Purge): Promise<void> {
     const { folder, budget } = this.options;
-    const inputs = runsToMerge(this.runs, removedThrough, this.options.folder.hasSpaceFor);
-    const [oldest, newest] = [inputs.at(0), inputs.at(-1)];
-    if (oldest === undefined || newest === undefined || signal.aborted) return;
-    const job = { inputs: inputs.map(({ name }) => name), output: MERGE_FILE, removedThrough };
-    const bytes = bytesOf(inputs);
+    const { signal } = rewrite;
+    if (signal.aborted) throw new IndexFault('unavailable', 'the merge was stopped');
+    const oldest = present(inputs.at(0), 'no runs to merge');
+    const { tail } = present(inputs.at(-1), 'no runs to merge');
+    const removedThrough = Math.min(rewrite.removedThrough, tail.index);
+    const purgedThrough = purge?.through ?? Math.min(...inputs.map((run) => run.purgedThrough));
+    const { firstCounter } = oldest;
+    const coverage = { after: Math.max(oldest.after, removedThrough), tail, firstCounter, purgedThrough };
+    const bytes = plainBytesOf(inputs);
     const inThread = bytes >= THREAD_MERGE_BYTES ? folder.mergeInThread : undefined;
-    const coverage = { after: Math.max(oldest.after, removedThrough), tail: newest.tail };
-    const write = (): Promise<void> => inThread?.(job, signal) ?? mergeRuns(folder, job, budget.turns);
-    const merged = await this.createRun(MERGE_FILE, coverage, bytes, write);
-    this.runs = this.runs.toSpliced(this.runs.indexOf(oldest), inputs.length, merged);
+    const write = (output: string): Promise<void> => {
+      const job = { inputs: inputs.map(({ name }) => name), output, removedThrough, purgedThrough, purge };
+      return inThread?.(job, signal) ?? mergeRuns(folder, job, budget.turns);
+    };
+    await this.createRun(coverage, bytes, write, (run) => {
+      this.runs = this.runs.toSpliced(this.runs.indexOf(oldest), inputs.length, run);
+    });
     await this.remove(inputs);
   }
 
   private async createRun(
-    temporary: string,
-    { after, tail }: Pick<IndexPart, 'after' | 'tail'>,
+    coverage: Coverage,
     bytes: number,
-    write: () => Promise<void>,
-  ): Promise<Run> {
+    write: (temporary: string) => Promise<void>,
+    install: (run: Run) => void,
+  ): Promise<void> {
     const { folder, budget } = this.options;
     if (!folder.hasSpaceFor(bytes)) throw new IndexFault('unavailable', 'the disk is nearly full');
-    const name = `${after}-${tail.index}.keys`;
+    const name = runName(coverage);
+    const temporary = name + TEMPORARY;
+    this.unfinished.add(name).add(temporary);
     try {
-      await write();
+      await write(temporary);
       await folder.rename(temporary, name);
+      install(await Run.open(folder, name, budget.blocks));
     } catch (error) {
       await folder.remove(temporary);
       throw error;
+    } finally {
+      this.unfinished.delete(name);
+      this.unfinished.delete(temporary);
     }
-    return await Run.open(folder, name, budget);
   }
 
-  private async remove(runs: readonly Run[], copyFiles: readonly string[] = []): Promise<void> {
-    for (const run of runs) this.options.budget.evict(run);
-    if (runs.length + copyFiles.length > 0) this.version++;
-    for (const name of [...runs.map((run) => run.name), ...copyFiles]) await this.options.folder.remove(name);
+  private async remove(runs: readonly Run[]): Promise<void> {
+    for (const run of runs) this.release(run);
+    if (runs.length > 0) this.version++;
+    for (const name of runs.flatMap(filesOf)) await this.options.folder.remove(name);
+  }
+
+  /** A query that still reads the run must not cache its blocks again. */
+  private release(run: Run): void {
+    run.cache = undefined;
+    this.options.budget.blocks.evict(run.cached);
+  }
+
+  private async removeUnused(names: readonly string[]): Promise<void> {
+    for (const name of names) {
+      const isUsed = this.unfinished.has(name) || this.runs.some((run) => filesOf(run).includes(name));
+      if (!isUsed) await this.options.folder.remove(name);
+    }
   }
 }
 
-export function isRunName(name: string): boolean {
-  return name.endsWith('.keys');
+const TEMPORARY = '.tmp';
+
+/** An empty file with this name records that the purges up to `through` found nothing to remove in the run. */
+function markName({ name }: Run, through: number): string {
+  return `${name}.${through}.purged`;
+}
+
+/** The inverse of {@link markName}, or 0 if the file is not a mark of this run. */
+function markOf(run: Run, name: string): number {
+  const through = Number.parseInt(name.slice(run.name.length + 1), 10);
+  return name === markName(run, through) && through > 0 ? through : 0;
+}
+
+function filesOf(run: Run): string[] {
+  return run.purgedThrough > run.header.purgedThrough ? [run.name, markName(run, run.purgedThrough)] : [run.name];
 }

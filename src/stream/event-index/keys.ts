@@ -1,3 +1,4 @@
+import { crc32 } from 'node:zlib';
 import { NAME_END, type NamespaceFilter } from '../../event/index.js';
 
 /*
@@ -5,9 +6,9 @@ import { NAME_END, type NamespaceFilter } from '../../event/index.js';
  * UTF-8. Namespaces contain no control characters, so a first byte below 0x20 marks another kind of key.
  */
 
-/** The kinds of key that hold an event counter. */
+/** The first byte of each key that is not a namespace. */
 export const KEY_KINDS = {
-  /** One key per record: the counter of its last event. */
+  /** One key per page of a record's events: the counter of the last. See id-pages.ts. */
   record: 1,
   /** One key per event that others name as their parent. */
   parent: 2,
@@ -16,6 +17,12 @@ export const KEY_KINDS = {
   scheduledId: 4,
   /** Aggregate snapshots, by a hash instead of a counter. */
   snapshot: 5,
+  /** The hash of an idempotency key. */
+  idempotency: 6,
+  /** The hash of a type. */
+  type: 7,
+  /** A tag, a zero byte and the hash of a type, so that a query for both skips the tag's other events. */
+  tag: 8,
 } as const;
 
 type KeyKind = (typeof KEY_KINDS)[keyof typeof KEY_KINDS];
@@ -30,6 +37,42 @@ export function keyOf(text: string): string {
 
 export function textOf(key: string): string {
   return NOT_ASCII.test(key) ? Buffer.from(key, 'latin1').toString() : key;
+}
+
+/** Tag keys and type keys end with this many bytes. A collision only adds events that the query then rejects. */
+const TYPE_HASH_BYTES = 4;
+
+export function typeHashOf(type: string): string {
+  const hash = crc32(type);
+  return String.fromCharCode(hash >>> 24, (hash >>> 16) & 255, (hash >>> 8) & 255, hash & 255);
+}
+
+export function typeKey(typeHash: string): string {
+  return String.fromCharCode(KEY_KINDS.type) + typeHash;
+}
+
+/** Without a hash, returns the prefix of all the tag's keys. */
+export function tagKey(tag: string, typeHash = ''): string {
+  return `${String.fromCharCode(KEY_KINDS.tag)}${keyOf(tag)}\0${typeHash}`;
+}
+
+/** Lists the tagged events of records with too many tags to index. Every query by tag must read those records. */
+export const UNLISTED_TAGS = String.fromCharCode(KEY_KINDS.tag);
+
+export function isNamespaceKey(key: string): boolean {
+  return key >= FIRST_NAMESPACE;
+}
+
+/** Whether the postings of a key can hold copies of events or aggregate snapshots. */
+export function holdsCopies(key: string): boolean {
+  const kind = key.charCodeAt(0);
+  return isNamespaceKey(key) || kind === KEY_KINDS.tag || kind === KEY_KINDS.snapshot;
+}
+
+/** Whether one query is likely to read both keys: they have the same tag, or `next` is below the parent of `key`. */
+export function areRelated(key: string, next: string): boolean {
+  if (key.charCodeAt(0) === KEY_KINDS.tag) return next.startsWith(key.slice(0, -TYPE_HASH_BYTES));
+  return isNamespaceKey(key) && next.startsWith(key.slice(0, key.lastIndexOf('/') + 1));
 }
 
 /** The smallest key that is greater than `key`. */
@@ -70,7 +113,7 @@ export interface KeyRange {
 
 /** Disjoint ranges, in ascending order, that hold every namespace that the filter can match. */
 export function keyRangesOf({ names, prefixes }: NamespaceFilter): KeyRange[] {
-  const all = names?.map(exactRange) ?? prefixes.map(prefixRange);
+  const all = names?.map((name) => exactRange(keyOf(name))) ?? prefixes.map(prefixRange);
   all.sort((left, right) => compareKeys(left.from, right.from) || compareKeys(right.end, left.end));
   const ranges: KeyRange[] = [];
   // Prefix ranges are nested or disjoint, so one that starts inside another also ends there.
@@ -78,13 +121,12 @@ export function keyRangesOf({ names, prefixes }: NamespaceFilter): KeyRange[] {
   return ranges;
 }
 
-function exactRange(name: string): KeyRange {
-  const from = keyOf(name);
-  return { from, end: keyAfter(from), isExact: true };
+export function exactRange(key: string): KeyRange {
+  return { from: key, end: keyAfter(key), isExact: true };
 }
 
 function prefixRange(prefix: string): KeyRange {
-  if (prefix.endsWith(NAME_END)) return exactRange(prefix.slice(0, -1));
+  if (prefix.endsWith(NAME_END)) return exactRange(keyOf(prefix.slice(0, -1)));
   const key = keyOf(prefix);
   // UTF-8 never contains the byte 0xff.
   return { from: key || FIRST_NAMESPACE, end: `${key}\xff`, isExact: false };

@@ -5,85 +5,90 @@ import {
   type IndexPart,
   type KeyCursor,
   type KeySummary,
-  type Posting,
+  type PostingSink,
   type PostingVisitor,
   readPosting,
   type Span,
-  writePosting,
+  writeRecordPosting,
 } from './posting.js';
-import { type CopyTarget, KeyEntry, RecordKeys } from './record-keys.js';
+import { RecordKeys } from './record-keys.js';
 import type { RunWriter } from './run-writer.js';
 import { scheduleKeysOf } from './schedule-keys.js';
-import { snapshotEntry } from './snapshot-keys.js';
+import { addSnapshotKey } from './snapshot-keys.js';
 
 /** The memory per entry for its offset and the sort arrays. */
 const ENTRY_OVERHEAD_BYTES = 48;
 /** Each sorted group of entries is at least this many times as long as the next. */
 const GROUP_RATIO = 4;
 const POSTINGS_AT_ONCE = 1024;
+const WRITTEN_BYTES_AT_ONCE = 32 * 1024;
 
 /** The newest part of an index. A record is covered once `tail` has reached it. Entries are sorted on demand. */
-export class MemoryTable implements IndexPart, KeyCursor {
+export class MemoryTable implements IndexPart, KeyCursor, PostingSink {
   readonly after: number;
+  readonly firstCounter: number;
   tail: LogTail;
-  readonly copies: CopyTarget;
+  purgedThrough: number;
   /** The size of the records that the table covers. */
   logBytes = 0;
-  /** One entry per posting, in log order. */
+  /** One entry per posting, in log order. Its value is the posting's offset, so that sorting touches little memory. */
   private readonly entries = new ByteSink();
+  private readonly postings = new ByteSink();
   private readonly offsets: number[] = [];
   /** Consecutive groups of entries, oldest first, each sorted by key and log index. */
   private readonly groups: Uint32Array[] = [];
   private sortedCount = 0;
-  /** The entries as of the last sort. */
+  /** The entries and the postings as of the last sort. */
   private bytes = Buffer.alloc(0);
+  private postingBytes = this.bytes;
 
-  /** Starts a table that continues `previous`. */
-  constructor(previous: Pick<IndexPart, 'tail' | 'copyEnd'>, seed: number) {
-    this.after = previous.tail.index;
-    this.tail = previous.tail;
-    this.copies = { sink: new ByteSink(), address: previous.copyEnd, seed };
-  }
-
-  get copyEnd(): number {
-    return this.copies.address + this.copies.sink.byteLength;
+  /** Starts a table for the records after `tail`. */
+  constructor(tail: LogTail, purgedThrough: number) {
+    this.after = tail.index;
+    this.firstCounter = tail.nextCounter;
+    this.tail = tail;
+    this.purgedThrough = purgedThrough;
   }
 
   get memoryBytes(): number {
-    return ENTRY_OVERHEAD_BYTES * this.offsets.length + this.entries.byteLength + this.copies.sink.byteLength;
+    return ENTRY_OVERHEAD_BYTES * this.offsets.length + this.entries.byteLength + this.postings.byteLength;
   }
 
   *adding(record: LogRecord): Work<void> {
     assert(follows(this.tail, record), 'the index received a record out of order');
-    if (record.kind === 'events' && record.eventCount > 0) {
-      for (const entry of yield* new RecordKeys(record).deriving(this.copies)) {
-        this.put(entry);
-        if (this.offsets.length % POSTINGS_AT_ONCE === 0) yield;
-      }
-    }
-    if (record.kind === 'aggregate-snapshot' || record.kind === 'attributed-snapshot')
-      this.put(snapshotEntry(record, this.copies));
+    if (record.kind === 'events' && record.eventCount > 0) yield* new RecordKeys(record, this).adding();
+    addSnapshotKey(record, this);
     for (const key of scheduleKeysOf(record)) {
       // The key holds all the information, so the posting only names the record.
-      const entry = new KeyEntry(key, record.index);
-      entry.add(0, 0);
-      this.put(entry);
+      writeRecordPosting(this.open(key), record.index);
       if (this.offsets.length % POSTINGS_AT_ONCE === 0) yield;
     }
     this.tail = tailAfter(record);
     this.logBytes += plainSizeOf(record);
   }
 
+  open(key: string): ByteSink {
+    const { entries, postings } = this;
+    this.offsets.push(entries.byteLength);
+    entries.uint16(key.length);
+    entries.latin1(key);
+    entries.uint32(postings.byteLength);
+    return postings;
+  }
+
   *writing(writer: RunWriter): Work<void> {
     const [entries = []] = this.sort(Number.POSITIVE_INFINITY);
-    const { bytes } = this;
+    const { bytes, postingBytes } = this;
     let written = 0;
     for (const entry of entries) {
-      if (written++ % POSTINGS_AT_ONCE === 0) yield;
-      const start = keyEnd(bytes, entry);
-      const source = new ByteSource(bytes, start);
-      const { index, count } = readPosting(source);
-      writer.add(keyAt(bytes, entry), bytes, { index, count, start, end: source.position });
+      const key = keyAt(bytes, entry);
+      const start = this.postingStart(entry);
+      const { index, count, end } = readPosting(key, postingBytes, start);
+      writer.add(key, postingBytes, { index, count, start, end });
+      written += ENTRY_OVERHEAD_BYTES + end - start;
+      if (written < WRITTEN_BYTES_AT_ONCE) continue;
+      written = 0;
+      yield;
     }
     writer.finish();
   }
@@ -108,7 +113,7 @@ export class MemoryTable implements IndexPart, KeyCursor {
       for (; at >= 0 && at < group.length; at += backwards ? -1 : 1) {
         const entry = group[at] ?? 0;
         if (compareKeyAt(this.bytes, entry, key) !== 0) break;
-        const posting = this.postingAt(entry);
+        const posting = readPosting(key, this.postingBytes, this.postingStart(entry));
         if (posting.index < from || posting.index > to || !visitor(posting)) return;
       }
     }
@@ -123,22 +128,15 @@ export class MemoryTable implements IndexPart, KeyCursor {
     return summary;
   }
 
-  private put(entry: KeyEntry): void {
-    const { entries } = this;
-    this.offsets.push(entries.byteLength);
-    entries.uint16(entry.key.length);
-    entries.latin1(entry.key);
-    writePosting(entries, entry);
-  }
-
-  private postingAt(entry: number): Posting {
-    return readPosting(new ByteSource(this.bytes, keyEnd(this.bytes, entry)));
+  private postingStart(entry: number): number {
+    return this.bytes.readUInt32LE(keyEnd(this.bytes, entry));
   }
 
   /** The position of the first entry at or after a key and log index. */
   private lowerBound(group: Uint32Array, key: string, index: number): number {
     const orderOf = (entry: number): number =>
-      compareKeyAt(this.bytes, entry, key) || this.postingAt(entry).index - index;
+      compareKeyAt(this.bytes, entry, key) ||
+      new ByteSource(this.postingBytes, this.postingStart(entry)).varint() - index;
     return firstWhere(group, (entry) => orderOf(entry) >= 0);
   }
 
@@ -148,12 +146,13 @@ export class MemoryTable implements IndexPart, KeyCursor {
 
   /** Sorts the new entries, together with the groups that are less than `ratio` times as long. */
   private sort(ratio: number): readonly Uint32Array[] {
-    const { groups, offsets, entries } = this;
+    const { groups, offsets, entries, postings } = this;
     let count = offsets.length - this.sortedCount;
     while ((groups.at(-1)?.length ?? Number.POSITIVE_INFINITY) < ratio * (count + 1))
       count += groups.pop()?.length ?? 0;
     const group = new Uint32Array(offsets.slice(offsets.length - count));
     this.bytes = Buffer.from(entries.bytes.buffer, 0, entries.byteLength);
+    this.postingBytes = Buffer.from(postings.bytes.buffer, 0, postings.byteLength);
     sortEntries(this.bytes, group);
     groups.push(group);
     this.sortedCount = offsets.length;

@@ -1,35 +1,57 @@
-import { ByteSource, LIMITS } from '../../base/index.js';
-import type { Event } from '../../event/index.js';
+import { type EventRow, splitRows } from '../../wire/index.js';
 import { IndexFault } from './folder.js';
-import type { IndexTree } from './index-tree.js';
-import { counterIn, counterKey, KEY_KINDS } from './keys.js';
-import { firstPosting, type Posting, WHOLE_LOG } from './posting.js';
-import { LOCATOR_BYTES, MIXED_ACTORS } from './record-keys.js';
+import { namespaceKeyIn } from './id-pages.js';
+import { counterIn, counterKey, isNamespaceKey, KEY_KINDS, textOf } from './keys.js';
+import { FORMS, firstPosting, type IndexPart, idsOf, type Posting, WHOLE_LOG } from './posting.js';
 
-/** The posting of the record that holds an event, or undefined if the index does not cover it. */
-export async function recordOf(tree: IndexTree, counter: number): Promise<Posting | undefined> {
-  const cursor = tree.parts.find(({ tail }) => counter < tail.nextCounter)?.cursor();
+interface Parts {
+  /** Oldest first. */
+  readonly parts: readonly IndexPart[];
+}
+
+/** The page with an event's record and actor, or undefined if the index does not cover it. */
+export async function pageOf(tree: Parts, counter: number): Promise<Posting | undefined> {
+  const cursor = partOf(tree, counter)?.cursor();
   const key = await cursor?.seek(counterKey(KEY_KINDS.record, counter));
   if (cursor === undefined || key === undefined || counterIn(KEY_KINDS.record, key) === undefined) return undefined;
-  const record = await firstPosting(cursor, key, WHOLE_LOG);
-  return record !== undefined && record.first <= counter ? record : undefined;
+  const page = await firstPosting(cursor, key, WHOLE_LOG);
+  return page !== undefined && page.first <= counter ? page : undefined;
 }
 
-/** Returns the actor of an event, if it can be derived from its record's posting. */
-export function actorIn(record: Posting, counter: number): number | undefined {
-  return counter === record.last || record.firstActor !== MIXED_ACTORS ? record.lastActor : undefined;
+/** The copy of an event of a page, or undefined if the event is only in the log. */
+export async function copyOf(tree: Parts, page: Posting, counter: number): Promise<EventRow | undefined> {
+  const key = namespaceKeyIn(page, counter);
+  const cursor = partOf(tree, counter)?.cursor();
+  if (key === undefined || cursor === undefined) return undefined;
+  const posting = await firstPosting(cursor, key, { from: page.index, to: page.index });
+  const row = posting?.form === FORMS.rows ? rowsIn(posting).find((each) => each.counter === counter) : undefined;
+  if (row === undefined) return undefined;
+  // Copied, so that a slow reader does not retain a whole memory table.
+  const bytes = Buffer.from(row.bytes.subarray(row.start, row.end));
+  return { counter: row.counter, actor: row.actor, namespace: row.namespace, bytes, start: 0, end: bytes.byteLength };
 }
 
-/** The copy of an event of a record, or undefined if the event is only in the log. */
-export async function copyOf(tree: IndexTree, record: Posting, counter: number): Promise<Event | undefined> {
-  if (record.length === 0) return undefined;
-  const offset = LOCATOR_BYTES * (counter - record.first);
-  const locator = new ByteSource(await tree.read(record.address + offset, LOCATOR_BYTES));
-  const distance = locator.uint32();
-  const length = locator.uint32();
-  if (length === 0) return undefined;
-  if (length > Math.min(distance, LIMITS.eventDataBytesMax))
-    throw new IndexFault('corrupt', `the locator of event ${counter} is invalid`);
-  const events = await tree.events({ address: record.address - distance, length, first: counter });
-  return events.find(({ id }) => id.counter === counter);
+/** The copies of the events of a posting whose form is `rows` or `ids`. */
+export function copiesOf(tree: Parts, posting: Posting): EventRow[] | Promise<EventRow[]> {
+  return posting.form === FORMS.rows ? rowsIn(posting) : copiesById(tree, posting);
+}
+
+export function rowsIn(posting: Posting): EventRow[] {
+  return splitRows(posting, isNamespaceKey(posting.key) ? textOf(posting.key) : '');
+}
+
+async function copiesById(tree: Parts, posting: Posting): Promise<EventRow[]> {
+  const rows: EventRow[] = [];
+  for (const counter of idsOf(posting).keys()) {
+    const page = await pageOf(tree, counter);
+    const row = page && (await copyOf(tree, page, counter));
+    // Retention or a purge has removed it since the posting was read. The log has the answer.
+    if (row === undefined) throw new IndexFault('unavailable', `the copy of event ${counter} is gone`);
+    rows.push(row);
+  }
+  return rows;
+}
+
+function partOf({ parts }: Parts, counter: number): IndexPart | undefined {
+  return parts.find(({ tail }) => counter < tail.nextCounter);
 }

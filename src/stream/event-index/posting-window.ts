@@ -1,12 +1,10 @@
 import type { TimeSlices } from '../../async/index.js';
-import type { NamespaceFilter } from '../../event/index.js';
-import type { IndexTree } from './index-tree.js';
-import { type KeyRange, keyAfter, textOf } from './keys.js';
-import type { KeyCursor, Posting, Span } from './posting.js';
+import { keyAfter, textOf } from './keys.js';
+import { FORMS, type IndexPart, type KeyCursor, type Posting, type Span } from './posting.js';
+import { cheapestOf, type KeySet, type QueryPlan } from './query-plan.js';
 
 export interface WindowQuery {
-  readonly namespaces: NamespaceFilter;
-  readonly ranges: readonly KeyRange[];
+  readonly plan: QueryPlan;
   readonly backwards: boolean;
   /** Postings whose events are all at or before this counter are skipped. */
   readonly afterCounter: number;
@@ -15,19 +13,28 @@ export interface WindowQuery {
 
 export interface WindowLimits {
   readonly postings: number;
-  /** The number of names that may be examined in one part. */
-  readonly names: number;
+  /** The size of their payloads. The last posting may exceed it. */
+  readonly bytes: number;
+  /** The number of keys that may be examined for one item in one part. */
+  readonly keys: number;
 }
 
-const NAMES_AT_ONCE = 16;
+const KEYS_AT_ONCE = 16;
+/** Payloads are views of blocks. After this many they are copied, so that the window does not retain the blocks. */
+const VIEWS_MAX = 256;
 
-/** The first postings of a search, from all matching namespaces, in the order of the search. */
+/** The first postings of a search, from all matching keys, in the order of the search. */
 export class PostingWindow {
   readonly postings: Posting[] = [];
   /** The window has every matching posting of these records. Only the far end moves. */
   readonly span: { from: number; to: number };
+  /** The number of keys that were examined. */
+  keys = 0;
   private readonly query: WindowQuery;
   private readonly limits: WindowLimits;
+  private bytes = 0;
+  /** The postings from this position on may be views. */
+  private firstView = 0;
 
   private constructor(query: WindowQuery, { from, to }: Span, limits: WindowLimits) {
     this.query = query;
@@ -35,49 +42,89 @@ export class PostingWindow {
     this.limits = limits;
   }
 
-  /** The window ends before a part with too many names. Returns undefined if that is the first part. */
+  /** The window ends before a part with too many keys. Returns undefined if that is the first part. */
   static async collect(
-    tree: IndexTree,
+    parts: readonly IndexPart[],
     query: WindowQuery,
     span: Span,
     limits: WindowLimits,
   ): Promise<PostingWindow | undefined> {
     const window = new PostingWindow(query, span, limits);
-    for (const part of query.backwards ? tree.parts.reverse() : tree.parts) {
+    for (const part of query.backwards ? parts.toReversed() : parts) {
       if (part.after >= window.span.to || part.tail.index < window.span.from) continue;
+      if (part.tail.nextCounter <= Math.max(part.firstCounter, query.afterCounter + 1)) continue;
       if (!(await window.addPart(part.cursor()))) window.endBefore(query.backwards ? part.tail.index : part.after + 1);
-      else if (window.postings.length > limits.postings) window.trim();
+      else if (window.exceeds(1)) window.trim();
     }
     window.trim();
     return window.span.from <= window.span.to ? window : undefined;
   }
 
+  covers(index: number): boolean {
+    return index >= this.span.from && index <= this.span.to;
+  }
+
+  /** Copies the payloads into one buffer, so that the window retains no blocks and no memory table. */
+  detach(from = 0): void {
+    const { postings } = this;
+    const views = postings.slice(from);
+    const bytes = Buffer.allocUnsafe(views.reduce((sum, { start, end }) => sum + end - start, 0));
+    let start = 0;
+    for (const [at, posting] of views.entries()) {
+      const end = start + posting.bytes.copy(bytes, start, posting.start, posting.end);
+      postings[from + at] = { ...posting, bytes, start, end };
+      start = end;
+    }
+    this.firstView = postings.length;
+  }
+
   private async addPart(cursor: KeyCursor): Promise<boolean> {
-    const { ranges, namespaces, backwards, turns } = this.query;
-    let names = 0;
+    for (const sets of this.query.plan.choices) {
+      const set = sets.length === 1 ? sets[0] : await cheapestOf(sets, cursor, this.span, this.limits.keys);
+      if (set !== undefined && !(await this.addKeys(cursor, set))) return false;
+    }
+    return true;
+  }
+
+  private async addKeys(cursor: KeyCursor, { ranges, namespaces }: KeySet): Promise<boolean> {
+    const { backwards, turns } = this.query;
+    const keysMax = this.keys + this.limits.keys;
+    // A seek often ends at or beyond the next range, which then needs none. So a subtree costs one seek.
+    let key: string | undefined = '';
     for (const { from, end, isExact } of ranges) {
-      for (let next = isExact ? from : cursor.seek(from); ; ) {
+      const isAlone = isExact && ranges.length === 1;
+      for (let next: ReturnType<KeyCursor['seek']> = isAlone ? from : key < from ? cursor.seek(from) : key; ; ) {
         // Most calls complete synchronously, and an `await` would cost more than the call itself.
-        const key = next instanceof Promise ? await next : next;
-        if (key === undefined || key >= end) break;
-        if (++names > this.limits.names && !isExact) return false;
-        const visiting = namespaces.matches(textOf(key)) && cursor.visit(key, this.span, backwards, this.add);
+        key = next instanceof Promise ? await next : next;
+        if (key === undefined) return true;
+        if (key >= end) break;
+        if (++this.keys > keysMax && !isExact) return false;
+        const visiting =
+          namespaces?.matches(textOf(key)) !== false && cursor.visit(key, this.span, backwards, this.add);
         if (visiting instanceof Promise) await visiting;
-        if (names % NAMES_AT_ONCE === 0 && turns.isDue) await turns.next();
-        next = isExact ? undefined : cursor.seek(keyAfter(key));
+        if (this.keys % KEYS_AT_ONCE === 0 && turns.isDue) await turns.next();
+        next = isExact ? end : cursor.seek(keyAfter(key));
       }
+      // The end of an exact range is not a key that a seek has found.
+      if (isExact && key === end) key = '';
     }
     return true;
   }
 
   private readonly add = (posting: Posting): boolean => {
     if (!this.covers(posting.index)) return false;
-    if (posting.last > this.query.afterCounter && this.postings.push(posting) >= 2 * this.limits.postings) this.trim();
+    if (posting.last <= this.query.afterCounter) return !this.query.backwards;
+    this.postings.push(posting);
+    this.bytes += posting.end - posting.start;
+    if (this.exceeds(2)) {
+      this.trim();
+      if (this.firstView > 0 || this.postings.length > VIEWS_MAX / 2) this.detach();
+    } else if (this.postings.length - this.firstView >= VIEWS_MAX) this.detach(this.firstView);
     return true;
   };
 
-  covers(index: number): boolean {
-    return index >= this.span.from && index <= this.span.to;
+  private exceeds(factor: number): boolean {
+    return this.postings.length > factor * this.limits.postings || this.bytes > factor * this.limits.bytes;
   }
 
   /** Sorts the postings, and drops whole records from the far end until they fit. */
@@ -85,13 +132,18 @@ export class PostingWindow {
     const { postings, limits } = this;
     const step = this.query.backwards ? -1 : 1;
     postings.sort((left, right) => step * (left.index - right.index));
-    const [nearest, excess] = [postings[0], postings[limits.postings]];
+    let fitting = 0;
+    for (let bytes = 0; fitting < Math.min(postings.length, limits.postings) && bytes < limits.bytes; fitting++)
+      bytes += (postings[fitting]?.end ?? 0) - (postings[fitting]?.start ?? 0);
+    const [nearest, excess] = [postings[0], postings[fitting]];
     if (nearest !== undefined && excess?.index === nearest.index) {
-      // Too many namespaces of this record match, so read it from the log instead.
-      postings.splice(0, postings.length, { ...nearest, length: 0 });
+      // Too many keys of this record match, so read it from the log instead.
+      postings.splice(0, postings.length, { ...nearest, form: FORMS.log, end: nearest.start });
       this.endBefore(nearest.index + step);
     } else if (excess !== undefined) this.endBefore(excess.index);
     postings.length = postings.findLastIndex(({ index }) => this.covers(index)) + 1;
+    this.bytes = postings.reduce((sum, { start, end }) => sum + end - start, 0);
+    this.firstView = Math.min(this.firstView, postings.length);
   }
 
   private endBefore(index: number): void {

@@ -1,8 +1,29 @@
-import type { ByteSink, ByteSource } from '../../base/index.js';
-import type { LogTail } from '../../wire/index.js';
+import { ByteSink, ByteSource } from '../../base/index.js';
+import { type LogTail, rowBounds } from '../../wire/index.js';
+
+/*
+ * An encoded posting is its log index, its number of events, and four times the length of its payload plus its form.
+ * Unless the payload is rows, the first counter and actor follow and, for several events, the distance to the last
+ * counter and the last actor. The payload comes last. All numbers are varints.
+ */
+
+/** What the payload of a posting holds. */
+export const FORMS = {
+  /** The ids of events that are to be read from their log record. */
+  log: 0,
+  /** The ids of events that have a copy under their namespace. */
+  ids: 1,
+  /** Copies of the events. They omit their namespace if it is the key. */
+  rows: 2,
+  /** Depends on the kind of key. */
+  value: 3,
+} as const;
+
+export type Form = (typeof FORMS)[keyof typeof FORMS];
 
 /** The events of one key in one log record. */
 export interface Posting {
+  readonly key: string;
   /** The log index of the record. */
   readonly index: number;
   readonly count: number;
@@ -11,33 +32,117 @@ export interface Posting {
   readonly last: number;
   readonly firstActor: number;
   readonly lastActor: number;
-  /** The location of their copy. If `length` is 0, the events are only in the log. */
-  readonly address: number;
-  readonly length: number;
+  readonly form: Form;
+  /** The payload is the range from `start` to `end`. Keeping it retains a whole block or memory table. */
+  readonly bytes: Buffer;
+  readonly start: number;
+  readonly end: number;
 }
 
-export function writePosting(sink: ByteSink, posting: Posting): void {
-  sink.varint(posting.index);
-  sink.varint(posting.count);
-  sink.varint(posting.first);
-  sink.varint(posting.firstActor);
-  if (posting.count > 1) {
-    sink.varint(posting.last - posting.first);
-    sink.varint(posting.lastActor);
+/** Receives the postings of a record. */
+export interface PostingSink {
+  /** Starts the posting of a key, which the caller must write to the result at once. */
+  open(key: string): ByteSink;
+}
+
+type Bounds = Pick<Posting, 'index' | 'count' | 'first' | 'last' | 'firstActor' | 'lastActor'>;
+
+const NO_BYTES = new Uint8Array(0);
+const idList = new ByteSink();
+
+export function writePosting(sink: ByteSink, bounds: Bounds, form: Form, payload: Uint8Array = NO_BYTES): void {
+  writeStart(sink, bounds, form, payload.byteLength);
+  sink.varint(bounds.first);
+  sink.varint(bounds.firstActor);
+  if (bounds.count > 1) {
+    sink.varint(bounds.last - bounds.first);
+    sink.varint(bounds.lastActor);
   }
-  sink.varint(posting.length);
-  if (posting.length > 0) sink.varint(posting.address);
+  sink.append(payload, 0, payload.byteLength);
 }
 
-export function readPosting(source: ByteSource): Posting {
+/** Writes a posting that belongs to a record, not to its events. The meaning of `first` depends on the kind of key. */
+export function writeRecordPosting(sink: ByteSink, index: number, first = 0, value?: Uint8Array): void {
+  writePosting(sink, { index, count: 1, first, last: first, firstActor: 0, lastActor: 0 }, FORMS.value, value);
+}
+
+/** Writes a posting with copies, which it takes out of `rows`. */
+export function writeRowsPosting(sink: ByteSink, bounds: Pick<Posting, 'index' | 'count'>, rows: ByteSink): void {
+  writeStart(sink, bounds, FORMS.rows, rows.byteLength);
+  rows.moveTo(sink);
+}
+
+function writeStart(
+  sink: ByteSink,
+  { index, count }: Pick<Posting, 'index' | 'count'>,
+  form: Form,
+  length: number,
+): void {
+  sink.varint(index);
+  sink.varint(count);
+  sink.varint(4 * length + form);
+}
+
+/**
+ * Writes a posting that lists its events, so that a purge can remove some without reading the log. Each event between
+ * the first and the last is twice its distance from the previous one, plus 1 if a new actor follows. The list is left
+ * out if those events are consecutive and have the first one's actor.
+ */
+export function writeIdsPosting(
+  sink: ByteSink,
+  { index, form }: Pick<Posting, 'index' | 'form'>,
+  counters: readonly number[],
+  actorOf: (counter: number) => number,
+): void {
+  const [count, first = 0, last = 0] = [counters.length, counters[0], counters.at(-1)];
+  const firstActor = actorOf(first);
+  let isImplied = true;
+  idList.clear();
+  for (let at = 1, actor = firstActor; at < count - 1; at++) {
+    const counter = counters[at] ?? 0;
+    const next = actorOf(counter);
+    const step = 2 * (counter - (counters[at - 1] ?? 0)) + Number(next !== actor);
+    idList.varint(step);
+    if (next !== actor) idList.varint(next);
+    isImplied &&= step === 2;
+    actor = next;
+  }
+  const bounds = { index, count, first, last, firstActor, lastActor: actorOf(last) };
+  writePosting(sink, bounds, form, isImplied ? NO_BYTES : idList.bytes);
+}
+
+/** The actors of the events that {@link writeIdsPosting} listed, by counter in ascending order. */
+export function idsOf({ count, first, last, firstActor, lastActor, bytes, start, end }: Posting): Map<number, number> {
+  const ids = new Map([[first, firstActor]]);
+  const source = new ByteSource(bytes, start);
+  for (let left = count - 2, counter = first, actor = firstActor; left > 0; left--) {
+    const step = start === end ? 2 : source.varint();
+    counter += Math.floor(step / 2);
+    if (step % 2 === 1) actor = source.varint();
+    ids.set(counter, actor);
+  }
+  return ids.set(last, lastActor);
+}
+
+/** Decodes the posting at `position`. The next one starts at its `end`. */
+export function readPosting(key: string, bytes: Buffer, position: number): Posting {
+  const source = new ByteSource(bytes, position);
   const index = source.varint();
   const count = source.varint();
+  const size = source.varint();
+  const form = (size % 4) as Form;
+  const length = (size - form) / 4;
+  if (form === FORMS.rows) {
+    const start = source.position;
+    const { first, last, firstActor, lastActor } = rowBounds(bytes, start, start + length);
+    return { key, index, count, first, last, firstActor, lastActor, form, bytes, start, end: start + length };
+  }
   const first = source.varint();
   const firstActor = source.varint();
   const last = count > 1 ? first + source.varint() : first;
   const lastActor = count > 1 ? source.varint() : firstActor;
-  const length = source.varint();
-  return { index, count, first, last, firstActor, lastActor, address: length > 0 ? source.varint() : 0, length };
+  const start = source.position;
+  return { key, index, count, first, last, firstActor, lastActor, form, bytes, start, end: start + length };
 }
 
 /** The log records `from` to `to`, inclusive. */
@@ -67,12 +172,18 @@ export interface KeyCursor {
   summarize(key: string, span: Span): Promise<KeySummary | undefined> | KeySummary | undefined;
 }
 
-/** A memory table or a run: the keys of the records after log index `after`, up to `tail`. */
-export interface IndexPart {
+/** The records after log index `after`, up to `tail`. */
+export interface Coverage {
   readonly after: number;
   readonly tail: LogTail;
-  /** The address after the last copy of this part. */
-  readonly copyEnd: number;
+  /** No event of these records has a lower counter. */
+  readonly firstCounter: number;
+  /** The erasures up to this log index have left no trace here. */
+  readonly purgedThrough: number;
+}
+
+/** A memory table or a run. */
+export interface IndexPart extends Coverage {
   cursor(): KeyCursor;
 }
 

@@ -1,210 +1,268 @@
-import { type ByteSink, firstWhere, present, type Work } from '../../base/index.js';
-import { batchesOf, type LogRecord, openingStoredBatch, plainSizeOf } from '../../wire/index.js';
-import { appendChecksum } from './block.js';
-import { commonCopiedSize, copiedSize, type OpenBatch, writeEvent, writeKey } from './event-copy.js';
-import { counterKey, KEY_KINDS, keyOf } from './keys.js';
-import type { Posting } from './posting.js';
+import { ByteSink, firstWhere, LIMITS, present, type Work } from '../../base/index.js';
+import type { StoredBatch } from '../../event/index.js';
+import {
+  type BodyReader,
+  batchesOf,
+  eventIn,
+  type LogRecord,
+  openingStoredBatch,
+  plainSizeOf,
+  writeRow,
+  writeRowNamespace,
+} from '../../wire/index.js';
+import { PAGE_EVENTS, writePage } from './id-pages.js';
+import { counterKey, KEY_KINDS, keyOf, tagKey, typeHashOf, typeKey, UNLISTED_TAGS } from './keys.js';
+import { FORMS, type PostingSink, writeIdsPosting, writeRowsPosting } from './posting.js';
 
-/** A namespace's events are copied unless they make up at least this fraction and this many bytes of a record. */
+/** The events of a key are copied unless they make up at least this fraction and this many bytes of a record. */
 const LOG_SHARE = 1 / 16;
 const LOG_BYTES = 2048;
-/** A batch stores a repeated type once, and a copy stores it per event. This limits the growth per event. */
+/** A batch stores a repeated string once, and copies store it per event. This limits the growth per event. */
 const GROWTH_BYTES = 256;
+/** The approximate size of a copy's fixed fields. */
+const ROW_OVERHEAD_BYTES = 12;
+/** An event with more tags is not copied under each, and neither are those beyond this size in one record. */
+const COPIED_TAGS = 4;
+const TAG_COPY_BYTES = COPIED_TAGS * LIMITS.entryBytes;
+/** Limits the memory for one record. See {@link UNLISTED_TAGS}. */
+const TAG_KEYS_MAX = COPIED_TAGS * LIMITS.eventsPerBatch;
+/** Reading an event by its id costs about as much as reading this much of a record. */
+const BYTES_PER_ID = 4096;
 const EVENTS_AT_ONCE = 512;
 
-/**
- * The posting of a record key points to one locator per event: the distance from the event's copy to the first locator
- * (4 bytes) and the length of the copy (4 bytes; 0 if there is none). Copies are checksummed, so locators need no
- * checksum.
- */
-export const LOCATOR_BYTES = 8;
-/** The `firstActor` of a record whose events have different actors. */
-export const MIXED_ACTORS = 0;
+const rows = new ByteSink();
 
-/** Receives the copies of a record. */
-export interface CopyTarget {
-  readonly sink: ByteSink;
-  /** The address of the sink's first byte. */
-  readonly address: number;
-  readonly seed: number;
-}
-
-/** A posting under construction. */
-export class KeyEntry implements Posting {
+/** The events of one key in the record. */
+class KeyEvents {
   readonly key: string;
-  readonly index: number;
-  count = 0;
-  first = 0;
-  last = 0;
-  firstActor = 0;
-  lastActor = 0;
-  address = 0;
-  length = 0;
-  eventBytes = 0;
-  /** The position in the record of the first event that has been linked. */
-  head = 0;
+  readonly counters: number[] = [];
+  /** The approximate size of their copies. */
+  bytes = 0;
+  isCopied = false;
 
-  constructor(key: string, index: number) {
+  constructor(key: string) {
     this.key = key;
-    this.index = index;
-  }
-
-  add(counter: number, actor: number): void {
-    if (this.count++ === 0) {
-      this.first = counter;
-      this.firstActor = actor;
-    }
-    this.last = counter;
-    this.lastActor = actor;
   }
 }
 
-interface GroupedBatch extends OpenBatch {
-  /** The entries of the batch's distinct namespaces. */
-  readonly known: KeyEntry[];
+interface OpenBatch {
+  readonly stored: StoredBatch;
+  readonly body: BodyReader;
+  /** By position in the batch's distinct namespaces and types. */
+  readonly namespaces: KeyEvents[];
+  readonly typeHashes: string[];
+  readonly types: KeyEvents[];
 }
 
 /** Derives the keys of one record with events, and copies the events that would be expensive to read from the log. */
 export class RecordKeys {
   private readonly record: LogRecord;
-  private readonly batches: GroupedBatch[] = [];
-  private readonly keys: KeyEntry[] = [];
+  private readonly sink: PostingSink;
+  private readonly batches: OpenBatch[] = [];
+  private lastBatch: OpenBatch | undefined;
+  private readonly namespaces: KeyEvents[] = [];
   /** Only needed if the record has several batches, because a batch lists each namespace once. */
-  private namespaces: Map<string, KeyEntry> | undefined;
-  /** By position in the record: the position of the next event in its namespace, or 0. Only copies need it. */
-  private following: number[] | undefined;
+  private namespacesByKey: Map<string, KeyEvents> | undefined;
+  private readonly types = new Map<string, KeyEvents>();
+  private readonly tags = new Map<string, KeyEvents>();
+  private readonly parents = new Map<string, KeyEvents>();
+  private readonly tagged = new KeyEvents(UNLISTED_TAGS);
   private eventBytes = 0;
+  private work = 0;
 
-  constructor(record: LogRecord) {
+  constructor(record: LogRecord, sink: PostingSink) {
     this.record = record;
+    this.sink = sink;
   }
 
-  *deriving(copies: CopyTarget): Work<KeyEntry[]> {
-    const { record, keys } = this;
-    const batches = batchesOf(record);
-    if (batches.length > 1) this.namespaces = new Map();
+  *adding(): Work<void> {
+    const { record } = this;
+    yield* this.grouping();
+    const plainBytes = plainSizeOf(record);
+    const mayCopy = this.eventBytes <= plainBytes + GROWTH_BYTES * record.eventCount;
+    const copiedBelow = mayCopy ? Math.max(LOG_BYTES, LOG_SHARE * this.eventBytes) : 0;
+    for (const events of this.namespaces) {
+      if (events.bytes < copiedBelow) this.copy(events, false);
+      else this.list(events, 0);
+      if (this.isDue(events)) yield;
+    }
+    yield* this.addingPages();
+    const idsMax = Math.floor(plainBytes / BYTES_PER_ID);
+    yield* this.addingTags(copiedBelow, Math.max(1, idsMax));
+    // A common type has a posting in most small records, which are cheapest to scan.
+    for (const events of this.types.values()) if (this.isDue(this.list(events, idsMax))) yield;
+    for (const events of this.parents.values()) if (this.isDue(this.list(events, Math.max(4, idsMax)))) yield;
+  }
+
+  private *grouping(): Work<void> {
+    const batches = batchesOf(this.record);
+    if (batches.length > 1) this.namespacesByKey = new Map();
     for (const stored of batches) {
-      const batch = { header: stored.header, body: yield* openingStoredBatch(stored), known: [] };
+      const body = yield* openingStoredBatch(stored);
+      const batch = { stored, body, namespaces: [], typeHashes: [], types: [] };
       this.batches.push(batch);
-      for (let from = 0; from < batch.header.count; from += EVENTS_AT_ONCE) {
-        this.group(batch, from);
+      const step = body.columns.tags === undefined ? EVENTS_AT_ONCE : EVENTS_AT_ONCE / COPIED_TAGS;
+      for (let from = 0; from < body.count; from += step) {
+        this.group(batch, from, Math.min(body.count, from + step));
         yield;
       }
     }
-    const mayCopy = this.eventBytes <= plainSizeOf(record) + GROWTH_BYTES * record.eventCount;
-    const copiedBelow = mayCopy ? Math.max(LOG_BYTES, LOG_SHARE * this.eventBytes) : 0;
-    let copied = 0;
-    for (const entry of keys) {
-      if (entry.eventBytes >= copiedBelow) continue;
-      this.copy(entry, copies);
-      copied += entry.count;
-      if (copied % EVENTS_AT_ONCE < entry.count) yield;
-    }
-    keys.push(this.recordKey(copied > 0 ? copies : undefined));
-    return this.batches.some(({ body }) => body.columns.parents) ? keys.concat(yield* this.parentKeys()) : keys;
   }
 
-  private group({ header, body, known }: GroupedBatch, from: number): void {
-    const { baseCounter, actor } = header;
-    const commonBytes = commonCopiedSize(body);
-    const end = Math.min(header.count, from + EVENTS_AT_ONCE);
+  private group(batch: OpenBatch, from: number, end: number): void {
+    const { stored, body, namespaces, typeHashes, types } = batch;
+    const { columns } = body;
+    const commonBytes = commonAttributeBytes(body);
     for (let position = from; position < end; position++) {
+      const counter = stored.header.baseCounter + position;
       const distinct = body.namespaceIndexOf(position);
-      known[distinct] ??= this.entryOf(body.namespaceOf(position));
-      const entry = known[distinct];
-      const bytes = commonBytes === undefined ? copiedSize(body, position) : commonBytes + body.dataLengthOf(position);
-      entry.add(baseCounter + position, actor);
-      entry.eventBytes += bytes;
+      namespaces[distinct] ??= this.namespaceEvents(keyOf(body.namespaceOf(position)));
+      const events = namespaces[distinct];
+      const bytes = events.key.length + body.dataLengthOf(position) + (commonBytes ?? attributeBytes(body, position));
+      events.counters.push(counter);
+      events.bytes += bytes;
       this.eventBytes += bytes;
-    }
-  }
-
-  private entryOf(namespace: string): KeyEntry {
-    const known = this.namespaces?.get(namespace);
-    if (known !== undefined) return known;
-    const entry = new KeyEntry(keyOf(namespace), this.record.index);
-    this.namespaces?.set(namespace, entry);
-    this.keys.push(entry);
-    return entry;
-  }
-
-  /** Chains the events of each namespace, starting at its `head`. */
-  private link(): number[] {
-    const { eventCount, firstCounter } = this.record;
-    const following = new Array<number>(eventCount);
-    for (const batch of this.batches.toReversed()) {
-      const offset = (batch.header.baseCounter - firstCounter) | 0;
-      for (let position = batch.header.count - 1; position >= 0; position--) {
-        const entry = entryAt(batch, position);
-        following[offset + position] = entry.head;
-        entry.head = offset + position;
+      const parent = columns.parents && body.parentOf(position);
+      if (parent) eventsOf(this.parents, counterKey(KEY_KINDS.parent, parent.counter)).counters.push(counter);
+      if (columns.types === undefined && columns.tags === undefined) continue;
+      const type = body.typeOf(position);
+      const typeAt = columns.types?.index?.[position] ?? 0;
+      typeHashes[typeAt] ??= typeHashOf(type ?? '');
+      if (type !== undefined) {
+        types[typeAt] ??= eventsOf(this.types, typeKey(typeHashes[typeAt]));
+        types[typeAt].counters.push(counter);
       }
+      const tags = body.tagsOf(position);
+      if (tags !== undefined) this.groupByTags(tags, typeHashes[typeAt], counter, bytes);
     }
-    return following;
   }
 
-  private copy(entry: KeyEntry, { sink, address, seed }: CopyTarget): void {
-    const start = sink.byteLength;
-    writeKey(sink, entry.key);
-    this.following ??= this.link();
-    for (let at = entry.head, left = entry.count; left > 0; at = this.following[at] ?? 0, left--) {
-      const counter = this.record.firstCounter + at;
-      const batch = this.batchOf(counter);
-      writeEvent(sink, batch, counter - batch.header.baseCounter);
+  private groupByTags(tags: readonly string[], typeHash: string, counter: number, bytes: number): void {
+    this.tagged.counters.push(counter);
+    if (this.tags.size > TAG_KEYS_MAX) return;
+    for (const tag of tags) {
+      const events = eventsOf(this.tags, tagKey(tag, typeHash));
+      events.counters.push(counter);
+      events.bytes += tags.length > COPIED_TAGS ? Number.POSITIVE_INFINITY : bytes;
     }
-    appendChecksum(sink, start, seed);
-    entry.address = address + start;
-    entry.length = sink.byteLength - start;
   }
+
+  private namespaceEvents(key: string): KeyEvents {
+    const known = this.namespacesByKey?.get(key);
+    if (known !== undefined) return known;
+    const events = new KeyEvents(key);
+    this.namespacesByKey?.set(key, events);
+    this.namespaces.push(events);
+    return events;
+  }
+
+  private *addingTags(copiedBelow: number, idsMax: number): Work<void> {
+    if (this.tags.size > TAG_KEYS_MAX) {
+      this.list(this.tagged, 0);
+      return;
+    }
+    let copiedBytes = 0;
+    for (const events of this.tags.values()) {
+      if (events.bytes < copiedBelow && copiedBytes < TAG_COPY_BYTES) {
+        this.copy(events, true);
+        copiedBytes += events.bytes;
+      } else this.list(events, idsMax);
+      if (this.isDue(events)) yield;
+    }
+  }
+
+  /** Splits the record's events into pages. Without any copies, a page ends only where the actor changes. */
+  private *addingPages(): Work<void> {
+    const { index, firstCounter, eventCount } = this.record;
+    const hasCopies = this.namespaces.some(({ isCopied }) => isCopied);
+    const keys: (string | undefined)[] = [];
+    let first: number = firstCounter;
+    const endPage = (last: number, firstActor: number): void => {
+      writePage(this.sink.open(counterKey(KEY_KINDS.record, last)), { index, first, last, firstActor }, keys);
+      keys.length = 0;
+      first = last + 1;
+    };
+    for (const [at, batch] of this.batches.entries()) {
+      const { baseCounter, count, actor } = batch.stored.header;
+      for (let position = 0; hasCopies && position < count; position++) {
+        const { key, isCopied } = namespaceAt(batch, position);
+        if (keys.push(isCopied ? key : undefined) === PAGE_EVENTS) endPage(baseCounter + position, actor);
+        if (position % EVENTS_AT_ONCE === EVENTS_AT_ONCE - 1) yield;
+      }
+      const last = baseCounter + count - 1;
+      const isFinal = last === firstCounter + eventCount - 1;
+      if (first <= last && (isFinal || this.batches[at + 1]?.stored.header.actor !== actor)) endPage(last, actor);
+    }
+  }
+
+  private copy(events: KeyEvents, withNamespaces: boolean): void {
+    const { key, counters } = events;
+    let namespace: string | undefined;
+    rows.clear();
+    for (const counter of counters) {
+      const { stored, body } = this.batchOf(counter);
+      const event = eventIn(stored, body, counter - stored.header.baseCounter);
+      if (withNamespaces && event.namespace !== namespace) writeRowNamespace(rows, event.namespace);
+      ({ namespace } = event);
+      writeRow(rows, event);
+    }
+    writeRowsPosting(this.sink.open(key), { index: this.record.index, count: counters.length }, rows);
+    events.isCopied = true;
+  }
+
+  /** Lists the ids of events. Queries read up to `idsMax` of them from their copies, and otherwise the record. */
+  private list(events: KeyEvents, idsMax: number): KeyEvents {
+    const { key, counters } = events;
+    const form = counters.length <= idsMax && counters.every(this.hasCopy) ? FORMS.ids : FORMS.log;
+    writeIdsPosting(this.sink.open(key), { index: this.record.index, form }, counters, this.actorOf);
+    return events;
+  }
+
+  private readonly hasCopy = (counter: number): boolean => {
+    const batch = this.batchOf(counter);
+    return namespaceAt(batch, counter - batch.stored.header.baseCounter).isCopied;
+  };
+
+  private readonly actorOf = (counter: number): number => this.batchOf(counter).stored.header.actor;
 
   private batchOf(counter: number): OpenBatch {
-    const next = firstWhere(this.batches, ({ header }) => header.baseCounter > counter);
-    return present(this.batches[next - 1], 'the event is not in this record');
+    const { lastBatch, batches } = this;
+    const position = counter - (lastBatch?.stored.header.baseCounter ?? 0);
+    if (lastBatch !== undefined && position >= 0 && position < lastBatch.body.count) return lastBatch;
+    const next = firstWhere(batches, ({ stored }) => stored.header.baseCounter > counter);
+    this.lastBatch = present(batches[next - 1], 'the event is not in this record');
+    return this.lastBatch;
   }
 
-  private recordKey(copies: CopyTarget | undefined): KeyEntry {
-    const { index, firstCounter, eventCount } = this.record;
-    const last = firstCounter + eventCount - 1;
-    const { actor } = this.batchOf(last).header;
-    const entry = new KeyEntry(counterKey(KEY_KINDS.record, last), index);
-    entry.add(firstCounter, this.batches.every(({ header }) => header.actor === actor) ? actor : MIXED_ACTORS);
-    entry.add(last, actor);
-    entry.count = eventCount;
-    if (copies === undefined) return entry;
-    entry.address = copies.address + copies.sink.byteLength;
-    entry.length = LOCATOR_BYTES * eventCount;
-    for (const batch of this.batches) {
-      for (let position = 0; position < batch.header.count; position++) {
-        const { address, length } = entryAt(batch, position);
-        copies.sink.uint32(length > 0 ? entry.address - address : 0);
-        copies.sink.uint32(length);
-      }
-    }
-    return entry;
-  }
-
-  /** A parent key points to the copy that holds all its children in this record, or else to the record. */
-  private *parentKeys(): Work<KeyEntry[]> {
-    const parents = new Map<number, KeyEntry>();
-    for (const batch of this.batches) {
-      const { header, body } = batch;
-      for (let position = 0; position < header.count; position++) {
-        if (position % EVENTS_AT_ONCE === 0) yield;
-        const parent = body.parentOf(position)?.counter;
-        if (parent === undefined) continue;
-        const counter = header.baseCounter + position;
-        const { address, length } = entryAt(batch, position);
-        const entry = parents.get(parent) ?? new KeyEntry(counterKey(KEY_KINDS.parent, parent), this.record.index);
-        entry.length = entry.count === 0 || (entry.address === address && entry.length === length) ? length : 0;
-        entry.address = address;
-        entry.add(counter, header.actor);
-        parents.set(parent, entry);
-      }
-    }
-    return [...parents.values()];
+  /** Whether to yield after adding these events. */
+  private isDue({ counters }: KeyEvents): boolean {
+    this.work += counters.length;
+    if (this.work < EVENTS_AT_ONCE) return false;
+    this.work = 0;
+    return true;
   }
 }
 
-function entryAt({ body, known }: GroupedBatch, position: number): KeyEntry {
-  return present(known[body.namespaceIndexOf(position)], 'the batch was not grouped');
+function eventsOf(known: Map<string, KeyEvents>, key: string): KeyEvents {
+  const events = known.get(key) ?? new KeyEvents(key);
+  if (events.counters.length === 0) known.set(key, events);
+  return events;
+}
+
+function namespaceAt({ body, namespaces }: OpenBatch, position: number): KeyEvents {
+  return present(namespaces[body.namespaceIndexOf(position)], 'the batch was not grouped');
+}
+
+/** The approximate size of a copy without its namespace and data. */
+function attributeBytes(body: BodyReader, position: number): number {
+  let bytes = ROW_OVERHEAD_BYTES + (body.typeOf(position)?.length ?? 0) + (body.contentTypeOf(position)?.length ?? 0);
+  for (const text of body.columns.metadata?.[position] ?? []) bytes += text.length;
+  for (const tag of body.tagsOf(position) ?? []) bytes += tag.length;
+  return bytes;
+}
+
+/** {@link attributeBytes}, if that is the same for all events of the batch. */
+function commonAttributeBytes(body: BodyReader): number | undefined {
+  const { types, contentTypes, metadata, tags } = body.columns;
+  return (types?.index ?? contentTypes?.index ?? metadata ?? tags) === undefined ? attributeBytes(body, 0) : undefined;
 }

@@ -1,25 +1,38 @@
 import { ByteSink } from '../../base/index.js';
 import { BlockBuilder, type Row } from './block.js';
 import type { IndexOutput } from './folder.js';
+import { areRelated, holdsCopies } from './keys.js';
 import { blockSeed, encodeHeader, HEADER_BYTES, type RunCoverage } from './run.js';
 
 /** A key with more postings than fit here continues in another row. */
-const ROW_BYTES = 256;
+const ROW_BYTES = 1024;
+/**
+ * A lookup reads, verifies and decompresses a leaf in each run, so leaves are small. A leaf that has reached one of
+ * these sizes ends before the next unrelated key, key or row. A small aggregate is therefore rarely split.
+ */
+const LEAF_BYTES = { unrelated: 2048, key: 4096, row: 8192 };
+const INNER_BYTES = 4096;
+/** Keeps the tree shallow if keys are long. */
+const INNER_ROWS_MIN = 8;
 const WRITE_BYTES = 128 * 1024;
 
 /** Writes a run bottom-up, with one block per level in memory. */
 export class RunWriter {
   private readonly output: IndexOutput;
   private readonly coverage: RunCoverage;
+  private readonly compresses: boolean;
   /** One builder per tree level, starting with the leaf. */
   private readonly levels = [new BlockBuilder()];
   private readonly unwritten = new ByteSink();
   private writtenBytes = HEADER_BYTES;
+  private plainBytes = HEADER_BYTES;
   private readonly row = { key: '', index: 0, eventsBefore: 0, count: 0, postings: new ByteSink() };
 
-  constructor(output: IndexOutput, { incarnation, after, tail, copyEnd }: RunCoverage) {
+  constructor(output: IndexOutput, coverage: RunCoverage, compresses: boolean) {
+    const { incarnation, after, tail, firstCounter, purgedThrough } = coverage;
     this.output = output;
-    this.coverage = { incarnation, after, tail, copyEnd };
+    this.coverage = { incarnation, after, tail, firstCounter, purgedThrough };
+    this.compresses = compresses;
   }
 
   /** Adds encoded postings. Calls must be ordered by key and then by log index. */
@@ -43,7 +56,8 @@ export class RunWriter {
     while (height < this.levels.length - 1) this.finishChild(height++);
     const rootOffset = this.finishBlock(height);
     this.write();
-    this.output.write(encodeHeader({ ...this.coverage, height, rootOffset, bytes: this.writtenBytes }), 0);
+    const { writtenBytes: bytes, plainBytes } = this;
+    this.output.write(encodeHeader({ ...this.coverage, height, rootOffset, bytes, plainBytes }), 0);
   }
 
   private get size(): number {
@@ -53,7 +67,8 @@ export class RunWriter {
   private finishRow(): void {
     const { key, index, eventsBefore, count, postings } = this.row;
     if (count === 0) return;
-    const leaf = this.withSpace(0);
+    const leaf = this.builder(0);
+    if (endsBefore(leaf, key, postings.byteLength)) this.finishChild(0, key);
     leaf.addRow(key, index, eventsBefore, count);
     postings.moveTo(leaf.sink);
   }
@@ -63,23 +78,23 @@ export class RunWriter {
     return this.levels[level];
   }
 
-  private withSpace(level: number): BlockBuilder {
-    if (this.builder(level).isFull) this.finishChild(level);
-    return this.builder(level);
-  }
-
-  private finishChild(level: number): void {
+  private finishChild(level: number, nextKey = ''): void {
     const { lastKey, lastIndex } = this.builder(level);
-    const offset = this.finishBlock(level);
+    const offset = this.finishBlock(level, nextKey);
     const length = this.size - offset;
-    this.withSpace(level + 1).addRow(lastKey, lastIndex, offset, length);
+    const parent = this.builder(level + 1);
+    if (parent.sink.byteLength >= INNER_BYTES && parent.rows >= INNER_ROWS_MIN) this.finishChild(level + 1);
+    parent.addRow(lastKey, lastIndex, offset, length);
     if (this.unwritten.byteLength >= WRITE_BYTES) this.write();
   }
 
   /** Returns the block's offset. */
-  private finishBlock(level: number): number {
+  private finishBlock(level: number, nextKey = ''): number {
     const offset = this.size;
-    this.builder(level).finish(this.unwritten, blockSeed(this.coverage, offset));
+    const builder = this.builder(level);
+    // Other keys gain little from compression, and their lookups would pay for it.
+    const mayCompress = this.compresses && level === 0 && holdsCopies(builder.lastKey);
+    this.plainBytes += builder.finish(this.unwritten, blockSeed(this.coverage, offset), nextKey, mayCompress);
     return offset;
   }
 
@@ -88,4 +103,11 @@ export class RunWriter {
     this.writtenBytes = this.size;
     this.unwritten.clear();
   }
+}
+
+/** A large row gets a separate leaf, so that lookups of its neighbors do not read it. */
+function endsBefore({ sink: { byteLength }, lastKey }: BlockBuilder, key: string, rowBytes: number): boolean {
+  if (byteLength >= LEAF_BYTES.row || (byteLength > 0 && rowBytes >= LEAF_BYTES.row)) return true;
+  if (byteLength < LEAF_BYTES.unrelated || key === lastKey) return false;
+  return byteLength >= LEAF_BYTES.key || !areRelated(lastKey, key);
 }

@@ -1,12 +1,12 @@
-import { asciiText, ByteSink, LIMITS } from '../../base/index.js';
+import { asciiText, ByteSink } from '../../base/index.js';
 import type { LogTail } from '../../wire/index.js';
-import { appendChecksum, Block, verified } from './block.js';
+import { appendChecksum, Block, type Row, verified } from './block.js';
 import { IndexFault, type IndexFolder } from './folder.js';
-import type { IndexPart } from './posting.js';
+import type { Coverage, IndexPart } from './posting.js';
 import { RunCursor } from './run-cursor.js';
 
 /** The part of a log that a run covers. */
-export interface RunCoverage extends Omit<IndexPart, 'cursor'> {
+export interface RunCoverage extends Coverage {
   readonly incarnation: string;
 }
 
@@ -16,11 +16,29 @@ export interface RunHeader extends RunCoverage {
   /** The root is the last block of the file. */
   readonly rootOffset: number;
   readonly bytes: number;
+  /** The approximate size without compression. */
+  readonly plainBytes: number;
 }
 
-const RUN_FORMAT = 1;
+const RUN_FORMAT = 2;
 /** The header is JSON, padded with spaces and followed by its CRC-32. */
 export const HEADER_BYTES = 512;
+
+/** Release 0.2.0 deletes files with this extension and builds its own index, as this release does with `.keys`. */
+const RUN_EXTENSION = '.run';
+
+export function runName({ after, tail, purgedThrough }: Coverage): string {
+  return `${after}-${tail.index}-${purgedThrough}${RUN_EXTENSION}`;
+}
+
+export function isRunName(name: string): boolean {
+  return name.endsWith(RUN_EXTENSION);
+}
+
+/** Orders runs by their start. Among those with the same start, the one that has replaced the others comes first. */
+export function compareRuns(left: Coverage, right: Coverage): number {
+  return left.after - right.after || right.tail.index - left.tail.index || right.purgedThrough - left.purgedThrough;
+}
 
 export function encodeHeader(header: RunHeader): Uint8Array {
   const sink = new ByteSink(HEADER_BYTES);
@@ -30,17 +48,18 @@ export function encodeHeader(header: RunHeader): Uint8Array {
 }
 
 /** Ties a block's checksum to its run and position, so that a misplaced block is detected. */
-export function blockSeed({ after, tail }: RunCoverage, offset: number): number {
-  return (tail.checksum ^ Math.imul(after, 0x9e3779b1) ^ offset) >>> 0;
+export function blockSeed({ after, tail, purgedThrough }: RunCoverage, offset: number): number {
+  return (tail.checksum ^ Math.imul(after, 0x9e3779b1) ^ Math.imul(purgedThrough, 0x85ebca6b) ^ offset) >>> 0;
 }
 
 /** Limits the memory that the cached blocks of all runs use. */
-export interface BlockBudget {
-  charge(run: Run, bytes: number): void;
+export interface BlockCache {
+  /** Adds a block to a run's `cached`, and removes it again later. */
+  keep(cached: Map<number, Block>, offset: number, block: Block, isLeaf: boolean): void;
 }
 
-/** The memory overhead of a cached block's JavaScript objects. */
-const BLOCK_OVERHEAD_BYTES = 300;
+/** A pass over all leaves reads this much at a time. */
+const READ_AHEAD_BYTES = 128 * 1024;
 
 /** An immutable file of sorted keys and their postings. */
 export class Run implements IndexPart {
@@ -48,45 +67,45 @@ export class Run implements IndexPart {
   readonly header: RunHeader;
   readonly after: number;
   readonly tail: LogTail;
-  readonly copyEnd: number;
+  readonly firstCounter: number;
+  /** Exceeds the value in the header once a purge has found nothing to remove. */
+  purgedThrough: number;
   /** Verified blocks by offset. */
   readonly cached = new Map<number, Block>();
+  /** Undefined if no block is to be cached. */
+  cache: BlockCache | undefined;
   private readonly folder: Pick<IndexFolder, 'read'>;
-  private readonly budget: BlockBudget | undefined;
 
-  private constructor(folder: Run['folder'], name: string, header: RunHeader, budget?: BlockBudget) {
+  private constructor(folder: Run['folder'], name: string, header: RunHeader, cache?: BlockCache) {
     this.folder = folder;
     this.name = name;
     this.header = header;
     this.after = header.after;
     this.tail = header.tail;
-    this.copyEnd = header.copyEnd;
-    this.budget = budget;
+    this.firstCounter = header.firstCounter;
+    this.purgedThrough = header.purgedThrough;
+    this.cache = cache;
   }
 
-  /** Without a budget, no block is cached. */
-  static async open(folder: Run['folder'], name: string, budget?: BlockBudget): Promise<Run> {
+  static async open(folder: Run['folder'], name: string, cache?: BlockCache): Promise<Run> {
     const json = asciiText(verified(await folder.read(name, 0, HEADER_BYTES), 0, name));
     const { format, ...header } = JSON.parse(json) as RunHeader & { readonly format: number };
     if (format !== RUN_FORMAT) throw new IndexFault('corrupt', `${name} has the unknown format ${format}`);
-    return new Run(folder, name, header, budget);
+    if (name !== runName(header)) throw new IndexFault('corrupt', `${name} has the content of ${runName(header)}`);
+    return new Run(folder, name, header, cache);
   }
 
   cursor(): RunCursor {
     return new RunCursor(this);
   }
 
-  async load(offset: number, length: number, isLeaf: boolean): Promise<Block> {
-    const { folder, name, header, budget } = this;
-    const bytes = verified(await folder.read(name, offset, length), blockSeed(header, offset), name);
-    // The leaves of a large run would evict each other; the operating system caches them.
-    if (budget === undefined || (isLeaf && header.bytes > LIMITS.indexCacheBytes / 8)) return new Block(bytes);
-    // A view would retain the whole buffer pool that it was read into.
-    const block = new Block(Buffer.from(new Uint8Array(bytes).buffer));
-    if (this.cached.has(offset)) return block;
-    this.cached.set(offset, block);
-    budget.charge(this, length + BLOCK_OVERHEAD_BYTES);
-    return block;
+  /** Returns a promise only if the read must wait for the disk. */
+  block(offset: number, length: number, isLeaf: boolean): Block | Promise<Block> {
+    const known = this.cached.get(offset);
+    if (known !== undefined) return known;
+    const stored = this.folder.read(this.name, offset, length);
+    if (stored instanceof Promise) return stored.then((bytes) => this.remember(bytes, offset, isLeaf));
+    return this.remember(stored, offset, isLeaf);
   }
 
   /** Every leaf, in order. */
@@ -95,11 +114,36 @@ export class Run implements IndexPart {
     length = this.header.bytes - offset,
     height = this.header.height,
   ): AsyncGenerator<Block, void, undefined> {
-    const block = await this.load(offset, length, height === 0);
-    if (height === 0 && block.rows > 0) yield block;
-    for (let at = 0; height > 0 && at < block.rows; at++) {
-      const child = block.row(at);
-      yield* this.leaves(child.offset, child.count, height - 1);
+    const block = this.decode(await this.folder.read(this.name, offset, length), offset);
+    if (height === 0) {
+      if (block.rows > 0) yield block;
+      return;
     }
+    const children = Array.from({ length: block.rows }, (_, at) => block.row(at));
+    if (height === 1) yield* this.readAhead(children);
+    else for (const child of children) yield* this.leaves(child.offset, child.count, height - 1);
+  }
+
+  private async *readAhead(leaves: readonly Row[]): AsyncGenerator<Block, void, undefined> {
+    let chunk: Uint8Array = new Uint8Array(0);
+    let position = 0;
+    for (const { offset, count } of leaves) {
+      if (offset + count > position + chunk.byteLength) {
+        position = offset;
+        const length = Math.max(count, Math.min(READ_AHEAD_BYTES, this.header.bytes - offset));
+        chunk = await this.folder.read(this.name, offset, length);
+      }
+      yield this.decode(chunk.subarray(offset - position, offset - position + count), offset);
+    }
+  }
+
+  private decode(stored: Uint8Array, offset: number): Block {
+    return Block.open(stored, blockSeed(this.header, offset), this.name);
+  }
+
+  private remember(stored: Uint8Array, offset: number, isLeaf: boolean): Block {
+    const block = this.decode(stored, offset);
+    if (!this.cached.has(offset)) this.cache?.keep(this.cached, offset, block, isLeaf);
+    return block;
   }
 }

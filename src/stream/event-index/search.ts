@@ -1,15 +1,17 @@
-import type { TimeSlices } from '../../async/index.js';
-import { firstWhere, LIMITS, type LogIndex, logIndex, present } from '../../base/index.js';
-import { type Event, type NamespaceFilter, readBatch } from '../../event/index.js';
-import { type LogRecord, namespacesIn } from '../../wire/index.js';
+import { runSliced, type TimeSlices } from '../../async/index.js';
+import { firstWhere, LIMITS, type LogIndex, logIndex, present, type Work } from '../../base/index.js';
+import { type Event, matchesQuery, type NamespaceFilter, type Query, readBatch } from '../../event/index.js';
+import { type EventRow, eventOfRow, type LogRecord, namespacesIn } from '../../wire/index.js';
 import { type LogMatches, UNSLICED } from '../ports.js';
 import { BackwardScan } from './backward-scan.js';
 import type { EventIndex } from './event-index.js';
 import { ForwardScan } from './forward-scan.js';
 import type { IndexTree } from './index-tree.js';
-import { keyRangesOf } from './keys.js';
-import type { Posting, Span } from './posting.js';
+import { inOrder } from './load.js';
+import { copiesOf } from './point-lookup.js';
+import { FORMS, type Posting, type Span } from './posting.js';
 import { PostingWindow, type WindowQuery } from './posting-window.js';
+import { planOf } from './query-plan.js';
 
 export interface SearchOptions {
   readonly backwards?: boolean;
@@ -29,9 +31,14 @@ interface LogRead extends Span {
 const GROWTH = 4;
 const FIRST_POSTINGS = 256;
 const POSTINGS_MAX = 16_384;
-const FIRST_NAMES = 1024;
-/** Scanning this much log costs about as much as examining one name in the index. */
-const BYTES_PER_NAME = 256;
+const FIRST_KEYS = 256;
+const FIRST_WINDOW_BYTES = 64 * 1024;
+/** Scanning this much log costs about as much as examining one key, which can mean reading a leaf. */
+const BYTES_PER_KEY = 2048;
+/** The cost of a scanned record in addition to its bytes. */
+const BYTES_PER_RECORD = 256;
+/** Reading this much log between two wanted records costs less than a second read. */
+const GAP_BYTES = 16 * 1024;
 /** A scan pays off if one of this many sampled namespaces matches. */
 const SAMPLED_NAMES = 16;
 /** A search that has reached the end of the log scans up to this many new records, which are still cached. */
@@ -41,28 +48,33 @@ const UNRESERVED_BYTES = 16 * 1024;
 const COPIES_AT_ONCE = 32;
 
 /**
- * Finds the events of some namespaces, one step at a time. It uses the index, and scans what the index does not cover.
+ * Finds the events of a query, one step at a time. It uses the index, and scans what the index does not cover.
  *
  * If a pattern spans many names, a scan may be cheaper. The search then alternates between both with growing budgets,
  * and keeps scanning for as long as it finds matches. That costs a small multiple of the better choice.
  */
 export class Search {
   private readonly index: EventIndex;
+  private readonly selected: Query;
   private readonly query: WindowQuery;
   private readonly logScan: BackwardScan | ForwardScan;
-  private readonly limits: { postings: number; names: number };
-  private known: { readonly tree: IndexTree; readonly window: PostingWindow } | undefined;
+  private readonly limits: { postings: number; bytes: number; keys: number };
+  private known: { readonly tree: IndexTree; readonly version: number; readonly window: PostingWindow } | undefined;
   /** The number of bytes that may be scanned without a match before the index is tried. */
   private scanBudget: number;
   private isFollowing = false;
+  /** A step looks up no more ids once it has this many events. */
+  private wanted: number;
 
-  constructor(index: EventIndex, namespaces: NamespaceFilter, options: SearchOptions = {}) {
+  constructor(index: EventIndex, selected: Query, options: SearchOptions = {}) {
     const { backwards = false, afterCounter = 0, limit = FIRST_POSTINGS, turns = UNSLICED } = options;
     this.index = index;
-    this.query = { namespaces, ranges: keyRangesOf(namespaces), backwards, afterCounter, turns };
+    this.selected = selected;
+    this.wanted = Math.max(1, limit);
+    this.query = { plan: planOf(selected), backwards, afterCounter, turns };
     this.logScan = backwards ? new BackwardScan(index.log) : new ForwardScan(index.log);
-    this.limits = { postings: Math.min(FIRST_POSTINGS, limit + GROWTH), names: FIRST_NAMES };
-    this.scanBudget = namespaces.prefixes.includes('') ? LIMITS.readChunkBytes : 0;
+    this.limits = { postings: Math.min(FIRST_POSTINGS, limit + GROWTH), bytes: FIRST_WINDOW_BYTES, keys: FIRST_KEYS };
+    this.scanBudget = this.query.plan.isWide ? LIMITS.readChunkBytes : 0;
   }
 
   /**
@@ -89,32 +101,41 @@ export class Search {
 
   /** Returns undefined if the span is to be scanned. */
   private async step(tree: IndexTree, { from, to }: Span): Promise<LogMatches | LogRead | undefined> {
-    const { query, limits, known } = this;
+    const { query, known } = this;
     const covered = tree.tail.index;
     if (from > covered || from <= this.index.log.begin.index) return undefined;
     if (query.backwards && to > covered) return { kind: 'log', from: covered + 1, to };
-    let window = known?.tree === tree && known.window.covers(query.backwards ? to : from) ? known.window : undefined;
+    const isCurrent = known?.tree === tree && known.version === tree.version;
+    const window =
+      isCurrent && known.window.covers(query.backwards ? to : from)
+        ? known.window
+        : await this.collect(tree, { from, to: Math.min(to, covered) });
+    if (window === undefined) return undefined;
+    const span = { from: Math.max(from, window.span.from), to: Math.min(to, window.span.to) };
+    const found = await this.fetch(tree, window.postings, span);
+    const through = found.kind === 'log' ? found[query.backwards ? 'from' : 'to'] : found.through;
+    // A small query ends with its first step, and then need not copy anything.
+    if (!window.covers(through + (query.backwards ? -1 : 1))) this.forget();
+    else if (window !== known?.window) window.detach();
+    return found;
+  }
+
+  /** Returns undefined if there are too many keys, and allows a scan in that case. */
+  private async collect(tree: IndexTree, span: Span): Promise<PostingWindow | undefined> {
+    const { query, limits } = this;
+    const { version } = tree;
+    if (limits.postings > FIRST_POSTINGS) await query.turns.reserve?.();
+    // Recent records are cheap to scan, so few keys are worth examining for a short span.
+    const keys = Math.min(limits.keys, (span.to - span.from + 1) * (limits.keys / SAMPLED_NAMES));
+    const window = await PostingWindow.collect(tree.parts, query, span, { ...limits, keys });
+    limits.postings = Math.min(POSTINGS_MAX, limits.postings * GROWTH);
+    limits.bytes = Math.min(LIMITS.readChunkBytes, limits.bytes * GROWTH);
+    this.known = window && { tree, version, window };
     if (window === undefined) {
-      if (limits.postings > FIRST_POSTINGS) await query.turns.reserve?.();
-      // Recent records are cheap to scan, so few names are worth examining for a short span.
-      const names = Math.min(limits.names, (to - from + 1) * (limits.names / SAMPLED_NAMES));
-      window = await PostingWindow.collect(
-        tree,
-        query,
-        { from, to: Math.min(to, covered) },
-        { postings: limits.postings, names },
-      );
-      limits.postings = Math.min(POSTINGS_MAX, limits.postings * GROWTH);
-      this.known = window && { tree, window };
+      this.scanBudget = limits.keys * BYTES_PER_KEY;
+      limits.keys *= GROWTH;
     }
-    if (window !== undefined)
-      return await this.fetch(tree, window.postings, {
-        from: Math.max(from, window.span.from),
-        to: Math.min(to, window.span.to),
-      });
-    this.scanBudget = limits.names * BYTES_PER_NAME;
-    limits.names *= GROWTH;
-    return undefined;
+    return window;
   }
 
   /** Reads the copies of the first records in a span, or returns the records that have none. */
@@ -122,59 +143,80 @@ export class Search {
     const { backwards, turns } = this.query;
     const start = firstWhere(postings, ({ index }) => (backwards ? index <= span.to : index >= span.from));
     const end = firstWhere(postings, ({ index }) => (backwards ? index < span.from : index > span.to));
-    const { copies, bytes, rest } = copiesAmong(postings, start, end);
-    if (copies.length === 0 && rest !== undefined) return adjacentRecords(postings, start, end);
-    if (bytes > UNRESERVED_BYTES) await turns.reserve?.();
-    const events: Event[] = [];
-    let read = 0;
-    for (const copy of copies) {
-      const found = tree.events(copy);
-      for (const event of found instanceof Promise ? await found : found) events.push(event);
-      if (++read % COPIES_AT_ONCE === 0 && turns.isDue) await turns.next();
+    const copiedEnd = endOfCopies(postings, start, end);
+    if (copiedEnd === start && start < end) return nearbyRecords(postings, start, end, this.gapRecords);
+    const rows: EventRow[] = [];
+    let [at, bytes, isReserved] = [start, 0, false];
+    for (; at < copiedEnd; at++) {
+      const posting = present(postings[at], 'posting position out of range');
+      const isFull = bytes >= LIMITS.readResponseBytes || (rows.length >= this.wanted && posting.form === FORMS.ids);
+      if (isFull && posting.index !== postings[at - 1]?.index) break;
+      if (bytes > UNRESERVED_BYTES && !isReserved) {
+        isReserved = true;
+        await turns.reserve?.();
+      }
+      const copies = copiesOf(tree, posting);
+      for (const row of copies instanceof Promise ? await copies : copies) {
+        rows.push(row);
+        bytes += row.end - row.start + row.namespace.length;
+      }
+      if ((at - start) % COPIES_AT_ONCE === COPIES_AT_ONCE - 1 && turns.isDue) await turns.next();
     }
-    events.sort((left, right) => left.id.counter - right.id.counter);
+    const rest = at < end ? postings[at]?.index : undefined;
     const through = backwards ? (rest ?? span.from - 1) + 1 : (rest ?? span.to + 1) - 1;
+    this.wanted *= GROWTH;
+    const events = await runSliced(turns, decoding(inOrder(rows), this.selected));
     return { kind: 'events', events, bytes, through: logIndex(through) };
+  }
+
+  /** The number of records that hold {@link GAP_BYTES} on average. */
+  private get gapRecords(): number {
+    const { storedBytes, commitIndex, begin } = this.index.log;
+    return Math.floor(GAP_BYTES / (BYTES_PER_RECORD + storedBytes / Math.max(1, commitIndex - begin.index)));
   }
 
   /** Like {@link next}, but always reads the log. */
   async scan(span: Span): Promise<LogMatches> {
-    const { backwards, turns, namespaces } = this.query;
+    const { backwards, turns } = this.query;
     await turns.reserve?.();
     const records = await this.logScan.read(span);
-    if (this.scanBudget > 0 && !this.isFollowing && !sampleMatches(records, namespaces))
-      for (const { bytes } of records) this.scanBudget -= BYTES_PER_NAME + bytes.byteLength;
+    // Matching namespaces do not show that a type or tag is common.
+    const isSampled = this.selected.items === undefined || this.query.plan.isWide;
+    if (this.scanBudget > 0 && !this.isFollowing && !(isSampled && sampleMatches(records, this.selected.namespaces)))
+      for (const { bytes } of records) this.scanBudget -= BYTES_PER_RECORD + bytes.byteLength;
     const { index: through } = present(records.at(backwards ? 0 : -1), 'a log read returned no records');
     return { kind: 'records', records, through };
   }
 }
 
-/** Takes the postings of whole records while they have copies and fit into a step. `rest` is the next record. */
-function copiesAmong(
-  postings: readonly Posting[],
-  start: number,
-  end: number,
-): { copies: Posting[]; bytes: number; rest: number | undefined } {
-  const copies: Posting[] = [];
-  let bytes = 0;
-  for (let at = start; at < end; at++) {
-    const posting = present(postings[at], 'posting position out of range');
-    const { index, length } = posting;
-    if (length === 0 || (bytes >= LIMITS.readResponseBytes && index !== copies.at(-1)?.index))
-      return { copies: copies.filter((copy) => copy.index !== index), bytes, rest: index };
-    copies.push(posting);
-    bytes += length;
+function* decoding(rows: readonly EventRow[], query: Query): Work<Event[]> {
+  const events: Event[] = [];
+  for (const [at, row] of rows.entries()) {
+    const event = eventOfRow(row);
+    // Without items, the keys are namespaces that have been matched.
+    if (query.items === undefined || matchesQuery(query, event)) events.push(event);
+    if (at % COPIES_AT_ONCE === COPIES_AT_ONCE - 1) yield;
   }
-  return { copies, bytes, rest: undefined };
+  return events;
 }
 
-/** The record of the first posting, and those that directly follow it and must also be read from the log. */
-function adjacentRecords(postings: readonly Posting[], start: number, end: number): LogRead {
+/** The position of the first record's postings that cannot be answered from copies, or `end`. */
+function endOfCopies(postings: readonly Posting[], start: number, end: number): number {
+  let recordStart = start;
+  for (let at = start; at < end; at++) {
+    if (postings[at]?.index !== postings[recordStart]?.index) recordStart = at;
+    if (postings[at]?.form === FORMS.log) return recordStart;
+  }
+  return end;
+}
+
+/** The record of the first posting, and those that follow it within `gap` records and must also be read from the log. */
+function nearbyRecords(postings: readonly Posting[], start: number, end: number, gap: number): LogRead {
   const { index: first } = present(postings[start], 'posting position out of range');
   let last = first;
-  for (const { index, length } of postings.slice(start, Math.min(end, start + FIRST_POSTINGS))) {
-    if (Math.abs(index - last) > 1) break;
-    if (length === 0) last = index;
+  for (const { index, form } of postings.slice(start, Math.min(end, start + FIRST_POSTINGS))) {
+    if (Math.abs(index - last) > 1 + gap) break;
+    if (form === FORMS.log) last = index;
   }
   return { kind: 'log', from: Math.min(first, last), to: Math.max(first, last) };
 }

@@ -1,24 +1,15 @@
-import { ByteSource, LIMITS } from '../../base/index.js';
+import { LIMITS } from '../../base/index.js';
 import { type AggregateSnapshot, decodeAggregateSnapshot } from '../../machine/stream/index.js';
 import type { LogRecord } from '../../wire/index.js';
-import { appendChecksum } from './block.js';
-import { IndexFault } from './folder.js';
 import { KEY_KINDS } from './keys.js';
-import { firstPosting, type IndexPart, type Posting, type Span } from './posting.js';
-import { type CopyTarget, KeyEntry } from './record-keys.js';
+import { firstPosting, type IndexPart, type PostingSink, type Span, writeRecordPosting } from './posting.js';
 
-/** The posting of an aggregate snapshot. Its counter is that of the first event in the state. */
-export function snapshotEntry({ index, payload }: LogRecord, { sink, address, seed }: CopyTarget): KeyEntry {
+/** Indexes a record if it is an aggregate snapshot. The posting's counter is that of the first event in the state. */
+export function addSnapshotKey({ kind, index, payload }: LogRecord, sink: PostingSink): void {
+  if (kind !== 'aggregate-snapshot' && kind !== 'attributed-snapshot') return;
   const { key, firstCounter } = decodeAggregateSnapshot(payload);
-  const entry = new KeyEntry(indexKeyOf(key), index);
-  entry.add(firstCounter, 0);
-  if (payload.byteLength > LIMITS.aggregateSnapshotCopyBytes) return entry;
-  const start = sink.byteLength;
-  sink.prefixed(payload);
-  appendChecksum(sink, start, seed);
-  entry.address = address + start;
-  entry.length = sink.byteLength - start;
-  return entry;
+  const copy = payload.byteLength > LIMITS.aggregateSnapshotCopyBytes ? undefined : payload;
+  writeRecordPosting(sink.open(indexKeyOf(key)), index, firstCounter, copy);
 }
 
 /**
@@ -26,7 +17,7 @@ export function snapshotEntry({ index, payload }: LogRecord, { sink, address, se
  * includes events before `firstCounter`.
  */
 export async function newestSnapshot(
-  tree: { readonly parts: readonly IndexPart[]; verifiedCopy(posting: Posting): Promise<Uint8Array> },
+  tree: { readonly parts: readonly IndexPart[] },
   key: Uint8Array,
   span: Span,
   firstCounter: number,
@@ -35,13 +26,17 @@ export async function newestSnapshot(
   for (const part of tree.parts.toReversed()) {
     const posting = await firstPosting(part.cursor(), indexKey, span, true);
     if (posting === undefined) continue;
-    if (posting.first < firstCounter) return undefined;
-    if (posting.length === 0) return posting.index;
-    const snapshot = decodeAggregateSnapshot(new ByteSource(await tree.verifiedCopy(posting)).prefixed());
-    if (Buffer.compare(snapshot.key, key) === 0) return snapshot;
-    throw new IndexFault('corrupt', `the copy of record ${posting.index} contains another snapshot`);
+    const { index, first, bytes, start, end } = posting;
+    if (first < firstCounter) return undefined;
+    // Copied, so that a slow reader does not retain a whole memory table.
+    return start === end ? index : decodeAggregateSnapshot(Buffer.from(bytes.subarray(start, end)));
   }
   return undefined;
+}
+
+export async function hasSnapshots(part: IndexPart): Promise<boolean> {
+  const first = await part.cursor().seek(String.fromCharCode(KEY_KINDS.snapshot));
+  return first?.charCodeAt(0) === KEY_KINDS.snapshot;
 }
 
 function indexKeyOf(key: Uint8Array): string {

@@ -17,7 +17,7 @@ async function makeNoise(client: FlotillaClient): Promise<void> {
   );
 }
 
-/** Returns the paths of a node's index files: its runs and event copies. */
+/** Returns the paths of a node's index files. */
 function indexesOf(cluster: Cluster, { actor }: ClusterNode): string[] {
   const folder = join(cluster.dataDir, `node-${actor}`, 'groups', '1', 'index');
   return (existsSync(folder) ? readdirSync(folder) : []).map((name) => join(folder, name));
@@ -57,7 +57,7 @@ test(
     for (const node of cluster.nodes) {
       assert.deepEqual(await tracedBy(node, order.id), expected);
       await until(`node ${node.actor} has indexes`, () =>
-        indexesOf(cluster, node).some((path) => path.endsWith('.keys')),
+        indexesOf(cluster, node).some((path) => path.endsWith('.run')),
       );
     }
 

@@ -9,6 +9,7 @@ import { InlineReads } from '../../../src/storage/disk/inline-reads.js';
 import { OpenFiles, StoredIndexFolder } from '../../../src/storage/index-files/index.js';
 import { mergeRuns } from '../../../src/stream/event-index/index.js';
 import { MemoryTable } from '../../../src/stream/event-index/memory-table.js';
+import { runName } from '../../../src/stream/event-index/run.js';
 import { RunWriter } from '../../../src/stream/event-index/run-writer.js';
 import { EMPTY_LOG_TAIL } from '../../../src/wire/index.js';
 import { recordsOf } from '../event-records.js';
@@ -32,26 +33,29 @@ async function withRuns(t: TestContext) {
     Array.from({ length: 500 }, (_, at) => `/a/${at}`),
     200,
   );
-  const inputs = ['a', 'b', 'c', 'd'];
-  let table = new MemoryTable({ tail: EMPTY_LOG_TAIL, copyEnd: 0 }, 1);
-  for (const name of inputs) {
+  const inputs: string[] = [];
+  let table = new MemoryTable(EMPTY_LOG_TAIL, 0);
+  while (inputs.length < 4) {
     for (const record of records.splice(0, 50)) finish(table.adding(record));
-    const coverage = { incarnation: '', after: table.after, tail: table.tail, copyEnd: table.copyEnd };
-    await folder.write(name, async (output) => finish(table.writing(new RunWriter(output, coverage))));
-    table = new MemoryTable(table, 1);
+    const coverage = { incarnation: '', ...table };
+    inputs.push(runName(table));
+    await folder.write(runName(table), async (output) => finish(table.writing(new RunWriter(output, coverage, false))));
+    table = new MemoryTable(table.tail, 0);
   }
-  return { directory, folder, openFiles, job: { inputs, output: 'merged', removedThrough: 20 } };
+  const purge = { through: 200, counters: [[100, 120]] as const };
+  const job = { inputs, output: 'merged', removedThrough: 20, purgedThrough: purge.through, purge };
+  return { directory, folder, openFiles, job, name: inputs[1] ?? assert.fail() };
 }
 
 test('a merge on a thread writes the same run, reports a corrupt input, and can be stopped', async (t) => {
   const { mergeInThread } = await import(BUILT);
-  const { directory, folder, openFiles, job } = await withRuns(t);
+  const { directory, folder, openFiles, job, name } = await withRuns(t);
   const stop = new AbortController();
   await mergeRuns(folder, { ...job, output: 'inline' });
   assert.equal(openFiles.size, 2);
   await mergeInThread(directory, job, stop.signal);
   assert.deepEqual(await readFile(join(directory, 'merged')), await readFile(join(directory, 'inline')));
-  await writeFile(join(directory, 'b'), (await readFile(join(directory, 'b'))).fill(7, 600, 610));
+  await writeFile(join(directory, name), (await readFile(join(directory, name))).fill(7, 600, 610));
   await assert.rejects(mergeInThread(directory, job, stop.signal), { kind: 'corrupt' });
   const stopped = mergeInThread(directory, job, stop.signal);
   stop.abort();
@@ -67,8 +71,8 @@ test('reads become asynchronous after a slow read, and inline again later', () =
 });
 
 test('hundreds of slow index reads leave threads free for fsync', async (t) => {
-  const { directory, folder } = await withRuns(t);
-  const handle = await open(join(directory, 'a'));
+  const { directory, folder, name } = await withRuns(t);
+  const handle = await open(join(directory, name));
   await handle.close();
   let [running, most] = [0, 0];
   t.mock.method(InlineReads.prototype, 'areAllowed', () => false);
@@ -78,6 +82,6 @@ test('hundreds of slow index reads leave threads free for fsync', async (t) => {
     running--;
     return { bytesRead: 8 };
   });
-  await Promise.all(Array.from({ length: 200 }, () => folder.read('a', 0, 8)));
+  await Promise.all(Array.from({ length: 200 }, () => folder.read(name, 0, 8)));
   assert.equal(most, 4);
 });

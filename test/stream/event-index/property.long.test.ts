@@ -6,7 +6,7 @@ import { packBody } from '../../../src/wire/index.js';
 import { trackPromise } from '../../support/fakes/group-parts.js';
 import { GROUP, TestCluster } from '../../support/fakes/test-cluster.js';
 import { scaled } from '../../support/scale.js';
-import { compareWithScan, RandomInputs } from './scan-model.js';
+import { compareWithScan, loads, RandomInputs } from './scan-model.js';
 
 const ACTORS = [1, 2, 3];
 const filesOf = (cluster: TestCluster, actor: number) => cluster.node(actor).storage.indexFiles(GROUP);
@@ -102,6 +102,7 @@ for (let seed = 1; seed <= scaled(3, 150); seed++) {
     const draws = new RandomInputs(seededRandom(seed));
     const cluster = new TestCluster({ cacheBytes: 20_000, segmentBytes: [2048, 16_384, 131_072][seed % 3] });
     const faults = Object.values(FAULTS);
+    loads.answered = 0;
     for (const fault of [...faults.map(() => draws.pick(faults)), ...faults]) {
       const leader = await leaderAmong(cluster, ACTORS);
       for (let count = draws.below(25); count >= 0; count--) await append(cluster, leader, draws);
@@ -110,6 +111,7 @@ for (let seed = 1; seed <= scaled(3, 150); seed++) {
       await cluster.propagateCommit();
       for (const actor of ACTORS) await compareWithScan(cluster, actor, draws);
     }
+    assert.ok(loads.answered >= 10, `${loads.answered} loads returned events`);
   });
 }
 
@@ -129,8 +131,8 @@ test('a crash at any step of a flush or merge loses no durable run and changes n
     return cluster;
   };
   const { changes } = filesOf(await fill(Number.POSITIVE_INFINITY), 1);
-  const merge = changes.indexOf('create merge.tmp');
-  const end = changes.findLastIndex((change) => /^remove .*keys/.test(change)) + 1;
+  const end = changes.findLastIndex((change) => /^remove .*run$/.test(change)) + 1;
+  const merge = changes.slice(0, end).findLastIndex((change) => change.startsWith('create'));
   assert.ok(merge > 12 && end > merge, changes.join());
   for (let step = merge - 12; step <= end; step++) {
     for (const cutsPower of [false, true]) {
@@ -140,7 +142,8 @@ test('a crash at any step of a flush or merge loses no durable run and changes n
       await cluster.elect(1);
       await compareWithScan(cluster, 1, new RandomInputs(seededRandom(step)));
       await cluster.settle();
-      assert.ok(!files.changes.includes('remove 0-0.events'), `the index was rebuilt after ${changes[step - 1]}`);
+      const firstRuns = files.changes.filter((change) => change === changes[0]);
+      assert.equal(firstRuns.length, 1, `the index was rebuilt after ${changes[step - 1]}`);
       assert.ok(![...files.files.keys()].some((name) => name.endsWith('.tmp')));
     }
   }

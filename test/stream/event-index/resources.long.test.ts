@@ -1,35 +1,20 @@
 /** The I/O, memory and file usage of the event index. */
 import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
 import { actorId, counter, LIMITS } from '../../../src/base/index.js';
-import { compileConditions, compileGlob, type NewEvent } from '../../../src/event/index.js';
-import { StoredIndexFolder } from '../../../src/storage/index-files/index.js';
+import { compileConditions, compileGlob } from '../../../src/event/index.js';
 import { IndexFault } from '../../../src/stream/event-index/index.js';
+import { Run } from '../../../src/stream/event-index/run.js';
 import { type Stream, UNSLICED } from '../../../src/stream/index.js';
 import { packBody } from '../../../src/wire/index.js';
 import { readWith } from '../../service/read-fixture.js';
 import { trackPromise } from '../../support/fakes/group-parts.js';
-import { batch, GROUP, TestCluster } from '../../support/fakes/test-cluster.js';
+import { batch, TestCluster } from '../../support/fakes/test-cluster.js';
+import { ACCOUNTS, aggregate, deposit, filled, sizeOf } from './filled-stream.js';
 
 const data = Buffer.alloc(20);
-const ACCOUNTS = 2000;
-const aggregate = (number: number) => ({ globs: [`/accounts/${number}`, `/accounts/${number}/**`] });
-const deposit = (at: number): NewEvent => ({ namespace: `/accounts/${at % ACCOUNTS}/deposited`, data });
 const FIRST_ACCOUNT = [2, 2002, 4002, 6002, 8002];
-
-/** One node with 10,000 events in 100 records, none of them cached. */
-async function filled(eventAt = deposit, segmentBytes = 64 * 1024) {
-  const cluster = new TestCluster({ founders: [1], cacheBytes: 1, segmentBytes });
-  await cluster.elect(1);
-  const stream = cluster.stream(1);
-  for (let first = 0; first < 10_000; first += 100) {
-    trackPromise(stream.submit(packBody(Array.from({ length: 100 }, (_, at) => eventAt(first + at)))));
-    await cluster.propagateCommit();
-  }
-  await cluster.advance(LIMITS.indexTickMs);
-  const { storage, streams } = cluster.node(1);
-  return { cluster, stream, storage, streams, files: storage.indexFiles(GROUP) };
-}
 
 test('reads, gets, conditions and listings of one aggregate read a few index blocks and no log record', async () => {
   const { stream, storage, files } = await filled();
@@ -57,10 +42,7 @@ test('reads, gets, conditions and listings of one aggregate read a few index blo
 
 test('does not copy bulk writes to a few namespaces into the index', async () => {
   const { stream, files } = await filled((at) => ({ namespace: `/bulk/${at % 4}`, data: Buffer.alloc(100) }));
-  assert.deepEqual(
-    [...files.files.keys()].filter((name) => !name.endsWith('.keys')),
-    [],
-  );
+  assert.ok(sizeOf(files) > 0 && sizeOf(files) < 3 * 10_000, `${sizeOf(files)} bytes`);
   assert.equal((await readWith(stream, { filter: { globs: ['/bulk/1'] } })).counters.length, 2500);
 });
 
@@ -75,10 +57,9 @@ test('an idle index holds no memory and no file, and opens again for a query', a
 
 test('retention shrinks the index files', async () => {
   const { cluster, stream, files } = await filled();
-  const size = () => [...files.files.values()].reduce((sum, { content }) => sum + content.length, 0);
-  const before = size();
+  const before = sizeOf(files);
   trackPromise(stream.changeSettings({ maxEvents: 1000 }));
-  await cluster.advanceUntil('the index has shrunk', 20_000, () => size() < before / 4);
+  await cluster.advanceUntil('the index has shrunk', 20_000, () => sizeOf(files) < before / 4);
   assert.deepEqual((await readWith(stream, { filter: aggregate(1999) })).counters, [10_000]);
 });
 
@@ -167,11 +148,12 @@ async function traceOfFirst(stream: Stream) {
 
 test('a trace stays complete and in order if it hits a corrupt event copy halfway', async () => {
   const parentOf = (place: number) => (place === 2 || place > 3500 ? idOf(1) : place === 3000 ? idOf(2) : undefined);
-  const event = (at: number) => ({ namespace: `/a/${at + 1}`, data: Buffer.alloc(500), parentId: parentOf(at + 1) });
+  const event = (at: number) => ({ namespace: `/a/${at + 1}`, data: randomBytes(500), parentId: parentOf(at + 1) });
   const { cluster, stream, files } = await filled(event, 64 * 1024 * 1024);
   await cluster.advance(LIMITS.indexIdleMs + 3 * LIMITS.indexTickMs);
-  const { content } = files.files.get('0-0.events') ?? assert.fail();
-  content[content.indexOf('/a/3000') + 50] = 1;
+  const name = '\x07\0/a/3000';
+  const { content } = [...files.files.values()].find((file) => file.content.includes(name)) ?? assert.fail();
+  content[content.indexOf(name) + 50] = 1;
   assert.deepEqual(await traceOfFirst(stream), [2, 3000, ...Array.from({ length: 6500 }, (_, at) => 3501 + at)]);
 });
 
@@ -183,19 +165,12 @@ test('a trace does not read a record again for each parent', async () => {
 });
 
 test('indexing continues while merges fail', async (t) => {
-  const write = StoredIndexFolder.prototype.write;
-  t.mock.method(
-    StoredIndexFolder.prototype,
-    'write',
-    function (this: StoredIndexFolder, ...args: Parameters<typeof write>) {
-      return args[0] === 'merge.tmp'
-        ? Promise.reject(new IndexFault('unavailable', 'refused'))
-        : write.apply(this, args);
-    },
-  );
+  t.mock.method(Run.prototype, 'leaves', () => {
+    throw new IndexFault('unavailable', 'refused');
+  });
   const { stream, files } = await filled();
   assert.equal(stream.index.lagEvents, 0);
-  assert.ok([...files.files.keys()].filter((name) => name.endsWith('.keys')).length > 7);
+  assert.ok([...files.files.keys()].filter((name) => name.endsWith('.run')).length > 7);
 });
 
 test('a latest read that retention overtakes reports the gap', async () => {

@@ -4,17 +4,25 @@ import { actorId, counter, type Random } from '../../../src/base/index.js';
 import {
   compileConditions,
   compileNamespaces,
+  compileQuery,
   type Event,
   formatEventId,
+  type NamespaceFilter,
   type NewEvent,
+  type QueryItem,
+  type QueryTerms,
 } from '../../../src/event/index.js';
 import { type Stream, UNSLICED } from '../../../src/stream/index.js';
-import { batchesOf, eventsOf, eventToJson } from '../../../src/wire/index.js';
+import { batchesOf, eventsInRows, eventsOf, eventToJson } from '../../../src/wire/index.js';
 import { readWith } from '../../service/read-fixture.js';
 import type { TestCluster } from '../../support/fakes/test-cluster.js';
 
 /** Includes names that are prefixes of each other, and names whose UTF-8 and UTF-16 orders differ. */
 const PARTS = ['1', '10', '1-', '2', 'é', '\uffee', '😀', '.x', 'X', 'long'.repeat(60)];
+
+const TYPES = ['paid', 'paid', 'paid', 'größe', 'sent'];
+/** Includes tags that are prefixes of each other. */
+const TAGS = ['hot', 'hot', 'hot', 't', 't:1', 't:10', 'é', '😀', 'long'.repeat(60)];
 
 export class RandomInputs {
   readonly random: Random;
@@ -52,6 +60,38 @@ export class RandomInputs {
     ]);
   }
 
+  type(): string {
+    return this.maybe(`rare-${this.below(30)}`, 0.1) ?? this.pick(TYPES);
+  }
+
+  tags(count: number): string[] {
+    return Array.from({ length: count }, () => this.maybe(`user:${this.below(40)}`) ?? this.pick(TAGS));
+  }
+
+  /** Has at least one term. */
+  item(): QueryItem {
+    const item = {
+      globs: this.maybe(this.globs(), 0.2),
+      subtrees: this.maybe([this.namespace()], 0.15),
+      types: this.maybe([this.type(), this.type()].slice(this.below(2)), 0.4),
+      tags: this.maybe(this.tags(this.pick([1, 1, 2, 3])), 0.6),
+    };
+    return Object.values(item).some(Boolean) ? item : this.item();
+  }
+
+  query(): QueryTerms & { globs: readonly string[] } {
+    const anyOf = Array.from({ length: 1 + this.below(3) }, () => this.item());
+    const terms = this.pick<QueryTerms>([
+      { globs: this.globs(), types: this.maybe(['paid']) },
+      { globs: this.globs() },
+      this.item(),
+      this.item(),
+      { anyOf },
+      { anyOf, ...this.item() },
+    ]);
+    return { ...terms, globs: terms.globs ?? [] };
+  }
+
   batch(nextCounter: number): NewEvent[] {
     const shared = this.maybe(this.namespace(), 0.15);
     return Array.from({ length: this.pick([1, 1, 1, 2, 5, 30, 150]) }, (_, at) => {
@@ -59,13 +99,37 @@ export class RandomInputs {
       return {
         namespace: shared ?? this.namespace(),
         data: Buffer.alloc(this.maybe(3000, 0.02) ?? this.below(40), this.below(256)),
-        type: this.maybe(this.pick(['paid', 'größe']), 0.6),
+        type: this.maybe(this.type(), 0.6),
+        tags: this.maybe(this.tags(this.pick([1, 1, 2, 3, 9])), 0.6),
         contentType: this.maybe(this.pick(['application/json', 'text/plain'])),
         metadata: this.maybe(new Map([['k', `ü${at}`]]), 0.1),
         parentId: this.maybe({ counter: counter(parent), actor: actorId(this.pick([1, 1, 1, 2])) }, 0.6),
       };
     });
   }
+}
+
+const compiledGlobs = new WeakMap<readonly string[], NamespaceFilter>();
+
+function compiled(globs: readonly string[], ignoreCase: boolean | undefined): NamespaceFilter {
+  const filter = compiledGlobs.get(globs) ?? compileNamespaces({ globs, ignoreCase });
+  compiledGlobs.set(globs, filter);
+  return filter;
+}
+
+/** Evaluates a query without the code that compiles one for the index. */
+function isMatch(terms: QueryTerms, event: Event): boolean {
+  const matchesItem = ({ globs = [], subtrees = [], types = [], tags = [] }: QueryItem): boolean =>
+    (globs.length + subtrees.length === 0 ||
+      (globs.length > 0 && compiled(globs, terms.ignoreCase).matches(event.namespace)) ||
+      subtrees.some((root) => `${event.namespace}/`.startsWith(`${root}/`))) &&
+    (types.length === 0 || types.includes(event.type ?? '')) &&
+    tags.every((tag) => event.tags?.includes(tag));
+  return (
+    matchesItem(terms) &&
+    (terms.anyOf?.some(matchesItem) ?? true) &&
+    !(terms.exclude && matchesItem({ globs: terms.exclude }))
+  );
 }
 
 export async function scanAll(cluster: TestCluster, actor: number): Promise<Event[]> {
@@ -81,27 +145,27 @@ export async function compareWithScan(cluster: TestCluster, actor: number, draws
   const all = await scanAll(cluster, actor);
   assert.deepEqual(cluster.node(actor).fatal, []);
   if (all.length === 0) return;
-  const queries = [compareRead, compareRead, compareRead, compareListing, compareGet, compareTrace, compareCondition];
+  const reads = [compareRead, compareRead, compareRead, compareRead, compareLoads];
+  const queries = [...reads, compareListing, compareGet, compareTrace, compareCondition];
   await Promise.all(queries.map((compare) => compare(stream, all, draws)));
 }
 
 async function compareRead(stream: Stream, all: Event[], draws: RandomInputs) {
-  const filter = {
-    globs: draws.globs(),
+  const [backwards, latest] = [draws.random() < 0.4, draws.random() < 0.2];
+  const terms = latest ? { globs: draws.globs(), types: draws.maybe(['paid']) } : draws.query();
+  const filter: QueryTerms = {
+    ...terms,
     exclude: draws.maybe(draws.globs(), 0.1),
-    types: draws.maybe(['paid']),
-    ignoreCase: draws.maybe(true, 0.1),
+    ignoreCase: JSON.stringify(terms).includes('subtrees') ? undefined : draws.maybe(true, 0.1),
   };
-  const [backwards, latest] = [draws.random() < 0.4, draws.random() < 0.3];
   const [after, at] = [draws.maybe(draws.pick(all).id), draws.maybe(draws.pick(all).id)];
   const before = at === undefined || latest ? draws.maybe(draws.pick(all).id) : undefined;
   const limit = draws.maybe(1 + draws.below(20)) ?? 0;
   const last = backwards ? 0 : (draws.maybe(1 + draws.below(20)) ?? 0);
-  const { matches } = compileNamespaces(filter);
-  const candidates = all.filter(({ id, namespace }) => matches(namespace) && (!at || id.counter <= at.counter));
+  const candidates = all.filter(({ id }) => !at || id.counter <= at.counter);
   const newest = new Map(candidates.map((event) => [event.namespace, event]));
   const expected = candidates
-    .filter((event) => (!latest || newest.get(event.namespace) === event) && (!filter.types || event.type === 'paid'))
+    .filter((event) => (!latest || newest.get(event.namespace) === event) && isMatch(filter, event))
     .map(({ id }) => id.counter)
     .filter((each) => (!after || each > after.counter) && (!before || each < before.counter))
     .slice(-last);
@@ -123,6 +187,22 @@ async function compareRead(stream: Stream, all: Event[], draws: RandomInputs) {
     (backwards ? expected.reverse() : expected).slice(0, limit || undefined),
     JSON.stringify(request),
   );
+}
+
+/** The number of loads that returned events, rather than declining. */
+export const loads = { answered: 0 };
+
+async function compareLoads(stream: Stream, all: Event[], draws: RandomInputs) {
+  for (let round = 0; round < 4; round++) {
+    const [terms, afterCounter] = [draws.query(), draws.maybe(draws.pick(all).id.counter) ?? 0];
+    const options = { through: stream.group.commitIndex, afterCounter, maxBytes: draws.maybe(draws.below(2000)) };
+    const rows = await stream.load(compileQuery(terms), options);
+    if (rows === undefined) continue;
+    const expected = all.filter((event) => event.id.counter > afterCounter && isMatch(terms, event));
+    assert.deepEqual(eventsInRows(rows.bytes).map(eventToJson), expected.map(eventToJson), JSON.stringify(terms));
+    assert.deepEqual([rows.count, rows.lastId], [expected.length, expected.at(-1)?.id]);
+    loads.answered += Math.sign(rows.count);
+  }
 }
 
 async function compareListing(stream: Stream, all: Event[], draws: RandomInputs) {
@@ -170,12 +250,8 @@ async function compareTrace(stream: Stream, all: Event[], draws: RandomInputs) {
 async function compareCondition(stream: Stream, all: Event[], draws: RandomInputs) {
   if (stream.group.role !== 'leader') return;
   for (let round = 0; round < 4; round++) {
-    const terms = { globs: draws.globs(), types: draws.maybe(['paid']), after: draws.maybe(draws.pick(all).id, 0.6) };
-    const { matches } = compileNamespaces(terms);
-    const expected = all.findLast(
-      ({ id, namespace, type }) =>
-        id.counter > (terms.after?.counter ?? 0) && matches(namespace) && (!terms.types || type === 'paid'),
-    );
+    const terms = { ...draws.query(), after: draws.maybe(draws.pick(all).id, 0.6) };
+    const expected = all.findLast((event) => event.id.counter > (terms.after?.counter ?? 0) && isMatch(terms, event));
     const { brokenBy } = await stream['conditions'].lookUp(compileConditions([terms]));
     assert.deepEqual(
       brokenBy && { counter: brokenBy.counter, actor: brokenBy.actor },

@@ -1,0 +1,67 @@
+import { LIMITS } from '../../base/index.js';
+import type { Block } from './block.js';
+import type { BlockCache } from './run.js';
+
+/** The memory overhead of a cached block's JavaScript objects. */
+const BLOCK_OVERHEAD_BYTES = 300;
+/** A larger leaf holds one large copy, and would evict many others. */
+const BLOCK_BYTES_MAX = 64 * 1024;
+
+interface Place {
+  readonly cached: Map<number, Block>;
+  readonly offset: number;
+}
+
+/** Evicts blocks in the order in which they were added. */
+class BlockQueue {
+  bytes = 0;
+  private readonly places = new Map<Block, Place>();
+
+  add(block: Block, place: Place, limitBytes: number): void {
+    place.cached.set(place.offset, block);
+    this.places.set(block, place);
+    this.bytes += sizeOf(block);
+    if (this.bytes <= limitBytes) return;
+    // Evict many at once, because finding the oldest entry of a Map skips all deleted ones.
+    for (const oldest of this.places.keys()) {
+      if (this.bytes <= (15 / 16) * limitBytes) return;
+      this.delete(oldest);
+    }
+  }
+
+  delete(block: Block): void {
+    const place = this.places.get(block);
+    if (place === undefined) return;
+    place.cached.delete(place.offset);
+    this.places.delete(block);
+    this.bytes -= sizeOf(block);
+  }
+}
+
+/**
+ * The cached blocks of all runs on a node. Leaves have a separate limit, so that they cannot evict the inner blocks
+ * that every lookup needs. They mainly serve the condition that follows a load; the operating system caches the rest.
+ */
+export class BlockQueues implements BlockCache {
+  private readonly inner = new BlockQueue();
+  private readonly leaves = new BlockQueue();
+
+  get bytes(): number {
+    return this.inner.bytes + this.leaves.bytes;
+  }
+
+  keep(cached: Map<number, Block>, offset: number, block: Block, isLeaf: boolean): void {
+    if (!isLeaf) this.inner.add(block, { cached, offset }, LIMITS.indexCacheBytes);
+    else if (sizeOf(block) <= BLOCK_BYTES_MAX) this.leaves.add(block, { cached, offset }, LIMITS.indexLeafCacheBytes);
+  }
+
+  /** Evicts all blocks of one run. */
+  evict(cached: Map<number, Block>): void {
+    for (const block of cached.values()) for (const queue of [this.inner, this.leaves]) queue.delete(block);
+  }
+}
+
+/** A block can be a view that retains a larger buffer. */
+function sizeOf({ bytes }: Block): number {
+  return bytes.buffer.byteLength + BLOCK_OVERHEAD_BYTES;
+}

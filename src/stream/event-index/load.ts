@@ -1,0 +1,56 @@
+import { matchesQuery, type Query } from '../../event/index.js';
+import { type EventRow, eventOfRow } from '../../wire/index.js';
+import { UNSLICED } from '../ports.js';
+import type { IndexTree } from './index-tree.js';
+import { copiesOf } from './point-lookup.js';
+import { FORMS, type Span } from './posting.js';
+import { PostingWindow } from './posting-window.js';
+import { planOf } from './query-plan.js';
+
+/** These limits keep a load short enough to run without time slices. */
+const POSTINGS_MAX = 1024;
+const KEYS_MAX = 64;
+const ITEMS_MAX = 16;
+const IDS_MAX = 64;
+
+export interface LoadTerms extends Span {
+  readonly afterCounter: number;
+  readonly maxBytes: number;
+}
+
+/**
+ * Returns the copies of all matching events in a span, in ascending order. Returns undefined if they are too many or
+ * too large, if some are only in the log, or if finding them would take long.
+ */
+export async function loadRows(tree: IndexTree, query: Query, terms: LoadTerms): Promise<EventRow[] | undefined> {
+  const { from, to, afterCounter, maxBytes } = terms;
+  if (from > to) return [];
+  const plan = planOf(query);
+  if (to > tree.tail.index || plan.isWide || plan.choices.length > ITEMS_MAX) return undefined;
+  const limits = { postings: POSTINGS_MAX, bytes: maxBytes, keys: KEYS_MAX };
+  // A backward search ends at `afterCounter` without knowing its record.
+  const search = { plan, backwards: true, afterCounter, turns: UNSLICED };
+  const window = await PostingWindow.collect(tree.parts, search, { from, to }, limits);
+  if (window?.span.from !== from) return undefined;
+  const rows: EventRow[] = [];
+  let [bytes, ids] = [0, 0];
+  for (const posting of window.postings.reverse()) {
+    if (posting.form === FORMS.ids) ids += posting.count;
+    if (posting.form === FORMS.log || ids > IDS_MAX) return undefined;
+    const copies = copiesOf(tree, posting);
+    for (const row of copies instanceof Promise ? await copies : copies) {
+      // Without items, the keys are namespaces that have been matched.
+      if (row.counter <= afterCounter || (query.items !== undefined && !matchesQuery(query, eventOfRow(row)))) continue;
+      rows.push(row);
+      bytes += row.end - row.start + row.namespace.length;
+    }
+    if (bytes > maxBytes) return undefined;
+  }
+  return inOrder(rows);
+}
+
+/** Sorts rows by counter, and drops those that several keys have found. */
+export function inOrder(rows: EventRow[]): EventRow[] {
+  const isNew = (row: EventRow, at: number): boolean => at === 0 || row.counter > (rows[at - 1]?.counter ?? 0);
+  return rows.every(isNew) ? rows : rows.sort((left, right) => left.counter - right.counter).filter(isNew);
+}

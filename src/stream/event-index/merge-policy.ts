@@ -1,0 +1,44 @@
+import type { Run } from './run.js';
+
+const MiB = 1024 * 1024;
+const INPUTS_MIN = 4;
+const INPUTS_MAX = 16;
+/**
+ * A run is merged with the newer runs when they are this many times its size, which keeps the count logarithmic. Every
+ * load reads each run, and every merge rewrites all copies. So merges are rare while writes are heavy, unless they are
+ * cheap, and catch up afterwards.
+ */
+const SIZE_RATIOS = { busy: 6.5, small: 2.5, quiet: 0.5 };
+const SMALL_RUN_BYTES = MiB;
+/** While writes are light, even two runs are merged once they reach this size together. */
+const PAIR_BYTES = 64 * MiB;
+
+export interface MergeTerms {
+  /** Retention has removed the records up to this log index. */
+  readonly removedThrough: number;
+  /** Whether writes are light. */
+  readonly isQuiet: boolean;
+  /** Whether these runs may be merged now. */
+  readonly isAllowed: (inputs: readonly Run[]) => boolean;
+}
+
+/** Chooses the consecutive runs to merge next, if any. */
+export function runsToMerge(all: readonly Run[], { removedThrough, isQuiet, isAllowed }: MergeTerms): Run[] {
+  const runs = all.filter(({ tail }) => tail.index > removedThrough);
+  let newerBytes = plainBytesOf(runs);
+  for (const [at, { header }] of runs.slice(0, -1).entries()) {
+    const { plainBytes } = header;
+    newerBytes -= plainBytes;
+    const inputs = runs.slice(at, at + INPUTS_MAX);
+    const ratio = SIZE_RATIOS[isQuiet ? 'quiet' : plainBytes < SMALL_RUN_BYTES ? 'small' : 'busy'];
+    const areEnough = inputs.length >= INPUTS_MIN || (isQuiet && plainBytes + newerBytes >= PAIR_BYTES);
+    if (areEnough && newerBytes >= ratio * plainBytes && isAllowed(inputs)) return inputs;
+  }
+  // Rewriting a run that has mostly expired frees the space of its expired postings.
+  return runs.slice(0, 1).filter((run) => removedThrough > (run.after + run.tail.index) / 2 && isAllowed([run]));
+}
+
+/** The size of runs without compression. Merging them takes time in proportion, and needs at most that much space. */
+export function plainBytesOf(runs: readonly Run[]): number {
+  return runs.reduce((sum, { header }) => sum + header.plainBytes, 0);
+}

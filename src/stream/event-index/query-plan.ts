@@ -1,0 +1,97 @@
+import { type ItemMatcher, type NamespaceFilter, narrowed, type Query } from '../../event/index.js';
+import {
+  compareKeys,
+  exactRange,
+  type KeyRange,
+  keyAfter,
+  keyRangesOf,
+  tagKey,
+  textOf,
+  typeHashOf,
+  typeKey,
+  UNLISTED_TAGS,
+} from './keys.js';
+import type { KeyCursor, Span } from './posting.js';
+
+/** Keys whose postings include all events that match an item. */
+export interface KeySet {
+  /** Disjoint, in ascending order. */
+  readonly ranges: readonly KeyRange[];
+  /** Selects among the keys if they are namespaces. */
+  readonly namespaces?: NamespaceFilter;
+}
+
+export interface QueryPlan {
+  /** For each item, the sets of keys to choose from. */
+  readonly choices: readonly (readonly KeySet[])[];
+  /** Whether the keys span all namespaces, so that a scan is probably cheaper. */
+  readonly isWide: boolean;
+}
+
+export function planOf({ namespaces, items }: Query): QueryPlan {
+  const choices = items?.map((item) => keySetsOf(item, namespaces)) ?? [[namespaceKeys(namespaces)]];
+  if (choices.some(([first]) => first?.namespaces !== undefined && spansAll(first.namespaces)))
+    return { choices: [[namespaceKeys(namespaces)]], isWide: true };
+  if (items?.some(({ tags }) => tags.length > 0)) choices.push([{ ranges: [exactRange(UNLISTED_TAGS)] }]);
+  return { choices, isWide: false };
+}
+
+function keySetsOf({ namespaces: own, types, tags }: ItemMatcher, required: NamespaceFilter): KeySet[] {
+  const hashes = [...new Set(types.map(typeHashOf))].sort(compareKeys);
+  const sets = tags.map((tag) => tagKeys(tag, hashes));
+  // The keys of a tag already select by type. Events without a type have no type key.
+  if (tags.length === 0 && types.length > 0 && !types.includes(''))
+    sets.push({ ranges: hashes.map((hash) => exactRange(typeKey(hash))) });
+  if (sets.length === 0 || !spansAll(own) || !spansAll(required)) sets.push(namespaceKeys(narrowed(own, required)));
+  return sets;
+}
+
+function tagKeys(tag: string, typeHashes: readonly string[]): KeySet {
+  if (typeHashes.length > 0) return { ranges: typeHashes.map((hash) => exactRange(tagKey(tag, hash))) };
+  const from = tagKey(tag);
+  return { ranges: [{ from, end: `${from.slice(0, -1)}\x01`, isExact: false }] };
+}
+
+function namespaceKeys(namespaces: NamespaceFilter): KeySet {
+  return { ranges: keyRangesOf(namespaces), namespaces };
+}
+
+function spansAll({ names, prefixes }: NamespaceFilter): boolean {
+  return names === undefined && prefixes.includes('');
+}
+
+/** Reading this many events costs less than counting those of another set. */
+const FEW_EVENTS = 8;
+/** Examining a key costs about as much as reading this many events. */
+const EVENTS_PER_KEY = 2;
+
+/**
+ * Chooses the set with the fewest events in one part of the index. Counting reads two leaves per key, however many
+ * events it has, and examines at most `keysMax` keys of a set.
+ */
+export async function cheapestOf(
+  sets: readonly KeySet[],
+  cursor: KeyCursor,
+  span: Span,
+  keysMax: number,
+): Promise<KeySet | undefined> {
+  let [cheapest] = sets;
+  let least = Number.POSITIVE_INFINITY;
+  for (const set of sets) {
+    const cost = await costOf(set, cursor, span, Math.min(keysMax, least / EVENTS_PER_KEY));
+    if (cost < least) [cheapest, least] = [set, cost];
+    if (least <= FEW_EVENTS) break;
+  }
+  return cheapest;
+}
+
+async function costOf({ ranges, namespaces }: KeySet, cursor: KeyCursor, span: Span, keysMax: number): Promise<number> {
+  let [keys, events] = [0, 0];
+  for (const { from, end } of ranges) {
+    for (let key = await cursor.seek(from); key !== undefined && key < end; key = await cursor.seek(keyAfter(key))) {
+      if (++keys > keysMax) return Number.POSITIVE_INFINITY;
+      if (namespaces?.matches(textOf(key)) !== false) events += (await cursor.summarize(key, span))?.count ?? 0;
+    }
+  }
+  return events + keys * EVENTS_PER_KEY;
+}

@@ -1,0 +1,221 @@
+import { type ActorId, ByteSink, ByteSource, type Counter, FlotillaError } from '../../base/index.js';
+import { type Event, type EventId, withTags } from '../../event/index.js';
+
+/*
+ * Rows encode events one by one, so that events from many places can be filtered, ordered and joined without being
+ * decoded. The event index stores its copies as rows, and a node sends them as they are.
+ *
+ *     namespace   0, text. It applies to the rows that follow.
+ *     row         counter, actor, timestamp, attributes, data
+ *     attributes  empty, or flags and then the fields that they announce, in the order of the flags
+ *
+ * Numbers are varints. Text (UTF-8), attributes and data are preceded by their length, and lists by their size.
+ */
+const NAMESPACE = 0;
+
+/** A counter and an actor. */
+const PARENT = 1;
+const TYPE = 2;
+const CONTENT_TYPE = 4;
+/** A list of keys, each followed by its value. */
+const METADATA = 8;
+/** The most common content type takes no space. */
+const IS_JSON = 16;
+const DELIVER_AT = 32;
+const TAGS = 64;
+
+const JSON_TYPE = 'application/json';
+const NOT_ASCII = /[\u0080-\uffff]/;
+const attributes = new ByteSink();
+
+/** Encoded events in ascending order. */
+export interface EventRows {
+  readonly bytes: Uint8Array;
+  readonly count: number;
+  /** Undefined if there are no events. */
+  readonly lastId: EventId | undefined;
+}
+
+/** One encoded event: the range of `bytes` from `start` to `end`. */
+export interface EventRow extends EventId {
+  readonly namespace: string;
+  readonly bytes: Buffer;
+  readonly start: number;
+  readonly end: number;
+}
+
+export function writeRowNamespace(sink: ByteSink, namespace: string): void {
+  sink.varint(NAMESPACE);
+  writeText(sink, namespace);
+}
+
+/** Writes everything except the namespace. */
+export function writeRow(sink: ByteSink, event: Event): void {
+  sink.varint(event.id.counter);
+  sink.varint(event.id.actor);
+  sink.varint(event.timestampMs);
+  writeAttributes(attributes, event);
+  sink.varint(attributes.byteLength);
+  attributes.moveTo(sink);
+  sink.prefixed(event.data);
+}
+
+function writeAttributes(sink: ByteSink, { parentId, type, contentType, metadata, deliverAt, tags }: Event): void {
+  const contentFlag = contentType === JSON_TYPE ? IS_JSON : CONTENT_TYPE;
+  let flags = (parentId ? PARENT : 0) | (type ? TYPE : 0) | (contentType ? contentFlag : 0);
+  flags |= (metadata ? METADATA : 0) | (deliverAt ? DELIVER_AT : 0) | (tags ? TAGS : 0);
+  if (flags === 0) return;
+  sink.varint(flags);
+  if (parentId) {
+    sink.varint(parentId.counter);
+    sink.varint(parentId.actor);
+  }
+  if (type) writeText(sink, type);
+  if (contentType && contentFlag === CONTENT_TYPE) writeText(sink, contentType);
+  if (metadata) {
+    sink.varint(metadata.size);
+    for (const pair of metadata) for (const text of pair) writeText(sink, text);
+  }
+  if (deliverAt) sink.varint(deliverAt);
+  if (tags) {
+    sink.varint(tags.length);
+    for (const tag of tags) writeText(sink, tag);
+  }
+}
+
+function writeText(sink: ByteSink, text: string): void {
+  if (NOT_ASCII.test(text)) sink.prefixed(Buffer.from(text));
+  else {
+    sink.varint(text.length);
+    sink.latin1(text);
+  }
+}
+
+/** Encodes events that are in ascending order. */
+export function rowsOf(events: readonly Event[]): EventRows {
+  const sink = new ByteSink();
+  let namespace: string | undefined;
+  for (const event of events) {
+    if (event.namespace !== namespace) writeRowNamespace(sink, event.namespace);
+    ({ namespace } = event);
+    writeRow(sink, event);
+  }
+  return { bytes: sink.bytes, count: events.length, lastId: events.at(-1)?.id };
+}
+
+/** Concatenates rows. `namespace` is the one that the reader assumes at the start, if any. */
+export function joinRows(rows: readonly EventRow[], namespace?: string): EventRows {
+  const sink = new ByteSink(rows.reduce((sum, row) => sum + row.end - row.start + row.namespace.length + 3, 0));
+  let current = namespace;
+  for (const row of rows) {
+    if (row.namespace !== current) writeRowNamespace(sink, row.namespace);
+    current = row.namespace;
+    sink.append(row.bytes, row.start, row.end);
+  }
+  const last = rows.at(-1);
+  return { bytes: sink.bytes, count: rows.length, lastId: last && { counter: last.counter, actor: last.actor } };
+}
+
+/** Finds the rows in a range of verified bytes without decoding them. `initial` is the namespace at the start. */
+export function splitRows(
+  { bytes, start, end }: Pick<EventRow, 'bytes' | 'start' | 'end'>,
+  initial: string,
+): EventRow[] {
+  const rows: EventRow[] = [];
+  let namespace = initial;
+  for (const source = new ByteSource(bytes, start); source.position < end; ) {
+    const rowStart = source.position;
+    const counter = source.varint() as Counter;
+    if (counter === NAMESPACE) {
+      namespace = readText(bytes, source);
+      continue;
+    }
+    const actor = source.varint() as ActorId;
+    skipRow(source);
+    rows.push({ counter, actor, namespace, bytes, start: rowStart, end: source.position });
+  }
+  return rows;
+}
+
+/** The lowest and highest ids in a range of verified bytes that holds at least one row. */
+export function rowBounds(
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+): { first: number; firstActor: number; last: number; lastActor: number } {
+  const bounds = { first: 0, firstActor: 0, last: 0, lastActor: 0 };
+  for (const source = new ByteSource(bytes, start); source.position < end; ) {
+    const counter = source.varint();
+    if (counter === NAMESPACE) {
+      source.skip(source.varint());
+      continue;
+    }
+    bounds.last = counter;
+    bounds.lastActor = source.varint();
+    bounds.first ||= counter;
+    bounds.firstActor ||= bounds.lastActor;
+    skipRow(source);
+  }
+  return bounds;
+}
+
+/** Skips the timestamp, the attributes and the data. */
+function skipRow(source: ByteSource): void {
+  source.varint();
+  source.skip(source.varint());
+  source.skip(source.varint());
+}
+
+/** Decodes a row. The event's data is a view of it. */
+export function eventOfRow({ bytes, start, namespace }: EventRow): Event {
+  const source = new ByteSource(bytes, start);
+  return readRow(bytes, source, source.varint(), namespace);
+}
+
+/** Decodes {@link EventRows.bytes}. The events' data are views of them. Throws DATA_LOSS if they are malformed. */
+export function eventsInRows(rows: Uint8Array): Event[] {
+  const bytes = Buffer.from(rows.buffer, rows.byteOffset, rows.byteLength);
+  const events: Event[] = [];
+  let namespace = '';
+  try {
+    for (const source = new ByteSource(bytes); !source.atEnd; ) {
+      const counter = source.varint();
+      if (counter === NAMESPACE) namespace = readText(bytes, source);
+      else events.push(readRow(bytes, source, counter, namespace));
+    }
+  } catch (cause) {
+    throw new FlotillaError('DATA_LOSS', `event rows are malformed after ${events.length} events`, { cause });
+  }
+  return events;
+}
+
+function readRow(bytes: Buffer, source: ByteSource, counter: number, namespace: string): Event {
+  const id = readId(source, counter);
+  const timestampMs = source.varint();
+  const length = source.varint();
+  const end = source.position + length;
+  const flags = length === 0 ? 0 : source.varint();
+  const parentId = flags & PARENT ? readId(source, source.varint()) : undefined;
+  const type = flags & TYPE ? readText(bytes, source) : undefined;
+  const contentType = flags & CONTENT_TYPE ? readText(bytes, source) : flags & IS_JSON ? JSON_TYPE : undefined;
+  const metadata = flags & METADATA ? new Map<string, string>() : undefined;
+  for (let pairs = metadata ? source.varint() : 0; pairs > 0; pairs--)
+    metadata?.set(readText(bytes, source), readText(bytes, source));
+  const deliverAt = flags & DELIVER_AT ? source.varint() : undefined;
+  const tags = flags & TAGS ? ([] as string[]) : undefined;
+  for (let left = tags ? source.varint() : 0; left > 0; left--) tags?.push(readText(bytes, source));
+  // A later release may add attributes.
+  source.skip(Math.max(0, end - source.position));
+  const data = source.prefixed();
+  const event: Event = withTags({ id, parentId, namespace, timestampMs, data, type, contentType, metadata }, tags);
+  return deliverAt === undefined ? event : Object.assign(event, { deliverAt });
+}
+
+function readId(source: ByteSource, counter: number): EventId {
+  return { counter: counter as Counter, actor: source.varint() as ActorId };
+}
+
+function readText(bytes: Buffer, source: ByteSource): string {
+  const start = source.skip(source.varint());
+  return bytes.toString('utf8', start, source.position);
+}

@@ -1,0 +1,30 @@
+/** A stream with an index on in-memory files, whose reads can be counted. */
+import { LIMITS } from '../../../src/base/index.js';
+import type { NewEvent } from '../../../src/event/index.js';
+import { packBody } from '../../../src/wire/index.js';
+import { trackPromise } from '../../support/fakes/group-parts.js';
+import type { MemoryIndexFiles } from '../../support/fakes/memory-index-files.js';
+import { GROUP, TestCluster } from '../../support/fakes/test-cluster.js';
+
+const data = Buffer.alloc(20);
+export const ACCOUNTS = 2000;
+export const aggregate = (number: number) => ({ globs: [`/accounts/${number}`, `/accounts/${number}/**`] });
+export const deposit = (at: number): NewEvent => ({ namespace: `/accounts/${at % ACCOUNTS}/deposited`, data });
+
+/** One node with its events in records of 100, none of them cached. The event at position 0 has the counter 1. */
+export async function filled(eventAt = deposit, segmentBytes = 64 * 1024, count = 10_000) {
+  const cluster = new TestCluster({ founders: [1], cacheBytes: 1, segmentBytes });
+  await cluster.elect(1);
+  const stream = cluster.stream(1);
+  for (let first = 0; first < count; first += 100) {
+    trackPromise(stream.submit(packBody(Array.from({ length: 100 }, (_, at) => eventAt(first + at)))));
+    await cluster.propagateCommit();
+  }
+  await cluster.advance(LIMITS.indexTickMs);
+  const { storage, streams } = cluster.node(1);
+  return { cluster, stream, storage, streams, files: storage.indexFiles(GROUP) };
+}
+
+export function sizeOf({ files }: MemoryIndexFiles): number {
+  return [...files.values()].reduce((sum, { content }) => sum + content.length, 0);
+}
