@@ -237,6 +237,10 @@ export const ERROR_REASONS = {
     code: 'UNEXPECTED_EVENT',
     meaning: 'This program does not define the event, or only an older version of it. A newer deployment may.',
   },
+  IDEMPOTENCY_KEY_REUSED: {
+    code: 'SEQUENCE_REUSED',
+    meaning: 'The account has already used the idempotency key for different events.',
+  },
   APPEND_OVERLOAD: {
     code: 'TOO_MANY_REQUESTS',
     meaning: 'The node receives appends faster than it commits them. Send fewer at a time.',

@@ -57,6 +57,7 @@ export const LIMITS = {
   /** Streams that a leader node copies to new replicas at a time. */
   streamsCopied: 2,
   producerNameLength: 50,
+  idempotencyKeyLength: 255,
   groupNameLength: 50,
   channelNameLength: 50,
   /** Counters stay below 2^53, so that a `number` represents them exactly. */
@@ -87,7 +88,7 @@ export const LIMITS = {
   /** One append message between nodes carries records up to this size (or one larger record). */
   appendMessageBytes: 1 * MiB,
 
-  // Producers. These four limits affect a stream's replicated state, so changing one requires a new state version.
+  // Producers. These five limits affect a stream's replicated state, so changing one requires a new state version.
   /** Producers tracked per stream. Above this, the longest idle one is evicted, unnamed producers first. */
   producers: 65_536,
   /** A producer also expires after being idle for this long, in log time. */
@@ -96,6 +97,8 @@ export const LIMITS = {
   producerIdleStepMs: 60 * 60 * 1000,
   /** Recent batches remembered per producer, which is also the most that it may have in flight. */
   producerBatches: 16,
+  /** The idempotency keys that outlive retention. They expire like producers. */
+  recentKeys: 65_536,
   /** The number of samples of the log's end that a node keeps, and their minimum spacing. See `LogPositions`. */
   logPositions: 64,
   logPositionMs: 100,

@@ -20,6 +20,7 @@ import type { GroupOptions } from './groups/group-options.js';
 import { listPage, type PageOptions } from './list-page.js';
 import type { AppendOptions } from './produce/append-options.js';
 import type { EventInput } from './produce/event-input.js';
+import { findReceipt } from './produce/find-receipt.js';
 import { Producer } from './produce/producer.js';
 import { ProducerIdentity } from './produce/producer-identity.js';
 import { Publisher } from './produce/publisher.js';
@@ -118,6 +119,16 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
    */
   append(events: readonly EventInput[], options?: AppendOptions): Promise<Receipt> {
     return this.producer.append(events, options);
+  }
+
+  /**
+   * Returns the receipt of this account's append with an idempotency key, or undefined if there was none. A majority
+   * confirms the answer, but an append that is still in flight may succeed later.
+   * @example
+   * const receipt = await client.findReceipt(request.id);
+   */
+  async findReceipt(idempotencyKey: string, options: CallOptions = {}): Promise<Receipt | undefined> {
+    return await findReceipt(this.context, idempotencyKey, signalOf(options));
   }
 
   /**

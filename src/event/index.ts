@@ -5,6 +5,7 @@ export * from './batch-header.js';
 export * from './body-header.js';
 export * from './event.js';
 export * from './glob.js';
+export * from './idempotency-key.js';
 export * from './names.js';
 export * from './namespace-filter.js';
 export * from './plain-size.js';

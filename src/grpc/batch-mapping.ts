@@ -26,6 +26,12 @@ export interface BatchRequest extends proto.AppendRequest {
 
 /** Throws INVALID_ARGUMENT, or the validation error from the worker thread. */
 export function batchFromProto(request: BatchRequest, arrival: Arrival): NewBatch {
+  const { idempotencyKey } = request;
+  const batch = stampedFromProto(request, arrival);
+  return idempotencyKey === '' ? batch : { idempotencyKey, ...batch };
+}
+
+function stampedFromProto(request: BatchRequest, arrival: Arrival): NewBatch {
   const { stream, producer } = request;
   const content = contentFromProto(request);
   const conditions = conditionsFromProto(request.conditions);

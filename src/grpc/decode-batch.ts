@@ -100,7 +100,16 @@ export function decodeBatch({ path, schema, bytes, compression }: LargeRequest, 
 export function rejectedBatch(path: string, bytes: Uint8Array, error: FlotillaError): AnyBatchRequest | undefined {
   if (path !== PRODUCE || error.reason === 'MALFORMED_MESSAGE') return undefined;
   const requestId = varintOf(bytes, REQUEST_ID).toString();
-  return { requestId, stream: '', events: [], packed: undefined, producer: undefined, conditions: [], taken: error };
+  return {
+    requestId,
+    stream: '',
+    events: [],
+    packed: undefined,
+    producer: undefined,
+    conditions: [],
+    idempotencyKey: '',
+    taken: error,
+  };
 }
 
 /** The field number of `request_id`. */

@@ -18,6 +18,11 @@ export function eventHandlers(events: EventUseCases): Handlers<typeof proto.Even
     }),
     produce: produceHandler(events),
     ...readHandlers(events),
+
+    findReceipt: async (request, { caller, signal }) => {
+      const receipt = await events.findReceipt(caller, request, signal);
+      return { receipt: receipt && receiptToProto(receipt) };
+    },
     openProducer: async (request, { caller }) => {
       const { id, epoch, sequence, incarnation } = await events.openProducer(caller, request);
       return { producerId: id, epoch, lastSequence: sequence, incarnation };

@@ -36,6 +36,8 @@ export interface Proposed {
   readonly actor: ActorId;
   readonly index: LogIndex;
   readonly term: Term;
+  /** Set if the command was not appended, because the one at this position has the same idempotency key. */
+  readonly isDuplicate?: true;
 }
 
 /**

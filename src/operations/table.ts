@@ -10,6 +10,7 @@ const SCHEDULING: Requirement = { version: VERSION_4, feature: 'scheduled delive
 const PROJECTIONS: Requirement = { version: VERSION_4, feature: 'a projection' };
 const SNAPSHOTS: Requirement = { version: VERSION_4, feature: 'an aggregate snapshot' };
 const DISCARDING: Requirement = { version: VERSION_5, feature: 'discarding snapshots' };
+export const IDEMPOTENCY_KEYS: Requirement = { version: VERSION_5, feature: 'an idempotency key' };
 const LATEST: Requirement = {
   version: VERSION_4,
   feature: 'latest',
@@ -89,6 +90,15 @@ export const OPERATIONS = {
   },
   /** A `read` whose request names a channel. */
   readChannel: { permission: 'consume', scoped: true, runsOn: 'replica', effect: 'read' },
+  findReceipt: {
+    rpc: 'EventService/FindReceipt',
+    relayName: 'events.findReceipt',
+    permission: 'append',
+    scoped: true,
+    runsOn: 'replica',
+    effect: 'read',
+    requires: [IDEMPOTENCY_KEYS],
+  },
   getEvent: {
     rpc: 'EventService/Get',
     relayName: 'events.get',

@@ -20,7 +20,15 @@ import {
   RpcClient,
 } from '../rpc/index.js';
 import type { SubmittedBatch } from '../stream/index.js';
-import { conditionsToProto, frameOf, type NodeKey, type PlainEncoding, proto, stampToProto } from '../wire/index.js';
+import {
+  conditionsToProto,
+  frameOf,
+  keyToProto,
+  type NodeKey,
+  type PlainEncoding,
+  proto,
+  stampToProto,
+} from '../wire/index.js';
 import { CallerHandshake } from './handshake.js';
 import { foreign, type Hello } from './hello.js';
 import type { MigratedKeys } from './migrated-keys.js';
@@ -109,7 +117,10 @@ export class OutboundStreams {
   /**
    * Rejects with TOO_MANY_REQUESTS, without sending anything, if too many batches are already waiting for the leader.
    */
-  forward(group: GroupId, { body: packed, stamp = NO_PRODUCER, conditions = [] }: SubmittedBatch): Promise<Proposed> {
+  forward(
+    group: GroupId,
+    { body: packed, stamp = NO_PRODUCER, conditions = [], key }: SubmittedBatch,
+  ): Promise<Proposed> {
     const forwarding = present(this.forwarding, 'forwarding batches requires the bulk connection');
     const bytes = packed.body.byteLength;
     const { size } = this.forwards;
@@ -128,6 +139,7 @@ export class OutboundStreams {
       group,
       packed,
       producer: stampToProto(stamp),
+      key: key && keyToProto(key),
       proof: undefined,
       conditions: conditionsToProto(conditions.map(({ terms }) => terms)),
     });
@@ -147,6 +159,7 @@ export class OutboundStreams {
         actor: value.actorId === 0 ? this.hello.actor : actorId(value.actorId),
         index: logIndex(value.logIndex),
         term: term(value.term),
+        ...(value.isDuplicate && { isDuplicate: true }),
       });
       return;
     }
@@ -206,7 +219,15 @@ export class OutboundStreams {
     const forwarding = this.client.duplex('forward', handshake);
     const onResponse = (response: proto.ForwardResponse): void => this.settle(response);
     this.open(forwarding, handshake, onResponse, (proof) =>
-      forwarding.send({ requestId: 0, group: 0, packed: undefined, producer: undefined, conditions: [], proof }),
+      forwarding.send({
+        requestId: 0,
+        group: 0,
+        packed: undefined,
+        producer: undefined,
+        key: undefined,
+        conditions: [],
+        proof,
+      }),
     );
     return forwarding;
   }

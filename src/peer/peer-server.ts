@@ -9,6 +9,7 @@ import {
   conditionsFromProto,
   failureToProto,
   isAllClocks,
+  keyFromProto,
   type PackedBody,
   type PeerMessage,
   peerMessageFromProto,
@@ -139,7 +140,7 @@ export class PeerServer {
   /** Returns a promise while a large batch is validated, so that later batches wait and keep their order. */
   private propose(
     inbound: InboundStream,
-    { group, packed, producer, conditions }: proto.ForwardRequest,
+    { group, packed, producer, conditions, key }: proto.ForwardRequest,
     answer: (proposed: Promise<Proposed>) => void,
   ): Promise<void> | undefined {
     const refuse = (error: unknown): void => answer(Promise.reject(error));
@@ -148,6 +149,7 @@ export class PeerServer {
       const batch = {
         body: packed,
         stamp: stampFromPeer(producer),
+        key: key && keyFromProto(key),
         conditions: compileConditions(conditionsFromProto(conditions)),
       };
       const propose = (): void => {
@@ -256,8 +258,8 @@ export class PeerServer {
 /** Converts a forwarded batch's outcome to a response. Rejects only on a bug, which ends the stream. */
 async function outcomeOf(proposed: Promise<Proposed>): Promise<ForwardOutcome> {
   try {
-    const { firstCounter, actor, index, term } = await proposed;
-    return { $case: 'proposed', value: { firstCounter, logIndex: index, term, actorId: actor } };
+    const { firstCounter, actor, index, term, isDuplicate = false } = await proposed;
+    return { $case: 'proposed', value: { firstCounter, logIndex: index, term, actorId: actor, isDuplicate } };
   } catch (error) {
     if (!(error instanceof FlotillaError)) throw error;
     return { $case: 'failure', value: failureToProto(error) };

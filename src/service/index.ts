@@ -40,6 +40,7 @@ export {
   type NewBatch,
   type Receipt,
 } from './produce/append-admission.js';
+export { hashOfKey } from './produce/hashed-key.js';
 export type * from './produce/produce-messages.js';
 export type { ChannelUseCases, NewChannel } from './read/channels.js';
 export type { Consistency, ReadPart, ReadRequest, ReadSink, ReadStarted, Sink } from './read/read-request.js';

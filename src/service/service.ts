@@ -85,7 +85,11 @@ export class Service {
 
   constructor(options: ServiceOptions) {
     const { streams, limits, metrics, storage, view, askNode, reading, observer } = options;
-    this.admission = new AppendAdmission({ limits, metrics });
+    this.admission = new AppendAdmission({
+      limits,
+      metrics,
+      activeVersion: () => view().cluster?.state.activeVersion ?? 0,
+    });
     this.intake = this.admission;
     const dispatcher = new Dispatcher(options.relay, streams, view);
     this.relayedCalls = dispatcher.relayed;

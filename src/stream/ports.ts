@@ -1,6 +1,6 @@
 import type { TimeSlices } from '../async/index.js';
 import type { ActorId, GroupId, LogIndex } from '../base/index.js';
-import type { AppendCondition, Event, EventId, ProducerStamp } from '../event/index.js';
+import type { AppendCondition, Event, EventId, HashedKey, ProducerStamp } from '../event/index.js';
 import type { Proposed } from '../machine/index.js';
 import type { StreamCommand, Webhook, WebhookAttempt } from '../machine/stream/index.js';
 import type { CommandTransport, GroupLog, GroupsEvents, GroupsTransport, Storage } from '../raft-group/index.js';
@@ -60,6 +60,7 @@ export type LogMatches =
 export interface BatchOptions {
   /** If absent, the batch is not deduplicated. */
   readonly stamp?: ProducerStamp;
+  readonly key?: HashedKey | undefined;
   /** All conditions must hold at the batch's position in the log. */
   readonly conditions?: readonly AppendCondition[];
 }

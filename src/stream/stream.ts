@@ -1,7 +1,6 @@
 import { runSliced, type TimeSlices } from '../async/index.js';
 import { type ActorId, FlotillaError, LIMITS, type LogIndex, VERSION_4, VERSION_5 } from '../base/index.js';
 import {
-  type AppendCondition,
   conditionNeedsVersion5,
   DEAD_LETTERS_FLAG,
   type Event,
@@ -12,6 +11,7 @@ import {
   NO_PRODUCER,
   plainLengthOf,
   type Query,
+  readBatch,
 } from '../event/index.js';
 import type { Proposed } from '../machine/index.js';
 import {
@@ -54,6 +54,7 @@ import { type Ancestor, descendantsOf } from './descendants.js';
 import { type CheckedBatch, deadLettersIn, EventChecks } from './event-checks.js';
 import { EventIndex, loadRows, Search, type SearchOptions } from './event-index/index.js';
 import { EventLookup } from './event-lookup.js';
+import { KeyLookup } from './key-lookup.js';
 import { Listeners, type NonDurableBatch } from './listeners.js';
 import { arrivalMs, LogPositions } from './log-positions.js';
 import { LogTimeCorrector } from './log-time-corrector.js';
@@ -70,6 +71,7 @@ import { requireFeature, type VersionedFeature } from './version-wait.js';
 
 const SCHEDULING: VersionedFeature = { name: 'scheduled delivery', version: VERSION_4 };
 const TAGS: VersionedFeature = { name: 'an event with tags', version: VERSION_5 };
+const KEYS: VersionedFeature = { name: 'an idempotency key', version: VERSION_5 };
 const QUERIES: VersionedFeature = { name: 'a condition with a query', version: VERSION_5 };
 
 /** The identity that a named producer stamps on its batches. */
@@ -102,6 +104,7 @@ export class Stream {
   private readonly startedMs: number;
   private readonly positions: LogPositions;
   private readonly conditions: ConditionLookup;
+  readonly keys: KeyLookup;
   readonly checks: EventChecks;
   private readonly validationQueue = new ValidationQueue();
   readonly consumers: Consumers;
@@ -127,6 +130,7 @@ export class Stream {
     this.aggregateSnapshots = new AggregateSnapshots(options, index);
     this.projections = new Projections(options);
     this.conditions = new ConditionLookup({ group, index, events: this.events, turns });
+    this.keys = new KeyLookup({ group, index, turns });
     this.checks = new EventChecks({ group, turns });
     const consumers = new Consumers({ group, clock, budget, index, activeVersion }, (progress, batch) =>
       this.settle(progress, batch),
@@ -217,6 +221,13 @@ export class Stream {
     return { body, timestampMs: this.options.clock.utcMs() };
   }
 
+  /** The timestamp of a committed batch, if its record is still cached. */
+  timestampOf({ firstCounter }: Proposed): number | undefined {
+    const record = this.group.cachedRecordOf(firstCounter);
+    // All batches of a record have the same timestamp.
+    return record && readBatch(record.payload, 0)?.header.timestampMs;
+  }
+
   /** Returns the zero-based positions of the dead letters in a committed batch, or none if retention has removed it. */
   async deadLettersOf({ index, firstCounter }: Proposed): Promise<readonly number[]> {
     if (this.state.validation?.deadLetters !== true) return [];
@@ -238,11 +249,13 @@ export class Stream {
   }
 
   /** Appends a consumer group's progress, atomically with a batch if there is one. */
-  private settle(progress: Progress, batch: SubmittedBatch = { body: NO_EVENTS }): Promise<Proposed> {
+  private async settle(progress: Progress, batch: SubmittedBatch = { body: NO_EVENTS }): Promise<Proposed> {
     const { group } = this;
-    return this.append(batch.receivedBy ?? batch.takenInBy ?? group.self, { progress, ...batch }, (command) =>
-      group.propose(command),
-    );
+    const actor = batch.receivedBy ?? batch.takenInBy ?? group.self;
+    const place = await this.append(actor, { progress, ...batch }, (command) => group.propose(command));
+    // An earlier append stored the events, but the deliveries must still be settled.
+    if (place.isDuplicate) await this.settle(progress);
+    return place;
   }
 
   private async append(
@@ -250,21 +263,22 @@ export class Stream {
     batch: SubmittedBatch & Partial<Pick<AppendCommand, 'progress' | 'schedule'>>,
     propose: (command: AppendCommand) => Promise<Proposed>,
   ): Promise<Proposed> {
-    const { stamp = NO_PRODUCER, conditions = [], progress, schedule, isOwn = false } = batch;
+    const { stamp = NO_PRODUCER, key, conditions = [], progress, schedule, isOwn = false } = batch;
     // A client may learn that version 4 is active before this node does.
     const sent = this.options.activeVersion.current < VERSION_4 ? decompressBody(batch.body) : batch.body;
     if (this.group.role === 'leader' && this.state.settings === undefined && this.options.initialSettings?.validation)
       throw new FlotillaError('NOT_READY', 'the stream was just created and is not accepting events yet; try again');
     let guard: Guard | undefined;
     for (let tries = 1; ; tries++) {
-      const missing = this.missingFeature(sent, conditions);
+      const missing = this.missingFeature(sent, batch);
       const { check, unplaced } = missing || this.mustQueue(sent) ? await this.validateQueued(sent, missing) : {};
       const body = check?.body ?? sent;
+      const claim = key && (await this.keys.claim(key, sent));
       if (conditions.length > 0) guard = await this.conditions.lookUp(conditions, guard);
       const lastEvents = unplaced ?? this.conditions.lastEventsSync(body);
       try {
         return await propose(
-          appendCommand(actor, { body, stamp, lastEvents, progress, schedule, check, guard, isOwn }),
+          appendCommand(actor, { body, stamp, lastEvents, progress, schedule, check, guard, claim, isOwn }),
         );
       } catch (error) {
         const isOutdated = error instanceof OutdatedGuard || error instanceof OutdatedCheck;
@@ -276,9 +290,10 @@ export class Stream {
   /** The feature of an append that needs a higher cluster version than the active one, if any. */
   private missingFeature(
     { body }: PackedBody,
-    conditions: readonly AppendCondition[] = [],
+    { conditions = [], key }: BatchOptions = {},
   ): VersionedFeature | undefined {
     if (this.options.activeVersion.current >= VERSION_5) return undefined;
+    if (key !== undefined) return KEYS;
     if (hasTags(body)) return TAGS;
     return conditions.some(({ terms }) => conditionNeedsVersion5(terms)) ? QUERIES : undefined;
   }

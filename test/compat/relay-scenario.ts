@@ -182,6 +182,13 @@ async function events(node: Node): Promise<string[]> {
   producer.close();
   const last = (await node.call('append', { events: [newEvent(node), newEvent(node, { namespace: '/b' })] })).receipt;
 
+  if (node.service.events.findReceipt !== undefined) {
+    const keyed = () => node.call('append', { events: [newEvent(node, { namespace: '/k' })], idempotencyKey: 'k' });
+    await keyed();
+    await keyed();
+    await node.call('findReceipt', { idempotencyKey: 'k' });
+  }
+
   await node.call('get', { id: first.firstId, incarnation });
   await node.list('read', { filter: FILTER, startAt: first.firstId, endAt: last.lastId, limit: 9, incarnation });
   await node.list('read', { packed: true, sinceMs: 1, untilMs: 2 ** 42 });

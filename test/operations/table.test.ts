@@ -17,7 +17,7 @@ const PERMISSIONS = {
   any: 'changePassword createToken listMembers multiplex multiplexProduce',
   peer: 'deliver deliverToListeners fetchRecords findLeader forward introduce join relay',
   monitor: 'getActivity getDiagnostics getDiskUsage getNodeReport getStatus',
-  'append, scoped': 'append cancelScheduled openProducer produce publish',
+  'append, scoped': 'append cancelScheduled findReceipt openProducer produce publish',
   read: 'getChannel getReplicaLag getStream listChannels',
   'read, any group': 'listStreams',
   'read, scoped': 'getEvent getProjection listNamespaces listProjections listScheduled read saveSnapshot trace',

@@ -14,7 +14,7 @@ import { ProduceMultiplexer } from './produce-multiplexer.js';
 /**
  * Each lane has one connection per node, so that bulk data does not queue in front of small responses. `calls`: gets
  * and other calls with one response. `reads`: reads that are probably small. `bulk`: tails, scans, listings, backups.
- * `appends`: the producers of clients that share the pool. `publishes`: non-durable events.
+ * `appends`: multiplexed producers. `publishes`: non-durable events.
  */
 export type Lane = 'calls' | 'reads' | 'bulk' | 'appends' | 'publishes';
 
@@ -49,6 +49,8 @@ interface Slot {
 /** The connections of one or more clients. They open on first use, and let the process exit when idle. */
 export class ConnectionPool {
   readonly firstContact: FirstContact;
+  /** The highest cluster version that is known to be active. See `whenActive`. */
+  activeVersion = 0;
   private readonly context: PoolContext;
   private readonly lanes: Record<Lane, Map<string, Slot>> = {
     calls: new Map(),
@@ -99,11 +101,16 @@ export class ConnectionPool {
   }
 
   /**
-   * Opens a Produce call, which is multiplexed if the pool is shared and the node supports it. Rejects with UNREACHABLE
-   * or the node's error.
+   * Opens a Produce call, which is multiplexed if the pool is shared or the caller sends many small batches, so that
+   * they share messages. An older node gets one message per batch. Rejects with UNREACHABLE or the node's error.
    */
-  async produce(address: string, timeoutMs: number, events: ProduceCallEvents): Promise<ProduceCall> {
-    if (this.clients.size > 1 && this.mayMultiplex(address, 'appends')) {
+  async produce(
+    address: string,
+    timeoutMs: number,
+    events: ProduceCallEvents,
+    hasSmallBatches = false,
+  ): Promise<ProduceCall> {
+    if ((hasSmallBatches || this.clients.size > 1) && this.mayMultiplex(address, 'appends')) {
       try {
         return await this.produceMultiplexer(address).open(timeoutMs, events);
       } catch (error) {

@@ -2,14 +2,16 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { CoalescedTask } from '../../async/index.js';
 import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
 import { type NewEvent, parseEventId } from '../../event/index.js';
+import { IDEMPOTENCY_KEYS } from '../../operations/index.js';
 import { type ClientDuplex, RpcClient } from '../../rpc/index.js';
 import { conditionsToProto, eventFromProto, failureFromProto, packBody, proto } from '../../wire/index.js';
+import { whenActive } from '../connection/active-version.js';
 import { connected } from '../connection/connected.js';
 import { refreshMembersDuring } from '../connection/member-discovery.js';
 import type { ClientContext } from '../connection/retry-state.js';
-import { type AppendOptions, conditionsOf } from '../produce/append-options.js';
+import { type AppendOptions, termsOf } from '../produce/append-options.js';
 import { checkCallSize, type EventInput, toNewEvents } from '../produce/event-input.js';
-import { Receipt } from '../produce/receipt.js';
+import { type Receipt, receiptFromProto } from '../produce/receipt.js';
 import { eventsOfPacks, plainEvent } from '../read/event.js';
 import { traceSend } from '../tracing/send-span.js';
 import type { Delivered, Nack } from './delivery.js';
@@ -178,17 +180,20 @@ export class ConsumerSession {
 
   private async sendResponse(id: number, events: readonly NewEvent[], options?: AppendOptions): Promise<Receipt> {
     checkCallSize(events);
+    const { conditions, idempotencyKey } = termsOf(options);
+    if (idempotencyKey !== '') await whenActive(this.context, IDEMPOTENCY_KEYS);
     const { body, count, checksum } = packBody(events);
     const receipt = await this.requestWithRetry(answersFor([id], { $case: 'done', value: true }), {
       stream: this.context.stream,
       events: [],
       packed: { body, count, checksum },
       producer: undefined,
-      conditions: conditionsToProto(options === undefined ? [] : conditionsOf(options)),
+      conditions: conditionsToProto(conditions),
+      idempotencyKey,
     });
     if (receipt === undefined) throw new FlotillaError('INTERNAL', 'the node responded without a receipt');
     this.context.incarnation.acknowledged(receipt);
-    return new Receipt(parseEventId(receipt.firstId, 'receipt.first_id'), receipt.count, receipt);
+    return receiptFromProto(receipt);
   }
 
   /** Sends the request, and retries after a rate limit as long as the client's timeout allows. */

@@ -1,6 +1,7 @@
 import { invalidArgument } from '../../base/index.js';
 import {
   type ConditionTerms,
+  checkIdempotencyKey,
   checkNamespace,
   compileConditions,
   literalGlob,
@@ -39,12 +40,32 @@ export interface AppendConditions {
   readonly expectLast?: ExpectedLast | readonly ExpectedLast[] | undefined;
 }
 
-export interface AppendOptions extends AppendConditions, CallOptions {}
+export interface AppendOptions extends AppendConditions, CallOptions {
+  /**
+   * 1 to 255 characters that identify this append, such as a request id. Of all appends with one key, by one account and
+   * from any process, at most one is stored. The others resolve with its receipt, whether or not their conditions still
+   * hold, or reject with SEQUENCE_REUSED if their events differ. A key lasts as long as the stream retains its events.
+   *
+   * @example
+   * await client.append(events, { idempotencyKey: request.id });
+   */
+  readonly idempotencyKey?: string | undefined;
+}
+
+/** What the stream checks before it appends a call's events. */
+export interface AppendTerms {
+  readonly conditions: readonly ConditionTerms[];
+  /** Empty if there is none. */
+  readonly idempotencyKey: string;
+}
+
+export const NO_TERMS: AppendTerms = { conditions: [], idempotencyKey: '' };
 
 export const checkAppendOptions = optionsCheck<AppendOptions>({
   expectNone: 'any',
   after: 'string',
   expectLast: 'any',
+  idempotencyKey: 'string',
   signal: 'signal',
 });
 
@@ -52,6 +73,17 @@ const checkExpectedLast = optionsCheck<ExpectedLast>(
   { namespace: 'string', id: 'any' },
   { echoed: [...EVENT_KEYS, 'dataBase64'] },
 );
+
+/** Throws INVALID_ARGUMENT naming the invalid option. */
+export function termsOf(options: AppendOptions | undefined, stream?: string): AppendTerms {
+  if (options === undefined) return NO_TERMS;
+  const conditions = conditionsOf(options, stream);
+  const { idempotencyKey } = options;
+  if (idempotencyKey !== undefined) checkIdempotencyKey(idempotencyKey, 'idempotencyKey');
+  return conditions.length === 0 && idempotencyKey === undefined
+    ? NO_TERMS
+    : { conditions, idempotencyKey: idempotencyKey ?? '' };
+}
 
 /** Converts the options to append conditions. Throws INVALID_ARGUMENT naming the invalid option. */
 export function conditionsOf(options: AppendConditions, stream?: string): ConditionTerms[] {

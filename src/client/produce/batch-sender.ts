@@ -1,6 +1,6 @@
 import { CoalescedTask } from '../../async/index.js';
 import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
-import type { ConditionTerms, NewEvent } from '../../event/index.js';
+import type { NewEvent } from '../../event/index.js';
 import type { proto } from '../../wire/index.js';
 import { applyOnUnknown } from '../compat/unknown-outcome.js';
 import { type ClientContext, clientClosed } from '../connection/retry-state.js';
@@ -15,6 +15,7 @@ import {
   UNKNOWN_PRODUCER,
   unknownOutcome,
 } from './append-errors.js';
+import type { AppendTerms } from './append-options.js';
 import { type Batch, PendingCall } from './batch.js';
 import { CompressionGate } from './compression-gate.js';
 import { CongestionWindow } from './congestion-window.js';
@@ -26,8 +27,8 @@ import type { Sequencer } from './sequencer.js';
 
 /**
  * Groups calls into batches, sends them and settles the calls. A batch contains the calls made in one event loop turn,
- * plus any that queued up while the in-flight window was full. There is no linger timer. For a named producer, each
- * call is one batch.
+ * plus any that queued up while the in-flight window was full. There is no linger timer. For a named producer and for
+ * conditional appends, each call is one batch.
  *
  * Batches are sent in call order. Once a batch needs a retry, nothing more is sent on that link. After all batches in
  * flight have a response, the retries are sent first, in their original order.
@@ -59,7 +60,8 @@ export class BatchSender implements ProduceLinkEvents {
     this.pace = new CongestionWindow(widest, context.timeoutMs);
     this.compression = context.compression ? new CompressionGate(context, () => this.schedule()) : undefined;
     this.connection = new ProducerConnection({
-      openLink: (address, timeoutMs) => RpcProduceLink.open(address, timeoutMs, context, this),
+      openLink: (address, timeoutMs) =>
+        RpcProduceLink.open(address, timeoutMs, context, this, !this.numbering.isOrdered),
       onReady: () => this.schedule(),
       onFailedAttempt: (error) => this.connectingFailed(error),
       onUnreachable: (error) => this.rejectAll(error),
@@ -76,17 +78,12 @@ export class BatchSender implements ProduceLinkEvents {
    * Queues the events of one call, to be appended atomically. Throws if the producer is closed, the signal is aborted
    * or the queue is full.
    */
-  submit(
-    events: readonly NewEvent[],
-    bytes: number,
-    conditions?: readonly ConditionTerms[],
-    signal?: AbortSignal,
-  ): Promise<Receipt> {
+  submit(events: readonly NewEvent[], bytes: number, terms?: AppendTerms, signal?: AbortSignal): Promise<Receipt> {
     if (this.context.closing.aborted) throw clientClosed();
     if (this.closing !== undefined) throw new FlotillaError('CANCELLED', 'the producer is closed');
     if (signal?.aborted === true) throw abortedBeforeSend();
     const { timeoutMs } = this.context;
-    const call = new PendingCall(events, bytes, performance.now() + timeoutMs, conditions);
+    const call = new PendingCall(events, bytes, performance.now() + timeoutMs, terms);
     this.pending.add(call);
     this.deadlineTimer ??= setTimeout(() => this.expire(), timeoutMs);
     if (signal !== undefined) this.abandonOnAbort(call, signal);
@@ -110,7 +107,8 @@ export class BatchSender implements ProduceLinkEvents {
     this.leaderHints.acknowledged(link);
     this.lastError = undefined;
     this.pace.acknowledged(batch.sentMs, performance.now());
-    this.numbering.settle(batch, receipt.incarnation);
+    if (receipt.isDuplicate) this.skip(batch, undefined);
+    else this.numbering.settle(batch, receipt.incarnation);
     this.pending.drop(batch);
     try {
       batch.acknowledge(receipt, this.pending.settled);
@@ -293,13 +291,18 @@ export class BatchSender implements ProduceLinkEvents {
     }
     const { isNamed, isOrdered } = this.numbering;
     this.awaitsAnswers = isOrdered;
+    if (error.reason === 'IDEMPOTENCY_KEY_REUSED') {
+      this.skip(batch, error);
+      this.pending.reject(batch, error);
+      return false;
+    }
     if (isNamed && error.code === 'SEQUENCE_REUSED') {
       this.numbering.settle(batch, '');
       this.pending.reject(batch, error);
       return false;
     }
     const numberIsWrong = isNamed ? error.code === 'SEQUENCE_GAP' : UNKNOWN_PRODUCER.has(error.code);
-    this.numbering.skip(batch, (other) => this.unknown(other, 'the previous batch was rejected', error));
+    this.skip(batch, error);
     if (numberIsWrong) {
       batch.maybeProposed = false;
       return true;
@@ -309,6 +312,12 @@ export class BatchSender implements ProduceLinkEvents {
     // One of the calls caused the rejection. Splitting the batch isolates it, so that only that call fails.
     else this.pending.drop(batch, parts);
     return false;
+  }
+
+  /** Releases the sequence number of a batch that was not appended. */
+  private skip(batch: Batch, cause: FlotillaError | undefined): void {
+    this.awaitsAnswers = this.numbering.isOrdered;
+    this.numbering.skip(batch, (other) => this.unknown(other, 'the previous batch was rejected', cause));
   }
 
   private abandonOnAbort(call: PendingCall, signal: AbortSignal): void {

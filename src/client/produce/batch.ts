@@ -1,18 +1,12 @@
 import { counter, FlotillaError, LIMITS } from '../../base/index.js';
-import { type ConditionTerms, isCompressed, type NewEvent, parseEventId, plainLengthOf } from '../../event/index.js';
+import { isCompressed, type NewEvent, parseEventId, plainLengthOf } from '../../event/index.js';
 import { compressBody, type PackedBody, packBody, type proto } from '../../wire/index.js';
-import { MergedConditions } from './merged-conditions.js';
+import { type AppendTerms, NO_TERMS } from './append-options.js';
 import type { BatchNumber } from './producer-identity.js';
 import { Receipt } from './receipt.js';
 
 /** A placeholder until the promise executor runs. Shared to avoid an allocation per call. */
 const NOOP = (): void => undefined;
-
-/**
- * The number of parts that a batch is split into after CONDITION_FAILED. Each of 256 calls gets its result within three
- * more attempts.
- */
-const CONDITION_SPLIT_PARTS = 8;
 
 /** A pending `produce` or `append` call. Its events are appended atomically. */
 export class PendingCall {
@@ -20,7 +14,7 @@ export class PendingCall {
   /** The approximate encoded size of the events. */
   readonly bytes: number;
   readonly deadlineMs: number;
-  readonly conditions: readonly ConditionTerms[];
+  readonly terms: AppendTerms;
   readonly promise: Promise<Receipt>;
   settled = false;
   /** Undefined until the call is assigned to a batch. */
@@ -28,16 +22,11 @@ export class PendingCall {
   private resolvePromise: (receipt: Receipt) => void = NOOP;
   private rejectPromise: (error: FlotillaError) => void = NOOP;
 
-  constructor(
-    events: readonly NewEvent[],
-    bytes: number,
-    deadlineMs: number,
-    conditions: readonly ConditionTerms[] = [],
-  ) {
+  constructor(events: readonly NewEvent[], bytes: number, deadlineMs: number, terms = NO_TERMS) {
     this.events = events;
     this.bytes = bytes;
     this.deadlineMs = deadlineMs;
-    this.conditions = conditions;
+    this.terms = terms;
     this.promise = new Promise((resolve, reject) => {
       this.resolvePromise = resolve;
       this.rejectPromise = reject;
@@ -84,14 +73,9 @@ export class Batch {
     if (!isCompressed(this.packed.body)) this.packedBody = compressBody(this.packed);
   }
 
-  /**
-   * Either all calls in a batch have conditions or none does. A single call's conditions are not merged, so that the
-   * indexes in a rejection match the caller's.
-   */
-  get conditions(): readonly ConditionTerms[] {
-    const own = this.calls[0]?.conditions ?? [];
-    if (own.length === 0 || this.calls.length === 1) return own;
-    return MergedConditions.of(this.calls);
+  /** A call with conditions or an idempotency key never shares its batch. */
+  get terms(): AppendTerms {
+    return this.calls[0]?.terms ?? NO_TERMS;
   }
 
   get mustSendAlone(): boolean {
@@ -134,7 +118,12 @@ export class Batch {
     for (const call of this.calls) {
       const firstOfCall = { counter: counter(next), actor: first.actor };
       const deadLetters = positionsWithin(receipt.deadLetters, next - first.counter, call.events.length);
-      const own = new Receipt(firstOfCall, call.events.length, { ...receipt, deadLetters }, this.maybeProposed);
+      const own = new Receipt(
+        firstOfCall,
+        call.events.length,
+        deadLetters === receipt.deadLetters ? receipt : { ...receipt, deadLetters },
+        this.maybeProposed,
+      );
       if (call.settle(own)) onSettled(call);
       next += call.events.length;
     }
@@ -148,14 +137,12 @@ export class Batch {
 
   /**
    * Splits a rejected batch to isolate the offending call. A batch of one call yields one part. If the error names an
-   * event, such as `events[3]`, that event's call gets a separate batch. Otherwise the batch is bisected, or split more
-   * finely after CONDITION_FAILED, which many calls may have caused.
+   * event, such as `events[3]`, that event's call gets a separate batch. Otherwise the batch is bisected.
    */
-  split({ code, message }: FlotillaError): Batch[] {
-    const isBroken = code === 'CONDITION_FAILED';
-    const named = isBroken ? undefined : /\bevents\[(\d+)\]/.exec(message)?.[1];
+  split({ message }: FlotillaError): Batch[] {
+    const named = /\bevents\[(\d+)\]/.exec(message)?.[1];
     const blamed = named === undefined ? -1 : this.callOf(Number(named));
-    const ends = blamed === -1 ? cutsOf(this.calls.length, isBroken ? CONDITION_SPLIT_PARTS : 2) : [blamed, blamed + 1];
+    const ends = blamed === -1 ? [Math.ceil(this.calls.length / 2)] : [blamed, blamed + 1];
     return [0, ...ends]
       .map((begin, part) => this.calls.slice(begin, ends[part]))
       .filter(({ length }) => length > 0)
@@ -182,13 +169,8 @@ export class Batch {
   }
 }
 
-/** Returns the boundaries that split `count` items into equal parts. */
-function cutsOf(count: number, parts: number): number[] {
-  return Array.from({ length: parts - 1 }, (_, cut) => Math.ceil(((cut + 1) * count) / parts));
-}
-
 /** Selects the batch positions that belong to one call, and makes them relative to its first event. */
-function positionsWithin(positions: readonly number[], begin: number, count: number): number[] {
-  if (positions.length === 0) return [];
+function positionsWithin(positions: readonly number[], begin: number, count: number): readonly number[] {
+  if (positions.length === 0) return positions;
   return positions.map((position) => position - begin).filter((position) => position >= 0 && position < count);
 }

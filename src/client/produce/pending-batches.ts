@@ -1,6 +1,5 @@
 import { BoundedQueue, FlotillaError, LIMITS } from '../../base/index.js';
 import { Batch, type PendingCall } from './batch.js';
-import { MergedConditions } from './merged-conditions.js';
 
 /** Builds the error for an abandoned call. `batch` is undefined if the call was never sent. */
 export type ErrorFor = (batch: Batch | undefined) => FlotillaError;
@@ -211,14 +210,12 @@ export class PendingBatches {
    * share a log entry, and an entry costs as much as dozens of small events.
    */
   private get canGrow(): boolean {
-    const combinesCalls = this.callsPerBatch > 1 && this.waiting.peek()?.conditions.length === 0;
-    return combinesCalls && this.bytes < this.inFlight.size * LIMITS.clientBatchBytes;
+    return this.callsPerBatch > 1 && this.bytes < this.inFlight.size * LIMITS.clientBatchBytes;
   }
 
   /** Builds a batch from the queued calls, up to the size limit. A larger call gets a separate batch. */
   private closeBatch(): Batch | undefined {
     const calls: PendingCall[] = [];
-    const conditions = new MergedConditions();
     let bytes = 0;
     let events = 0;
     for (let call = this.waiting.peek(); call !== undefined; call = this.waiting.peek()) {
@@ -226,7 +223,6 @@ export class PendingBatches {
       events += call.events.length;
       if (calls.length === this.callsPerBatch) break;
       if (calls.length > 0 && (bytes > LIMITS.clientBatchBytes || events > LIMITS.eventsPerBatch)) break;
-      if (call.conditions.length > 0 && !conditions.admit(call)) break;
       calls.push(call);
       this.waiting.shift();
     }

@@ -52,12 +52,18 @@ export class RpcProduceLink implements ProduceLink {
     timeoutMs: number,
     context: LinkContext,
     events: ProduceLinkEvents,
+    hasSmallBatches = false,
   ): Promise<ProduceLink> {
     const link = new RpcProduceLink(address, context, events);
-    link.call = await context.pool.produce(address, timeoutMs, {
-      onResponse: (response) => link.onResponse(response),
-      onEnd: (failure) => link.onEnd(failure),
-    });
+    link.call = await context.pool.produce(
+      address,
+      timeoutMs,
+      {
+        onResponse: (response) => link.onResponse(response),
+        onEnd: (failure) => link.onEnd(failure),
+      },
+      hasSmallBatches,
+    );
     return link;
   }
 
@@ -67,7 +73,7 @@ export class RpcProduceLink implements ProduceLink {
 
   send(batch: Batch, producer: proto.ProducerStamp, written: () => void): void {
     const { body, count, checksum } = batch.packed;
-    const { conditions } = batch;
+    const { conditions, idempotencyKey } = batch.terms;
     const namesEvents = this.pin.first !== '' && conditions.some(({ after }) => after !== undefined);
     this.call?.send(
       {
@@ -77,6 +83,7 @@ export class RpcProduceLink implements ProduceLink {
         packed: { body, count, checksum },
         producer: namesEvents ? { ...producer, incarnation: this.pin.first } : producer,
         conditions: conditionsToProto(conditions),
+        idempotencyKey,
       },
       written,
     );

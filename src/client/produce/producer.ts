@@ -1,14 +1,17 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { LIMITS } from '../../base/index.js';
 import { type NewEvent, parseEventId } from '../../event/index.js';
+import { IDEMPOTENCY_KEYS } from '../../operations/index.js';
 import { checkOptions, checkText } from '../arguments.js';
 import { checkMaxEventBytes } from '../compat/deprecated-options.js';
+import { whenActive } from '../connection/active-version.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import { abortable, type CallOptions, signalOf } from '../connection/signals.js';
 import type { Event } from '../read/event.js';
 import { traceSend } from '../tracing/send-span.js';
 import { registeredTelemetry } from '../tracing/telemetry.js';
 import { UnresolvedSends } from '../tracing/unresolved-sends.js';
-import { type AppendOptions, conditionsOf } from './append-options.js';
+import { type AppendOptions, type AppendTerms, NO_TERMS, termsOf } from './append-options.js';
 import { BatchSender } from './batch-sender.js';
 import { checkCallSize, type EventInput, toNewEvent, toNewEvents } from './event-input.js';
 import { IndependentSequencer } from './independent-sequencer.js';
@@ -26,8 +29,10 @@ export class Producer implements AsyncDisposable {
   /** Empty for an unnamed producer, which its first batch registers. */
   readonly name: string;
   private readonly sender: BatchSender;
-  /** Sends an unnamed producer's conditional appends, which are not ordered relative to other calls. */
+  /** Sends an unnamed producer's appends with conditions or a key, which are not ordered relative to other calls. */
   private conditional: BatchSender | undefined;
+  /** Pending while calls wait to learn whether the cluster supports idempotency keys. */
+  private keySupport: Promise<void> | undefined;
   private readonly context: ClientContext;
   private readonly onClosed: () => void;
   private readonly unresolved: UnresolvedSends | undefined;
@@ -71,7 +76,7 @@ export class Producer implements AsyncDisposable {
    * Like {@link produce}, but appends the events as one atomic, contiguous batch.
    *
    * Conditions are checked at the batch's position in the log; a violation rejects with CONDITION_FAILED. On an unnamed
-   * producer, conditional appends are not ordered relative to other calls.
+   * producer, appends with conditions or an idempotency key are not ordered relative to other calls.
    *
    * @example
    * await producer.append([{ namespace: '/users/ann' }], { expectNone: '/users/ann' });
@@ -109,6 +114,8 @@ export class Producer implements AsyncDisposable {
 
   /** Stops accepting calls, waits for pending ones and disconnects. The stream keeps the producer's state. */
   async close(): Promise<void> {
+    // The calls that wait for the check reach their sender in the same event loop turn in which it ends.
+    if (this.keySupport !== undefined) await Promise.allSettled([this.keySupport]).then(() => nextTurn());
     await Promise.all(this.senders.map((sender) => sender.close()));
     this.onClosed();
   }
@@ -122,15 +129,33 @@ export class Producer implements AsyncDisposable {
     try {
       const events = makeEvents();
       checkMaxEventBytes(events, this.context.deprecated?.maxEventBytes);
-      const conditions = options === undefined ? [] : conditionsOf(options, this.context.stream);
+      const terms = termsOf(options, this.context.stream);
       const signal = options?.signal;
-      const sender = conditions.length === 0 || this.sender.numbering.isNamed ? this.sender : this.conditionalSender();
-      if (registeredTelemetry() === undefined) return sender.submit(events, checkCallSize(events), conditions, signal);
+      if (registeredTelemetry() === undefined) return this.send(events, terms, signal);
       const sending = { stream: this.context.stream, unresolved: this.unresolved };
-      return traceSend(sending, events, (traced) => sender.submit(traced, checkCallSize(traced), conditions, signal));
+      return traceSend(sending, events, (traced) => this.send(traced, terms, signal));
     } catch (error) {
       return Promise.reject(error);
     }
+  }
+
+  private send(events: readonly NewEvent[], terms: AppendTerms, signal: AbortSignal | undefined): Promise<Receipt> {
+    const { isNamed } = this.sender.numbering;
+    const bytes = checkCallSize(events);
+    const sender = terms === NO_TERMS || isNamed ? this.sender : this.conditionalSender();
+    const hasKey = terms.idempotencyKey !== '';
+    if (hasKey) this.keySupport ??= this.checkKeySupport();
+    // A named producer's later calls wait too, to keep their order.
+    const held = hasKey || isNamed ? this.keySupport : undefined;
+    if (held === undefined) return sender.submit(events, bytes, terms, signal);
+    const submit = (): Promise<Receipt> => sender.submit(events, bytes, terms, signal);
+    return abortable(held, signal, 'CANCELLED').then(submit, hasKey ? undefined : submit);
+  }
+
+  private checkKeySupport(): Promise<void> | undefined {
+    return whenActive(this.context, IDEMPOTENCY_KEYS)?.finally(() => {
+      this.keySupport = undefined;
+    });
   }
 
   private get senders(): BatchSender[] {
@@ -138,7 +163,7 @@ export class Producer implements AsyncDisposable {
   }
 
   private conditionalSender(): BatchSender {
-    this.conditional ??= new BatchSender(this.context, LIMITS.eventsPerBatch, () => new IndependentSequencer());
+    this.conditional ??= new BatchSender(this.context, 1, () => new IndependentSequencer());
     return this.conditional;
   }
 }

@@ -1,5 +1,5 @@
 import { counter } from '../../base/index.js';
-import { type EventId, formatEventId } from '../../event/index.js';
+import { type EventId, formatEventId, parseEventId } from '../../event/index.js';
 
 /** The log entry that holds the events of a receipt. */
 interface ReceiptEntry {
@@ -8,6 +8,8 @@ interface ReceiptEntry {
   readonly incarnation: string;
   readonly deadLetters?: readonly number[];
   readonly replicas?: number | undefined;
+  readonly isDuplicate?: boolean;
+  readonly timestampMs?: number;
 }
 
 /** Confirms that a contiguous batch of events is fsynced on a majority and readable on the responding node. */
@@ -36,6 +38,8 @@ export class Receipt {
    */
   readonly retriedAfterUnknown: boolean;
   private readonly first: EventId;
+  // Not enumerable, so that the receipt of a repeated append equals the first.
+  declare private readonly entry: ReceiptEntry;
 
   constructor(first: EventId, count: number, entry: ReceiptEntry, retriedAfterUnknown = false) {
     this.first = first;
@@ -46,6 +50,17 @@ export class Receipt {
     this.incarnation = entry.incarnation;
     this.deadLetters = entry.deadLetters ?? [];
     this.retriedAfterUnknown = retriedAfterUnknown;
+    Object.defineProperty(this, 'entry', { value: entry });
+  }
+
+  /** Whether the call stored nothing because its idempotency key had been used. This is then the first call's receipt. */
+  get isDuplicate(): boolean {
+    return this.entry.isDuplicate === true;
+  }
+
+  /** @internal The timestamp of the events, if the node reported it. */
+  get timestampMs(): number | undefined {
+    return this.entry.timestampMs || undefined;
   }
 
   /** The 25-digit id of the first event. */
@@ -84,4 +99,11 @@ export class Receipt {
   private idAt(position: number): string {
     return formatEventId({ counter: counter(this.first.counter + position), actor: this.first.actor });
   }
+}
+
+/** @internal The receipt of a whole batch. */
+export function receiptFromProto(
+  receipt: ReceiptEntry & { readonly firstId: string; readonly count: number },
+): Receipt {
+  return new Receipt(parseEventId(receipt.firstId, 'receipt.first_id'), receipt.count, receipt);
 }

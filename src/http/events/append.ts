@@ -1,11 +1,19 @@
-import { createHash } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import { type ErrorCode, FlotillaError, invalidArgument, LIMITS, messageOf } from '../../base/index.js';
-import { type ConditionTerms, excerpt, formatEventId, type ProducerStamp, parseEventId } from '../../event/index.js';
+import {
+  type ConditionTerms,
+  checkIdempotencyKey,
+  excerpt,
+  formatEventId,
+  type ProducerStamp,
+  parseEventId,
+  producerIdOf,
+} from '../../event/index.js';
 import {
   type BatchContent,
   type EventUseCases,
   firstSentAfter,
+  hashOfKey,
   type NewBatch,
   type Receipt,
 } from '../../service/index.js';
@@ -44,7 +52,7 @@ export async function append(events: EventUseCases, request: Request, query: App
     return appendEach(events, request, request.body.typeAmong(EVENT_TYPES));
   }
   const { stream = '' } = request.names;
-  const stamped = stampFor(key, request, query);
+  const stamped = key === undefined ? {} : deduplicationOf(events, key, request, query);
   const { content, isDurable } = contentOf(await eventsIn(request));
   if (!isDurable) {
     if (conditions.length > 0 || key !== undefined)
@@ -91,7 +99,9 @@ async function eventsIn({ headers, body }: Request): Promise<SentEvent[]> {
   return events;
 }
 
-export function receiptToJson({ firstId, lastId, deadLetters, ...receipt }: Receipt): Record<string, unknown> {
+export function receiptToJson(stored: Receipt): Record<string, unknown> {
+  // A retry gets the same response as the first attempt.
+  const { firstId, lastId, deadLetters, isDuplicate: _, timestampMs: __, ...receipt } = stored;
   const ids = { firstId: formatEventId(firstId), lastId: formatEventId(lastId) };
   return { ...ids, ...receipt, ...(deadLetters.length > 0 && { deadLetters }) };
 }
@@ -120,27 +130,18 @@ export function conditionsIn(headers: IncomingHttpHeaders): ConditionTerms[] {
   );
 }
 
-const KEY_LENGTH_MAX = 255;
-const PRODUCER_BITS = 53;
-
-/**
- * Treats an idempotency key as a producer with a single batch. The producer id is a hash of the principal and the key,
- * so the stream's normal deduplication applies.
- */
-function stampFor(
-  key: string | string[] | undefined,
+/** Until the cluster can store keys, a key is treated as a producer with a single batch. */
+function deduplicationOf(
+  events: EventUseCases,
+  idempotencyKey: unknown,
   { caller, sentAfterMs }: Request,
   { firstSentMsAgo = 0 }: AppendQuery,
-): Pick<NewBatch, 'stamp' | 'firstSentAfterMs'> {
-  if (key === undefined) return {};
-  if (typeof key !== 'string' || key === '' || key.length > KEY_LENGTH_MAX)
-    throw invalidArgument(`idempotency-key: must have 1 to ${KEY_LENGTH_MAX} characters`);
-  const digest = createHash('sha256')
-    .update(JSON.stringify([caller.principal, key]))
-    .digest();
-  const producer = Number(BigInt.asUintN(PRODUCER_BITS, digest.readBigUInt64LE())) || 1;
-  const stamp: ProducerStamp = { producer, epoch: 1, sequence: 1 };
-  return { stamp, firstSentAfterMs: firstSentAfter(firstSentMsAgo, { sentAfterMs }) };
+): Pick<NewBatch, 'idempotencyKey' | 'stamp' | 'firstSentAfterMs'> {
+  checkIdempotencyKey(idempotencyKey, 'idempotency-key');
+  const firstSentAfterMs = firstSentAfter(firstSentMsAgo, { sentAfterMs });
+  if (events.storesKeys) return firstSentMsAgo === 0 ? { idempotencyKey } : { idempotencyKey, firstSentAfterMs };
+  const stamp: ProducerStamp = { producer: producerIdOf(hashOfKey(caller, idempotencyKey)), epoch: 1, sequence: 1 };
+  return { stamp, firstSentAfterMs };
 }
 
 const KEY_FAILURES: { readonly [Code in ErrorCode]?: string } = {
@@ -148,9 +149,9 @@ const KEY_FAILURES: { readonly [Code in ErrorCode]?: string } = {
   PRODUCER_EXPIRED: 'the key may have expired; this request appended nothing, but an earlier one may have succeeded',
 };
 
-/** Rewords producer errors in terms of the idempotency key, because the caller is unaware of the producer. */
+/** Rewords errors in terms of the header, because the caller is unaware of any producer. */
 function asIdempotencyError(error: unknown): unknown {
   const why = error instanceof FlotillaError ? KEY_FAILURES[error.code] : undefined;
   if (!(error instanceof FlotillaError) || why === undefined) return error;
-  return new FlotillaError(error.code, `idempotency-key: ${why}`, { cause: error });
+  return new FlotillaError(error.code, `idempotency-key: ${why}`, { cause: error, reason: error.reason });
 }

@@ -9,6 +9,8 @@ import {
 import {
   type AppendCondition,
   BATCH_HEADER_BYTES,
+  type HashedKey,
+  KEY_BODY_BYTES,
   type LastEvent,
   NO_PRODUCER,
   type ProducerStamp,
@@ -23,6 +25,7 @@ import type { BatchBody } from './known-batches.js';
 import type { OpenProducer } from './producers.js';
 import type { ProjectionChange } from './projections.js';
 import type { NewestEvent, UnplacedEvents } from './recent-events.js';
+import type { KeyUse } from './recent-keys.js';
 import type { EncodedScheduleUpdate } from './schedule.js';
 import type { BatchCheck, ValidationChanges } from './validation.js';
 
@@ -172,6 +175,16 @@ export interface Guard {
   readonly refusal?: FlotillaError | undefined;
 }
 
+/** The idempotency key of an append, and the result of looking it up in the log so far. */
+export interface KeyClaim {
+  readonly key: HashedKey;
+  /** Identifies the events as the producer sent them. */
+  readonly digest: number;
+  /** The last applied record that the lookup covered. Undefined if a follower skipped the lookup. */
+  readonly through: LogIndex | undefined;
+  readonly found: KeyUse | undefined;
+}
+
 export interface AppendCommand extends Command {
   readonly kind: 'events';
   readonly body: BatchBody;
@@ -179,6 +192,7 @@ export interface AppendCommand extends Command {
   /** The batch's last event for each namespace and type. Undefined if the stream is not using conditions. */
   readonly lastEvents: readonly LastEvent[] | UnplacedEvents | undefined;
   readonly guard: Guard | undefined;
+  readonly claim: KeyClaim | undefined;
   /** The validation result. Undefined if the stream has no validation settings. */
   readonly check: BatchCheck | undefined;
   /** Consumer group progress, which takes effect atomically with the batch. */
@@ -249,28 +263,32 @@ export function forwardedBatchOf(command: StreamCommand) {
   // Consumer group progress is valid only if the leader produced it.
   if (command.kind !== 'events' || command.progress !== undefined || command.schedule !== undefined)
     throw new FlotillaError('NOT_LEADER', "this node is not the stream's leader; nothing was proposed: use the leader");
-  const { body, check, stamp, guard } = command;
+  const { body, check, stamp, guard, claim } = command;
   // The leader runs its own checks, so it gets the batch as the producer sent it.
-  return { body: check?.sent ?? body, stamp, conditions: guard?.conditions ?? [] };
+  return { body: check?.sent ?? body, stamp, conditions: guard?.conditions ?? [], ...(claim && { key: claim.key }) };
 }
 
 export type NewAppend = Pick<AppendCommand, 'body'> &
-  Partial<Pick<AppendCommand, 'stamp' | 'lastEvents' | 'guard' | 'check' | 'progress' | 'schedule' | 'isOwn'>>;
+  Partial<
+    Pick<AppendCommand, 'stamp' | 'lastEvents' | 'guard' | 'claim' | 'check' | 'progress' | 'schedule' | 'isOwn'>
+  >;
 
 export function appendCommand(
   actor: ActorId,
-  { body, stamp = NO_PRODUCER, guard, check, lastEvents, progress, schedule, isOwn = false }: NewAppend,
+  { body, stamp = NO_PRODUCER, guard, claim, check, lastEvents, progress, schedule, isOwn = false }: NewAppend,
 ): AppendCommand {
+  const keyBytes = claim === undefined ? 0 : BATCH_HEADER_BYTES + KEY_BODY_BYTES;
   return {
     kind: 'events',
     actor,
-    payloadBytes: bytesOf(body.body) + bytesOf(progress?.payload) + bytesOf(schedule?.payload),
+    payloadBytes: keyBytes + bytesOf(body.body) + bytesOf(progress?.payload) + bytesOf(schedule?.payload),
     savedBytes: plainLengthOf(body.body) - body.body.byteLength,
     eventCount: body.count,
     body,
     stamp,
     lastEvents,
     guard,
+    claim,
     check,
     progress,
     schedule,

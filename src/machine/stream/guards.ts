@@ -4,7 +4,7 @@ import type { Decision } from '../state-machine.js';
 import type { AppendCommand, Guard } from './commands.js';
 import { type BatchPosition, later, type NewestEvent, RecentEvents } from './recent-events.js';
 
-/** The leader no longer tracks all records appended since the conditions were checked. Recheck them and retry. */
+/** The leader no longer tracks all records appended since a condition or a key was looked up. Look it up again. */
 export class OutdatedGuard extends FlotillaError {
   constructor() {
     super('NOT_READY', 'the log advanced while the conditions were being checked; nothing was appended: try again');

@@ -11,6 +11,7 @@ export * from './log-time.js';
 export * from './producers.js';
 export * from './projections.js';
 export * from './recent-events.js';
+export * from './recent-keys.js';
 export * from './required-version.js';
 export * from './schedule.js';
 export { EMPTY_LEDGER, SkippedSnapshot, type SnapshotLedger } from './snapshot-ledger.js';

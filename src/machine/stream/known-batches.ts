@@ -10,6 +10,7 @@ import {
   type Term,
   term as termOf,
 } from '../../base/index.js';
+import { plainChecksumOf, plainLengthOf } from '../../event/index.js';
 import { NO_ROW, NumberRows } from './producer-rows.js';
 
 /** The encoded events of one batch. `PackedBody` in src/wire satisfies it. */
@@ -36,6 +37,15 @@ export interface KnownBatch {
    */
   readonly bodyLength: number;
   readonly bodyChecksum: number;
+}
+
+export function isSameBatch(batch: KnownBatch, { count, body, checksum }: BatchBody): boolean {
+  if (batch.bodyLength === 0) return batch.count === count;
+  return (
+    batch.count === count &&
+    batch.bodyLength === plainLengthOf(body) &&
+    batch.bodyChecksum === plainChecksumOf(body, checksum)
+  );
 }
 
 // The columns of a row.

@@ -1,5 +1,5 @@
 import { FIRST_VERSION, VERSION_4, VERSION_5 } from '../../base/index.js';
-import { hasTagsIn, needsVersion5, progressIn, savedBytesIn, schedulePartsIn } from '../../event/index.js';
+import { hasTagsIn, keysIn, needsVersion5, progressIn, savedBytesIn, schedulePartsIn } from '../../event/index.js';
 import { traitsOf } from '../record-kinds.js';
 import type { CommittedRecord } from '../state-machine.js';
 import { decodeChannelChange, type StoredFilter } from './channels.js';
@@ -27,6 +27,7 @@ export function versionRequiredByRecord(record: Pick<CommittedRecord, 'kind' | '
 /** The lowest cluster version that can load the state in a checkpoint. */
 export function versionRequiredByState(machine: StreamMachine): number {
   const { isLegacy, groups, schedule, projections } = machine;
+  if (machine.keys !== undefined) return VERSION_5;
   if (machine.snapshotLedger !== undefined) return VERSION_5;
   if ([...projections, ...groups.all(), ...machine.channels].some(hasVersion5Fields)) return VERSION_5;
   let version = isLegacy || schedule !== undefined || projections.length > 0 ? VERSION_4 : FIRST_VERSION;
@@ -38,6 +39,7 @@ export function versionRequiredByState(machine: StreamMachine): number {
 }
 
 function versionRequiredByBatch(payload: Uint8Array): number {
+  if (keysIn(payload).length > 0) return VERSION_5;
   if (hasTagsIn(payload)) return VERSION_5;
   if (savedBytesIn(payload) > 0 || schedulePartsIn(payload).length > 0) return VERSION_4;
   return progressIn(payload).some((body) => decodeProgress(body).deferred !== undefined) ? VERSION_4 : FIRST_VERSION;

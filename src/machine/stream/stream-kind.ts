@@ -12,11 +12,11 @@ import {
 import {
   BATCH_HEADER_BYTES,
   DEAD_LETTERS_FLAG,
+  encodeKeyBody,
+  KEY_FLAG,
   NO_PRODUCER,
   PROGRESS_FLAG,
   type ProducerStamp,
-  plainChecksumOf,
-  plainLengthOf,
   SCHEDULE_FLAG,
   writeBatchHeader,
 } from '../../event/index.js';
@@ -24,7 +24,8 @@ import type { Admission, CommandPosition, Decision, MachineKind, RecordPosition 
 import type { AppendCommand, Progress, StreamCommand } from './commands.js';
 import { type ConsumerGroups, groupKey } from './consumer-groups.js';
 import { GuardAdmission } from './guards.js';
-import type { BatchBody, KnownBatch } from './known-batches.js';
+import { KeyAdmission, type KeyState } from './key-admission.js';
+import { type BatchBody, isSameBatch } from './known-batches.js';
 import { isFirstOfUnnamed, type KnownProducers, type ProducerState, UNNAMED_EPOCH } from './producers.js';
 import { ScheduleAdmission } from './schedule.js';
 import { SnapshotAdmission } from './snapshot-ledger.js';
@@ -39,7 +40,8 @@ interface TailBatch {
 }
 
 /** The parts of the state that admission depends on. */
-type AdmissionState = Pick<StreamMachine, 'producers' | 'appliedIndex' | 'groups' | 'validation'> &
+type AdmissionState = KeyState &
+  Pick<StreamMachine, 'appliedIndex' | 'groups' | 'validation'> &
   Partial<Pick<StreamMachine, 'schedule' | 'settings' | 'snapshotLedger'>>;
 
 /**
@@ -60,6 +62,7 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
   private readonly openings = new Map<string, LogIndex>();
   /** The index of the last unapplied `group` record of this term, by consumer group. */
   private readonly changedGroups = new Map<string, LogIndex>();
+  private readonly keys = new KeyAdmission();
   private readonly guards = new GuardAdmission();
   private readonly validation = new ValidationAdmission();
   private readonly schedule = new ScheduleAdmission();
@@ -71,8 +74,8 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
   }
 
   /**
-   * A duplicate batch is recognized by its stamp, even if its own events now violate its conditions or the validation
-   * settings have changed.
+   * A duplicate batch is recognized by its stamp or its idempotency key, even if its own events now violate its
+   * conditions or the validation settings have changed.
    */
   decide(command: StreamCommand, machine: AdmissionState): Decision {
     if (command.kind === 'settings' && command.validation !== undefined)
@@ -87,6 +90,8 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
     if (outdated !== undefined) return outdated;
     const decision = this.decideStamp(command, machine.producers);
     if (decision.kind === 'known' || decision.kind === 'wait') return decision;
+    const repeated = decision.kind === 'append' ? this.decideKey(command, machine) : undefined;
+    if (repeated !== undefined) return repeated;
     const { writer } = machine.validation ?? {};
     if (writer !== undefined && !isFromWriter(writer, command, machine.producers))
       return rejectIfStillLeader(
@@ -110,6 +115,11 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
     return reject('DELIVERY_EXPIRED', `consumer group "${group}" was deleted or reset after the events were delivered`);
   }
 
+  private decideKey({ claim, stamp, check, body }: AppendCommand, state: KeyState): Decision | undefined {
+    const sent = check?.sent ?? body;
+    return claim === undefined ? this.keys.decideStamp(stamp, sent, state) : this.keys.decide(claim, sent, state);
+  }
+
   private decideStamp({ stamp, body: appended, check }: AppendCommand, known: KnownProducers): Decision {
     const body = check?.sent ?? appended;
     if (stamp.producer === 0) return APPEND;
@@ -128,6 +138,7 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
   appended(command: StreamCommand, { index, firstCounter }: CommandPosition): void {
     if (command.kind === 'events')
       this.guards.appended(command, { index, baseCounter: firstCounter, actor: command.actor });
+    if (command.kind === 'events') this.keys.appended(command.claim, command.stamp, index);
     if (command.kind === 'events' && command.schedule !== undefined) this.schedule.appended(index);
     if (command.kind === 'attributed-snapshot') this.snapshots.saved(index, command.payloadBytes);
     if (command.kind === 'snapshot-discard') this.snapshots.discarded(index);
@@ -144,6 +155,7 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
   }
 
   applied(index: LogIndex): void {
+    this.keys.applied(index);
     this.guards.applied(index);
     this.validation.applied(index);
     this.snapshots.applied(index);
@@ -219,19 +231,10 @@ function decideSequence(
       `producer.sequence: batch ${sequence} of producer ${producer} is too old; ` +
         `only its last ${LIMITS.producerBatches} batches are tracked`,
     );
-  if (isSame(batch, body)) return { kind: 'known', place: batch };
+  if (isSameBatch(batch, body)) return { kind: 'known', place: batch };
   return reject(
     'SEQUENCE_REUSED',
     `producer.sequence: producer ${producer} already appended different events as batch ${sequence}`,
-  );
-}
-
-function isSame(batch: KnownBatch, { count, body, checksum }: BatchBody): boolean {
-  if (batch.bodyLength === 0) return batch.count === count;
-  return (
-    batch.count === count &&
-    batch.bodyLength === plainLengthOf(body) &&
-    batch.bodyChecksum === plainChecksumOf(body, checksum)
   );
 }
 
@@ -269,12 +272,22 @@ function writeCommands(payload: Uint8Array, commands: readonly StreamCommand[], 
       offset += command.payloadBytes;
       continue;
     }
-    const { actor, stamp, body, check, progress, schedule } = command;
+    const { actor, stamp, body, check, claim, progress, schedule } = command;
     if (progress !== undefined)
       offset = writePart(payload, offset, progress, { flags: PROGRESS_FLAG, actor, ...place });
     if (schedule !== undefined)
       offset = writePart(payload, offset, schedule, { flags: SCHEDULE_FLAG, actor, ...place });
     if (body.count === 0) continue;
+    if (claim !== undefined) {
+      const part = { payload: encodeKeyBody({ hash: claim.key.hash, count: body.count, digest: claim.digest }) };
+      const { timestampMs } = place;
+      offset = writePart(payload, offset, part, {
+        flags: KEY_FLAG,
+        actor,
+        firstCounter: counter(baseCounter),
+        timestampMs,
+      });
+    }
     writeBatchHeader(payload, offset, {
       flags: check?.sent === undefined ? 0 : DEAD_LETTERS_FLAG,
       actor,

@@ -1,6 +1,8 @@
 import {
   AssertionFailure,
   assert,
+  ByteSink,
+  ByteSource,
   type Counter,
   counter,
   finish,
@@ -11,7 +13,7 @@ import {
   type TimedPosition,
   type Work,
 } from '../../base/index.js';
-import { progressIn, stampedBatches } from '../../event/index.js';
+import { keysIn, progressIn, stampedBatches } from '../../event/index.js';
 import { decodeContent, encodeContent } from '../content.js';
 import type { ClusterRecordKind } from '../record-kinds.js';
 import type { CommittedRecord, StateMachine } from '../state-machine.js';
@@ -38,6 +40,7 @@ import { isLegacyState, LegacyProducers, rulesAfter } from './legacy/index.js';
 import { appendedByMs, corrected, type LogTimeCorrection, timeBound } from './log-time.js';
 import { type KnownProducers, type ProducerState, ProducerTable } from './producers.js';
 import { changedProjections, decodeProjectionChange, type Projection } from './projections.js';
+import { RecentKeys } from './recent-keys.js';
 import { type ScheduleState, scheduleAfter, scheduleAfterRetention } from './schedule.js';
 import {
   EMPTY_LEDGER,
@@ -74,6 +77,8 @@ type EncodedLine = Omit<State, 'producersMs' | 'corrections' | 'validation' | 'c
   Partial<Pick<State, 'producersMs' | 'corrections' | 'validation' | 'channels'>> & {
     readonly groups?: ReturnType<ConsumerGroups['encoded']>;
     readonly producers?: ReturnType<LegacyProducers['encoded']>;
+    /** Whether the idempotency keys precede the producers. */
+    readonly hasKeys?: true;
   };
 
 const LINE_END = 0x0a;
@@ -88,6 +93,13 @@ function withLines(lines: readonly Uint8Array[], rest: Uint8Array): Uint8Array {
   }
   bytes.set(rest, offset);
   return bytes;
+}
+
+function withKeys(keys: Uint8Array, producers: Uint8Array): Uint8Array {
+  const sink = new ByteSink(keys.byteLength + producers.byteLength + 16);
+  sink.prefixed(keys);
+  sink.append(producers, 0, producers.byteLength);
+  return sink.bytes;
 }
 
 /** Splits off the first line. */
@@ -106,6 +118,7 @@ function splitLine(bytes: Uint8Array): readonly [line: Uint8Array, rest: Uint8Ar
 export class StreamMachine implements StateMachine {
   private readonly state: State;
   private table: ProducerTable;
+  private recentKeys: RecentKeys | undefined;
   /** Used instead of the table, which stays empty, while records of release a8c31cb are applied. */
   private legacy: LegacyProducers | undefined;
   readonly groups: ConsumerGroups;
@@ -142,7 +155,7 @@ export class StreamMachine implements StateMachine {
    */
   static decode(bytes: Uint8Array): StreamMachine {
     const [line, behind] = splitLine(bytes);
-    const { groups, ...state } = decodeContent<EncodedLine>('the state of a stream', line);
+    const { groups, hasKeys, ...state } = decodeContent<EncodedLine>('the state of a stream', line);
     let producers = behind;
     const all = groups?.all.map((group) => {
       if (group.webhook === undefined) return group;
@@ -150,6 +163,8 @@ export class StreamMachine implements StateMachine {
       producers = rest;
       return { ...group, ...decodeContent<Pick<ConsumerGroup, 'attempts'>>('the attempts of a webhook', attempts) };
     });
+    const source = new ByteSource(producers);
+    const keys = hasKeys && RecentKeys.decode(source.prefixed());
     const { index, nextCounter, timeMs, settings, validation, begin, schedule, projections } = state;
     const { producersMs = timeMs, corrections = [], channels = [] } = state;
     const machine = new StreamMachine(
@@ -167,9 +182,10 @@ export class StreamMachine implements StateMachine {
         projections,
         snapshotLedger: state.snapshotLedger,
       },
-      ProducerTable.decode(producers),
+      ProducerTable.decode(producers.subarray(source.position)),
       groups && new ConsumerGroups(all, groups.generation),
     );
+    machine.recentKeys = keys;
     if (isLegacyState(bytes)) machine.legacy = new LegacyProducers(state.producers);
     return machine;
   }
@@ -178,7 +194,7 @@ export class StreamMachine implements StateMachine {
     return finish(this.encodeInSteps());
   }
 
-  /** Encodes a line of JSON, then one line of attempts per webhook, then the producers. */
+  /** Encodes a line of JSON, then one line of attempts per webhook, then the idempotency keys and the producers. */
   *encodeInSteps(): Work<Uint8Array> {
     const { index, nextCounter, timeMs, producersMs, corrections, settings, validation, begin, channels } = this.state;
     const line = encodeContent({
@@ -196,17 +212,20 @@ export class StreamMachine implements StateMachine {
       snapshotLedger: this.state.snapshotLedger,
       ...(this.groups.isUntouched ? {} : { groups: this.groups.encoded() }),
       producers: this.legacy?.encoded(),
+      hasKeys: this.recentKeys && true,
     });
     if (this.legacy !== undefined) return line;
     // Capture the attempts now, because they may change between steps.
     const attempts = this.groups.attempts();
+    const encodingKeys = this.recentKeys?.encoding();
     const producers = yield* this.table.encodeInSteps();
+    const keys = encodingKeys === undefined ? undefined : yield* encodingKeys;
     const lines = [line];
     for (const each of attempts) {
       lines.push(encodeContent({ attempts: each }));
       yield;
     }
-    return withLines(lines, producers);
+    return withLines(lines, keys === undefined ? producers : withKeys(keys, producers));
   }
 
   get appliedIndex(): LogIndex {
@@ -279,6 +298,11 @@ export class StreamMachine implements StateMachine {
     return this.table;
   }
 
+  /** Undefined if no append ever had an idempotency key. */
+  get keys(): RecentKeys | undefined {
+    return this.recentKeys;
+  }
+
   /** Returns undefined if the producer was never opened or has been forgotten. */
   producerNamed(name: string): ProducerState | undefined {
     return this.table.withName(name);
@@ -294,12 +318,13 @@ export class StreamMachine implements StateMachine {
     state.timeMs = record.timeMs;
     state.producersMs = producersMs;
     (this.legacy ?? this.table).expire(producersMs);
+    this.recentKeys?.expire(producersMs);
   }
 
   /** Limits how much one record ages producers, so that a single wrong timestamp cannot expire them all. */
   private producersMsAfter(timeMs: number): number {
     const { timeMs: beforeMs, producersMs } = this.state;
-    if (this.table.size === 0) return timeMs;
+    if (this.table.size === 0 && (this.recentKeys?.size ?? 0) === 0) return timeMs;
     return producersMs + Math.min(Math.max(0, timeMs - beforeMs), LIMITS.producerIdleStepMs);
   }
 
@@ -313,6 +338,10 @@ export class StreamMachine implements StateMachine {
       case 'events':
         this.state.schedule = scheduleAfter(this.state.schedule, record);
         for (const header of stampedBatches(payload)) (this.legacy ?? this.table).appended(header, record, producersMs);
+        for (const key of keysIn(payload)) {
+          this.recentKeys ??= new RecentKeys(index);
+          this.recentKeys.add(key, record, producersMs);
+        }
         if (!this.groups.isUntouched)
           for (const progress of progressIn(payload)) this.progress(decodeProgress(progress));
         return;

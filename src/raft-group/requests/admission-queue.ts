@@ -106,8 +106,9 @@ export class AdmissionQueue<C extends Command, M extends StateMachine> {
     }
   }
 
-  private resolveDuplicate({ resolve }: Proposal<C>, { firstCounter, actor, index, term }: Proposed): void {
+  private resolveDuplicate({ resolve }: Proposal<C>, place: Proposed): void {
+    const { firstCounter, actor, index, term, isDuplicate } = place;
     this.parts.observer.knownAgain?.();
-    resolve({ firstCounter, actor, index, term });
+    resolve({ firstCounter, actor, index, term, ...(isDuplicate && { isDuplicate }) });
   }
 }

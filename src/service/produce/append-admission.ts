@@ -1,10 +1,11 @@
-import { type Caller, counter, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { type Caller, counter, FlotillaError, invalidArgument, LIMITS, VERSION_5 } from '../../base/index.js';
 import {
   type ConditionTerms,
   checkNewEvent,
   compileConditions,
   type EventId,
   type EventLimits,
+  type HashedKey,
   hasSchedules,
   isCompressed,
   type NewEvent,
@@ -20,6 +21,7 @@ import { checkPackedBody, namespacesIn, type PackedBody, packBody } from '../../
 import { namespacesFor, requireWithin } from '../auth/authorize.js';
 import { requireIncarnation } from '../streams/streams.js';
 import { AppendWindow } from './append-window.js';
+import { hashOfKey } from './hashed-key.js';
 
 /** The events of a batch, in the form in which they were received. */
 export type BatchContent =
@@ -35,6 +37,8 @@ export interface NewBatch {
   readonly content: BatchContent;
   /** Enables deduplication of retries. */
   readonly stamp?: ProducerStamp | undefined;
+  /** Of all batches with this key from the caller's account, at most one is appended. */
+  readonly idempotencyKey?: string;
   /** The incarnation for which the stamp is valid. If empty, any is accepted. */
   readonly incarnation?: string | undefined;
   /** A time before the batch's first attempt, on this process's monotonic clock, if known. */
@@ -83,6 +87,10 @@ export interface Receipt {
   readonly deadLetters: readonly number[];
   /** The number of replicas that had fsynced the batch at its commit. Absent if a 0.1.0 node issued the receipt. */
   readonly replicas?: number;
+  /** Set if an earlier batch with the same idempotency key was stored instead. This is that batch's receipt. */
+  readonly isDuplicate?: true;
+  /** The timestamp of the events. It is only reported for some batches with conditions or an idempotency key. */
+  readonly timestampMs?: number | undefined;
 }
 
 /**
@@ -126,6 +134,13 @@ export interface PendingAppend {
   readonly receipt: Promise<Receipt>;
 }
 
+export interface AppendAdmissionOptions {
+  readonly limits: EventLimits;
+  readonly metrics: Metrics;
+  /** Returns the cluster version that this node knows to be active. */
+  readonly activeVersion?: () => number;
+}
+
 interface Stoppable {
   stop(error: FlotillaError): void;
 }
@@ -135,14 +150,21 @@ export class AppendAdmission {
   readonly window = new AppendWindow(() => this.metrics.budgetRefusals.inc({ budget: 'append_bytes' }));
   private readonly limits: EventLimits;
   private readonly metrics: Metrics;
+  private readonly activeVersion: () => number;
   /** In-flight calls that may have written to the log but have not responded yet. */
   private readonly running = new Set<Promise<unknown>>();
   private readonly sessions = new Set<Stoppable>();
   private stopping: FlotillaError | undefined;
 
-  constructor({ limits, metrics }: { readonly limits: EventLimits; readonly metrics: Metrics }) {
+  constructor({ limits, metrics, activeVersion = () => 0 }: AppendAdmissionOptions) {
+    this.activeVersion = activeVersion;
     this.limits = limits;
     this.metrics = metrics;
+  }
+
+  /** Whether the cluster can store idempotency keys. */
+  get storesKeys(): boolean {
+    return this.activeVersion() >= VERSION_5;
   }
 
   /**
@@ -167,7 +189,9 @@ export class AppendAdmission {
       propose === undefined
         ? this.propose(caller, stream, valid)
         : this.window.track(stream, plainLengthOf(body.body), propose(valid));
-    return { body, receipt: this.receiptFor(stream, body, proposal) };
+    // A command needs the timestamp to apply its own events without reading them back.
+    const isCommand = valid.key !== undefined || (valid.conditions?.length ?? 0) > 0;
+    return { body, receipt: this.receiptFor(stream, body, proposal, isCommand && this.storesKeys) };
   }
 
   /**
@@ -181,9 +205,10 @@ export class AppendAdmission {
     const body = checkBatch(content, this.limits);
     const conditions = compileConditions(batch.conditions ?? []);
     if (scope !== undefined) requireWithin(scope, namespacesIn(body.body), conditions);
+    const key = keyOf(caller, batch, stream);
     // If the batch was forwarded, the receiving node has already set `bornAfter`.
-    if (!isFirstOfUnnamed(stamp) || stamp.bornAfter !== undefined) return { stamp, body, conditions };
-    return { stamp: { ...stamp, bornAfter: stream.indexAt(firstSentAfterMs) }, body, conditions };
+    if (!isFirstOfUnnamed(stamp) || stamp.bornAfter !== undefined) return { stamp, key, body, conditions };
+    return { stamp: { ...stamp, bornAfter: stream.indexAt(firstSentAfterMs) }, key, body, conditions };
   }
 
   /** Throws TOO_MANY_REQUESTS if the node is overloaded. A retry of a committed batch still gets its receipt. */
@@ -218,6 +243,12 @@ export class AppendAdmission {
 
   /** Validates and encodes a batch for relaying to another node. */
   toRelayed({ content, firstSentAfterMs, ...batch }: NewBatch): RelayedBatch {
+    // An older node would ignore the key.
+    if (batch.idempotencyKey !== undefined && !this.storesKeys)
+      throw new FlotillaError(
+        'UPGRADE_NEEDED',
+        `an idempotency key requires cluster version ${VERSION_5}; upgrade and start every member`,
+      );
     const packed = checkBatch(content, this.limits);
     const firstSentMsAgo = firstSentAfterMs && performance.now() - firstSentAfterMs;
     return { ...batch, content: { kind: 'packed', packed }, firstSentMsAgo };
@@ -238,24 +269,18 @@ export class AppendAdmission {
     stream: Stream,
     { count, body }: PackedBody,
     proposal: Proposed | Promise<Proposed>,
+    isTimed = false,
   ): Promise<Receipt> {
     const place = await proposal;
-    const { actor, firstCounter, term, index } = place;
+
     const deadLetters = await stream.deadLettersOf(place);
     this.metrics.deadLetters.inc(deadLetters.length);
     this.metrics.eventsIn.inc(count);
     this.metrics.bytesIn.inc(body.byteLength);
     this.metrics.batchesIn.inc();
-    return {
-      firstId: { counter: firstCounter, actor },
-      lastId: { counter: counter(firstCounter + count - 1), actor },
-      count,
-      term,
-      logIndex: index,
-      incarnation: stream.group.incarnation,
-      deadLetters,
-      replicas: stream.group.members.replicasAtCommit(index),
-    };
+    const receipt = receiptOf(stream, place, count, deadLetters);
+    if (place.isDuplicate) return { isDuplicate: true, ...receipt };
+    return isTimed ? { timestampMs: stream.timestampOf(place), ...receipt } : receipt;
   }
 
   /** Throws SHUTTING_DOWN once the node is stopping. */
@@ -294,4 +319,27 @@ export class AppendAdmission {
   async settled(): Promise<void> {
     await Promise.allSettled([...this.running]);
   }
+}
+
+function keyOf(caller: Caller, batch: NewBatch, stream: Stream): HashedKey | undefined {
+  const { idempotencyKey, stamp, firstSentAfterMs } = batch;
+  if (idempotencyKey === undefined) return undefined;
+  // If the batch has a stamp, the age refers to its producer.
+  const hasAge = stamp === undefined && firstSentAfterMs !== undefined;
+  return { hash: hashOfKey(caller, idempotencyKey), bornAfter: hasAge ? stream.indexAt(firstSentAfterMs) : undefined };
+}
+
+/** Builds the receipt of a committed batch. */
+export function receiptOf(stream: Stream, place: Proposed, count: number, deadLetters: readonly number[]): Receipt {
+  const { actor, firstCounter, term, index } = place;
+  return {
+    firstId: { counter: firstCounter, actor },
+    lastId: { counter: counter(firstCounter + count - 1), actor },
+    count,
+    term,
+    logIndex: index,
+    incarnation: stream.group.incarnation,
+    deadLetters,
+    replicas: stream.group.members.replicasAtCommit(index),
+  };
 }

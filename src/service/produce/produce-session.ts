@@ -176,7 +176,7 @@ export class ProduceSession {
     try {
       await this.send({ kind: 'receipt', requestId, receipt: await receipt });
     } catch (error) {
-      // Charge only one event, because the batch may combine many calls that the client will resend in smaller batches.
+      // Charge only one event, because a 0.2.0 client combines many calls, and resends them in smaller batches.
       if (error instanceof FlotillaError && error.code === 'CONDITION_FAILED')
         this.options.caller.meter?.events(1 - body.count);
       await this.fail(requestId, withLeader(error, this.options.streams, stream));

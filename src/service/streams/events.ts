@@ -16,7 +16,9 @@ import {
   type NonDurableRequest,
   type Receipt,
   type RelayedBatch,
+  receiptOf,
 } from '../produce/append-admission.js';
+import { hashOfKey } from '../produce/hashed-key.js';
 import { NonDurableEvents } from '../produce/non-durable.js';
 import type { ProducerStream } from '../produce/produce-messages.js';
 import { type OnBatchFailed, ProduceSession } from '../produce/produce-session.js';
@@ -70,6 +72,8 @@ export interface OpenedAs extends OpenedProducer {
 export class EventUseCases {
   /** Returns an event by id. An id past the local end is NOT_FOUND only after a majority confirms that end. */
   readonly get: Call<GetRequest, Event>;
+  /** Returns the receipt of the caller's append with an idempotency key, as confirmed by a majority. */
+  readonly findReceipt: Call<proto.FindReceiptRequest, Receipt | undefined>;
   /** Reads a stream into a sink, with backpressure. Resolves when the read ends. */
   readonly readInto: StreamingCall<ReadRequest, ReadPart>;
   private readonly options: EventUseCasesOptions;
@@ -84,6 +88,7 @@ export class EventUseCases {
     this.nonDurable = new NonDurableEvents(options);
     this.openAtLeader = dispatcher.register(OPERATIONS.openProducer, openProducer);
     this.get = dispatcher.register(OPERATIONS.getEvent, (...call) => this.getHere(...call));
+    this.findReceipt = dispatcher.register(OPERATIONS.findReceipt, (...call) => this.findReceiptHere(...call));
     const read = dispatcher.registerStreaming<ReadRequest, ReadPart>(
       OPERATIONS.read,
       (...call) => this.readHere(...call),
@@ -94,6 +99,11 @@ export class EventUseCases {
       await relay.send(await this.append(caller, arrivedBatch(relay.call.request as RelayedBatch, relay)));
     });
     relayed.register(OPERATIONS.produce.relayName, (caller, relay) => this.produce(caller, relayedProducer(relay)));
+  }
+
+  /** Whether a batch may have an `idempotencyKey`, which requires cluster version 5. */
+  get storesKeys(): boolean {
+    return this.options.admission.storesKeys;
   }
 
   /**
@@ -146,6 +156,18 @@ export class EventUseCases {
     // Opening a producer writes a log record, so it is metered as one event.
     caller.meter?.events(1);
     return await this.openAtLeader(caller, request);
+  }
+
+  private async findReceiptHere(
+    { caller }: CallContext,
+    request: proto.FindReceiptRequest,
+  ): Promise<Receipt | undefined> {
+    const { admission, streams } = this.options;
+    admission.requireOpen();
+    const hash = hashOfKey(caller, request.idempotencyKey);
+    const stream = await findStream(streams, request.stream);
+    const use = await withLeaderHint(streams, stream, () => stream.keys.find(hash));
+    return use && { isDuplicate: true, ...receiptOf(stream, use, use.count, await stream.deadLettersOf(use)) };
   }
 
   private async getHere({ scope, signal = NEVER }: CallContext, request: GetRequest): Promise<Event> {

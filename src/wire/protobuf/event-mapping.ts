@@ -4,6 +4,8 @@ import {
   type EventAttributes,
   type EventId,
   formatEventId,
+  type HashedKey,
+  KEY_HASH_BYTES,
   type NewEvent,
   NO_PRODUCER,
   type NonDurableEvent,
@@ -74,22 +76,40 @@ function attributesOf(message: Pick<proto.Event, keyof EventAttributes>): Requir
 }
 
 /** A producer's receipt, with parsed event ids. */
-interface EventReceipt extends Omit<proto.Receipt, 'firstId' | 'lastId' | 'deadLetters' | 'replicas'> {
+interface EventReceipt
+  extends Omit<proto.Receipt, 'firstId' | 'lastId' | 'deadLetters' | 'replicas' | 'isDuplicate' | 'timestampMs'> {
   readonly firstId: EventId;
   readonly lastId: EventId;
   readonly deadLetters: readonly number[];
   readonly replicas?: number;
+  readonly isDuplicate?: boolean;
+  readonly timestampMs?: number | undefined;
 }
 
 export function receiptToProto(receipt: EventReceipt): proto.Receipt {
-  const { firstId, lastId, deadLetters, replicas = 0 } = receipt;
   return {
-    ...receipt,
-    firstId: formatEventId(firstId),
-    lastId: formatEventId(lastId),
-    deadLetters: [...deadLetters],
-    replicas,
+    firstId: formatEventId(receipt.firstId),
+    lastId: formatEventId(receipt.lastId),
+    count: receipt.count,
+    term: receipt.term,
+    logIndex: receipt.logIndex,
+    incarnation: receipt.incarnation,
+    deadLetters: [...receipt.deadLetters],
+    replicas: receipt.replicas ?? 0,
+    isDuplicate: receipt.isDuplicate ?? false,
+    timestampMs: receipt.timestampMs ?? 0,
   };
+}
+
+/** Converts an idempotency key for forwarding to another node. */
+export function keyToProto({ hash, bornAfter }: HashedKey): proto.ForwardRequest['key'] {
+  return { hash, hasAge: bornAfter !== undefined, bornAfter: bornAfter ?? 0 };
+}
+
+/** The inverse of {@link keyToProto}. Throws INVALID_ARGUMENT if the hash has the wrong length. */
+export function keyFromProto({ hash, hasAge, bornAfter }: NonNullable<proto.ForwardRequest['key']>): HashedKey {
+  if (hash.byteLength !== KEY_HASH_BYTES) throw invalidArgument(`key.hash: must have ${KEY_HASH_BYTES} bytes`);
+  return { hash, bornAfter: hasAge ? logIndex(bornAfter) : undefined };
 }
 
 /** Converts a producer stamp for forwarding to another node. Returns undefined if the batch has no producer. */

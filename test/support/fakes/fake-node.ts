@@ -100,6 +100,7 @@ export class FakeNode {
       publish: () => Promise.reject(new FlotillaError('INTERNAL', 'the fake does not support listeners')),
       produce: (stream, call) => this.produce(stream, call),
       ...reads,
+      findReceipt: () => Promise.reject(new FlotillaError('INTERNAL', 'the fake remembers no keys')),
       openProducer: () => Promise.reject(new FlotillaError('INTERNAL', 'the fake remembers no producers')),
     });
     server.add(proto.ClusterServiceDefinition, {

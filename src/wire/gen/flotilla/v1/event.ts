@@ -85,6 +85,8 @@ export interface Receipt {
   incarnation: string;
   deadLetters: number[];
   replicas: number;
+  isDuplicate: boolean;
+  timestampMs: number;
 }
 
 function createBaseNewEvent(): NewEvent {
@@ -890,7 +892,18 @@ export const AppendCondition: MessageFns<AppendCondition> = {
 };
 
 function createBaseReceipt(): Receipt {
-  return { firstId: "", lastId: "", count: 0, term: 0, logIndex: 0, incarnation: "", deadLetters: [], replicas: 0 };
+  return {
+    firstId: "",
+    lastId: "",
+    count: 0,
+    term: 0,
+    logIndex: 0,
+    incarnation: "",
+    deadLetters: [],
+    replicas: 0,
+    isDuplicate: false,
+    timestampMs: 0,
+  };
 }
 
 export const Receipt: MessageFns<Receipt> = {
@@ -922,6 +935,12 @@ export const Receipt: MessageFns<Receipt> = {
     }
     if (message.replicas !== 0) {
       writer.uint32(64).uint32(message.replicas);
+    }
+    if (message.isDuplicate !== false) {
+      writer.uint32(72).bool(message.isDuplicate);
+    }
+    if (message.timestampMs !== 0) {
+      writer.uint32(80).int64(message.timestampMs);
     }
     return writer;
   },
@@ -1011,6 +1030,22 @@ export const Receipt: MessageFns<Receipt> = {
             }
 
             message.replicas = reader.uint32();
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.isDuplicate = reader.bool();
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.timestampMs = longToNumber(reader.int64());
             continue;
           }
         }

@@ -20,6 +20,7 @@ export interface AppendRequest {
   packed: PackedBody | undefined;
   producer: ProducerStamp | undefined;
   conditions: AppendCondition[];
+  idempotencyKey: string;
 }
 
 export interface PublishRequest {
@@ -48,6 +49,15 @@ export interface AppendResponse {
   receipt: Receipt | undefined;
 }
 
+export interface FindReceiptRequest {
+  stream: string;
+  idempotencyKey: string;
+}
+
+export interface FindReceiptResponse {
+  receipt: Receipt | undefined;
+}
+
 export interface ProduceRequest {
   requestId: string;
   stream: string;
@@ -55,6 +65,7 @@ export interface ProduceRequest {
   packed: PackedBody | undefined;
   producer: ProducerStamp | undefined;
   conditions: AppendCondition[];
+  idempotencyKey: string;
 }
 
 export interface ProduceResponse {
@@ -177,7 +188,7 @@ export interface AggregateSnapshot {
 }
 
 function createBaseAppendRequest(): AppendRequest {
-  return { stream: "", events: [], packed: undefined, producer: undefined, conditions: [] };
+  return { stream: "", events: [], packed: undefined, producer: undefined, conditions: [], idempotencyKey: "" };
 }
 
 export const AppendRequest: MessageFns<AppendRequest> = {
@@ -196,6 +207,9 @@ export const AppendRequest: MessageFns<AppendRequest> = {
     }
     for (const v of message.conditions) {
       AppendCondition.encode(v!, writer.uint32(42).fork()).join();
+    }
+    if (message.idempotencyKey !== "") {
+      writer.uint32(50).string(message.idempotencyKey);
     }
     return writer;
   },
@@ -251,6 +265,14 @@ export const AppendRequest: MessageFns<AppendRequest> = {
             }
 
             message.conditions.push(AppendCondition.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.idempotencyKey = reader.string();
             continue;
           }
         }
@@ -562,8 +584,119 @@ export const AppendResponse: MessageFns<AppendResponse> = {
   },
 };
 
+function createBaseFindReceiptRequest(): FindReceiptRequest {
+  return { stream: "", idempotencyKey: "" };
+}
+
+export const FindReceiptRequest: MessageFns<FindReceiptRequest> = {
+  encode(message: FindReceiptRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stream !== "") {
+      writer.uint32(10).string(message.stream);
+    }
+    if (message.idempotencyKey !== "") {
+      writer.uint32(18).string(message.idempotencyKey);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FindReceiptRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFindReceiptRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stream = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.idempotencyKey = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseFindReceiptResponse(): FindReceiptResponse {
+  return { receipt: undefined };
+}
+
+export const FindReceiptResponse: MessageFns<FindReceiptResponse> = {
+  encode(message: FindReceiptResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.receipt !== undefined) {
+      Receipt.encode(message.receipt, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FindReceiptResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFindReceiptResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.receipt = Receipt.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseProduceRequest(): ProduceRequest {
-  return { requestId: "0", stream: "", events: [], packed: undefined, producer: undefined, conditions: [] };
+  return {
+    requestId: "0",
+    stream: "",
+    events: [],
+    packed: undefined,
+    producer: undefined,
+    conditions: [],
+    idempotencyKey: "",
+  };
 }
 
 export const ProduceRequest: MessageFns<ProduceRequest> = {
@@ -585,6 +718,9 @@ export const ProduceRequest: MessageFns<ProduceRequest> = {
     }
     for (const v of message.conditions) {
       AppendCondition.encode(v!, writer.uint32(50).fork()).join();
+    }
+    if (message.idempotencyKey !== "") {
+      writer.uint32(58).string(message.idempotencyKey);
     }
     return writer;
   },
@@ -648,6 +784,14 @@ export const ProduceRequest: MessageFns<ProduceRequest> = {
             }
 
             message.conditions.push(AppendCondition.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.idempotencyKey = reader.string();
             continue;
           }
         }
@@ -2064,6 +2208,14 @@ export const EventServiceDefinition = {
       requestType: OpenProducerRequest as typeof OpenProducerRequest,
       requestStream: false,
       responseType: OpenProducerResponse as typeof OpenProducerResponse,
+      responseStream: false,
+      options: {},
+    },
+    findReceipt: {
+      name: "FindReceipt",
+      requestType: FindReceiptRequest as typeof FindReceiptRequest,
+      requestStream: false,
+      responseType: FindReceiptResponse as typeof FindReceiptResponse,
       responseStream: false,
       options: {},
     },

@@ -186,6 +186,13 @@ export interface ForwardRequest {
   producer: ProducerStamp | undefined;
   proof: Proof | undefined;
   conditions: AppendCondition[];
+  key: ForwardRequest_Key | undefined;
+}
+
+export interface ForwardRequest_Key {
+  hash: Uint8Array;
+  hasAge: boolean;
+  bornAfter: number;
 }
 
 export interface ForwardResponse {
@@ -201,6 +208,7 @@ export interface ForwardResponse_Proposed {
   logIndex: number;
   term: number;
   actorId: number;
+  isDuplicate: boolean;
 }
 
 export interface ForwardResponse_Failure {
@@ -2106,7 +2114,15 @@ export const ReadIndexResponse: MessageFns<ReadIndexResponse> = {
 };
 
 function createBaseForwardRequest(): ForwardRequest {
-  return { requestId: 0, group: 0, packed: undefined, producer: undefined, proof: undefined, conditions: [] };
+  return {
+    requestId: 0,
+    group: 0,
+    packed: undefined,
+    producer: undefined,
+    proof: undefined,
+    conditions: [],
+    key: undefined,
+  };
 }
 
 export const ForwardRequest: MessageFns<ForwardRequest> = {
@@ -2128,6 +2144,9 @@ export const ForwardRequest: MessageFns<ForwardRequest> = {
     }
     for (const v of message.conditions) {
       AppendCondition.encode(v!, writer.uint32(50).fork()).join();
+    }
+    if (message.key !== undefined) {
+      ForwardRequest_Key.encode(message.key, writer.uint32(58).fork()).join();
     }
     return writer;
   },
@@ -2191,6 +2210,82 @@ export const ForwardRequest: MessageFns<ForwardRequest> = {
             }
 
             message.conditions.push(AppendCondition.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.key = ForwardRequest_Key.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseForwardRequest_Key(): ForwardRequest_Key {
+  return { hash: new Uint8Array(0), hasAge: false, bornAfter: 0 };
+}
+
+export const ForwardRequest_Key: MessageFns<ForwardRequest_Key> = {
+  encode(message: ForwardRequest_Key, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.hash.length !== 0) {
+      writer.uint32(10).bytes(message.hash);
+    }
+    if (message.hasAge !== false) {
+      writer.uint32(16).bool(message.hasAge);
+    }
+    if (message.bornAfter !== 0) {
+      writer.uint32(24).uint64(message.bornAfter);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ForwardRequest_Key {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseForwardRequest_Key();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.hash = reader.bytes();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.hasAge = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.bornAfter = longToNumber(reader.uint64());
             continue;
           }
         }
@@ -2277,7 +2372,7 @@ export const ForwardResponse: MessageFns<ForwardResponse> = {
 };
 
 function createBaseForwardResponse_Proposed(): ForwardResponse_Proposed {
-  return { firstCounter: 0, logIndex: 0, term: 0, actorId: 0 };
+  return { firstCounter: 0, logIndex: 0, term: 0, actorId: 0, isDuplicate: false };
 }
 
 export const ForwardResponse_Proposed: MessageFns<ForwardResponse_Proposed> = {
@@ -2293,6 +2388,9 @@ export const ForwardResponse_Proposed: MessageFns<ForwardResponse_Proposed> = {
     }
     if (message.actorId !== 0) {
       writer.uint32(32).uint32(message.actorId);
+    }
+    if (message.isDuplicate !== false) {
+      writer.uint32(40).bool(message.isDuplicate);
     }
     return writer;
   },
@@ -2340,6 +2438,14 @@ export const ForwardResponse_Proposed: MessageFns<ForwardResponse_Proposed> = {
             }
 
             message.actorId = reader.uint32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.isDuplicate = reader.bool();
             continue;
           }
         }

@@ -1,0 +1,97 @@
+import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
+import type { Event, FlotillaClient } from '../../src/client/index.js';
+import { startCluster } from '../cluster.mjs';
+import { type Deposit, deposit, randomText, type Session, type Store } from './store.js';
+
+const require = createRequire(import.meta.url);
+const CACHE_BYTES = 32 * 1024 * 1024;
+
+/** The ids of one batch of the initial data. */
+interface Filled {
+  readonly firstCounter: number;
+  readonly actor: number;
+}
+
+export async function startFlotilla(portBase: number, batchEvents: number): Promise<Store> {
+  // The built client is what applications run.
+  const built: { FlotillaClient: typeof FlotillaClient } = require('../../dist/client.cjs');
+  const cluster = await startCluster({ portBase });
+  const positions = cluster.hosts.map((_, position) => position);
+  const clients: FlotillaClient[] = [];
+  const filled: Filled[] = [];
+  const closeClients = () => Promise.all(clients.splice(0).map((client) => client.close()));
+  return {
+    version: `Flotilla ${require('../../package.json').version}`,
+    connect({ caches }) {
+      const cache = caches ? { aggregateCacheBytes: CACHE_BYTES } : {};
+      const client = new built.FlotillaClient({ hosts: cluster.hosts, ...cache });
+      clients.push(client);
+      return sessionOf(client, filled, batchEvents);
+    },
+    optimize: async () => undefined,
+    bytesPerReplica: async () => bytesIn(join(cluster.directory, 'node-1')),
+    peakMemoryBytes: () => Math.max(...cluster.children.map(({ pid }) => peakMemoryOf(pid))),
+    async restart(whileStopped) {
+      await closeClients();
+      await Promise.all(positions.map((position) => cluster.kill(position, 'SIGTERM')));
+      whileStopped?.(cluster.directory);
+      const startMs = performance.now();
+      for (const position of positions) cluster.restart(position);
+      await Promise.all(positions.map((position) => cluster.ready(position)));
+      return performance.now() - startMs;
+    },
+    async [Symbol.asyncDispose]() {
+      await closeClients();
+      await cluster.stop();
+    },
+  };
+}
+
+function sessionOf(client: FlotillaClient, filled: Filled[], batchEvents: number): Session {
+  const amountOf = (event: Event): number => (event.json() as Deposit).amount;
+  const add = (balance: number, event: Event): number => balance + amountOf(event);
+  const tagged = (tags: readonly string[]) => client.aggregate({ anyOf: tags.map((tag) => ({ tags: [tag] })) }, 0, add);
+  return {
+    async append(rows) {
+      const events = rows.map(({ aggregate, tags }) => ({
+        namespace: `${aggregate}/deposited`,
+        tags,
+        data: deposit(),
+      }));
+      const { counter, actor } = (await client.append(events)).eventId;
+      filled.push({ firstCounter: counter, actor });
+    },
+    async get(position) {
+      const { firstCounter = 0, actor = 0 } = filled[Math.floor(position / batchEvents)] ?? {};
+      return amountOf(await client.get(`${firstCounter + (position % batchEvents)}.${actor}`));
+    },
+    load: (aggregate) => client.aggregate(aggregate, 0, add).read(),
+    async command(aggregate) {
+      await client
+        .aggregate(aggregate, 0, add)
+        .change(() => [{ namespace: `${aggregate}/deposited`, data: deposit() }]);
+    },
+    async claim(name) {
+      await client.append([{ namespace: name, data: deposit() }], { expectNone: name });
+    },
+    loadByTag: (tag) => tagged([tag]).read(),
+    async commandByTags(tags) {
+      await tagged(tags).change(() => [{ namespace: `/transfers/${randomText(12)}`, tags, data: deposit() }]);
+    },
+  };
+}
+
+function bytesIn(directory: string): number {
+  const names = readdirSync(directory, { recursive: true, encoding: 'utf8' });
+  // A running node may delete a file at any time.
+  return names.reduce(
+    (sum, name) => sum + 512 * (statSync(join(directory, name), { throwIfNoEntry: false })?.blocks ?? 0),
+    0,
+  );
+}
+
+function peakMemoryOf(pid: number | undefined): number {
+  return 1024 * Number(/^VmHWM:\s*(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]);
+}

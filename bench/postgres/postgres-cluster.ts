@@ -1,0 +1,80 @@
+import { execFileSync } from 'node:child_process';
+import { appendFileSync, chownSync, existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+
+const REPLICAS = ['primary', 'standby1', 'standby2'] as const;
+
+/** A commit waits for the first standby's fsync, so it is on two of three disks, as in Flotilla. */
+const SETTINGS = `
+listen_addresses = '127.0.0.1'
+unix_socket_directories = ''
+shared_buffers = 256MB
+max_connections = 200
+synchronous_standby_names = 'ANY 1 (standby1, standby2)'
+`;
+
+/** A primary and two streaming standbys on consecutive ports, in a temporary directory. */
+export class PostgresCluster {
+  readonly directory: string;
+  readonly port: number;
+  private readonly bin: string;
+  /** PostgreSQL refuses to run as root. */
+  private readonly owner = process.getuid?.() === 0 ? { uid: idOfNobody('-u'), gid: idOfNobody('-g') } : undefined;
+  private readonly running: string[] = [];
+
+  constructor(bin: string, port: number) {
+    if (!existsSync(join(bin, 'initdb'))) throw new Error(`${bin} has no initdb; check POSTGRES_BIN`);
+    this.bin = bin;
+    this.port = port;
+    this.directory = mkdtempSync(join(tmpdir(), 'flotilla-bench-postgres-'));
+    if (this.owner !== undefined) chownSync(this.directory, this.owner.uid, this.owner.gid);
+  }
+
+  get version(): string {
+    return this.run('postgres', '--version')
+      .replace(/^postgres \(PostgreSQL\)/, 'PostgreSQL')
+      .trim();
+  }
+
+  create(): void {
+    const [primary, ...standbys] = REPLICAS;
+    this.run('initdb', `--pgdata=${primary}`, '--auth=trust', '--username=postgres', '--locale=C');
+    appendFileSync(join(this.directory, primary, 'postgresql.conf'), SETTINGS);
+    this.start([primary]);
+    const source = `--dbname=host=127.0.0.1 port=${this.port} user=postgres`;
+    for (const name of standbys)
+      this.run('pg_basebackup', source, `--pgdata=${name}`, '--write-recovery-conf', '--checkpoint=fast');
+    this.start(standbys);
+  }
+
+  start(names: readonly (typeof REPLICAS)[number][] = REPLICAS): void {
+    for (const name of names) {
+      const options = `--options=-c port=${this.port + REPLICAS.indexOf(name)} -c cluster_name=${name}`;
+      this.run('pg_ctl', 'start', '--wait', `--pgdata=${name}`, `--log=${name}.log`, options);
+      this.running.push(name);
+    }
+  }
+
+  stop(mode: 'fast' | 'immediate'): void {
+    for (const name of this.running.splice(0)) this.run('pg_ctl', 'stop', `--pgdata=${name}`, `--mode=${mode}`);
+  }
+
+  remove(): void {
+    this.stop('immediate');
+    rmSync(this.directory, { recursive: true, force: true });
+  }
+
+  private run(program: string, ...args: string[]): string {
+    return execFileSync(join(this.bin, program), args, {
+      cwd: this.directory,
+      env: {},
+      encoding: 'utf8',
+      ...this.owner,
+    });
+  }
+}
+
+function idOfNobody(flag: string): number {
+  return Number(execFileSync('id', [flag, 'nobody']));
+}

@@ -1,0 +1,209 @@
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Row, Session, Store } from './store.js';
+
+export interface Sizes {
+  readonly events: number;
+  /** The events of the `large` scenario. */
+  readonly largeEvents: number;
+  /** The duration of one measurement, of the warm-up before it, and of the pause after the initial data. */
+  readonly seconds: number;
+  readonly warmUpSeconds: number;
+  readonly pauseSeconds: number;
+}
+
+/** Measurements by name. Each name ends with its unit. */
+export type Figures = Record<string, number>;
+
+export const BATCH_EVENTS = 500;
+const AGGREGATE_EVENTS = 20;
+const COURSE_EVENTS = 10;
+const IN_FLIGHT = 64;
+const CACHED_AGGREGATES = 2000;
+const CONTENDED_AGGREGATES = 200;
+const FIRST_SECONDS = 4;
+const MIB = 1024 * 1024;
+
+type Operation = () => Promise<unknown>;
+
+const below = (limit: number): number => Math.floor(Math.random() * limit);
+const times = <Item>(length: number, create: (at: number) => Item): Item[] =>
+  Array.from({ length }, (_, at) => create(at));
+/** Scatters the names, so that their order says nothing about their place in the log. */
+const nameOf = (number: number): string => (Math.imul(number + 1, 0x9e3779b1) >>> 0).toString(16).padStart(8, '0');
+const account = (number: number): string => `/accounts/${nameOf(number)}`;
+
+/** Repeats each operation, with one call of each in flight. */
+async function repeat(operations: readonly Operation[], seconds: number) {
+  const latencies: number[] = [];
+  const startMs = performance.now();
+  const loop = async (operation: Operation): Promise<void> => {
+    for (let beforeMs = performance.now(); beforeMs < startMs + 1000 * seconds; beforeMs = performance.now()) {
+      await operation();
+      latencies.push(performance.now() - beforeMs);
+    }
+  };
+  await Promise.all(operations.map(loop));
+  const perSecond = (1000 * latencies.length) / (performance.now() - startMs);
+  const sorted = Float64Array.from(latencies).sort();
+  const quantile = (share: number): number => sorted[Math.floor(share * sorted.length)] ?? Number.NaN;
+  return { perSecond, medianMs: quantile(0.5), p99Ms: quantile(0.99) };
+}
+
+/** The measurements of one store, which starts empty. */
+export class Run {
+  readonly figures: Figures = {};
+  private readonly store: Store;
+  private readonly sizes: Sizes;
+  private aggregates = 0;
+
+  constructor(store: Store, sizes: Sizes) {
+    this.store = store;
+    this.sizes = sizes;
+  }
+
+  async standard(): Promise<void> {
+    const { store, figures, sizes } = this;
+    figures['fill/s'] = await this.fill(sizes.events);
+    figures['disk MiB'] = (await store.bytesPerReplica()) / MIB;
+    const session = store.connect({ inFlight: IN_FLIGHT });
+    await this.measure('gets', async () => assert.equal(await session.get(below(sizes.events)), 1));
+    await this.measure('loads', this.loading(session));
+    await this.measure('commands', () => session.command(account(below(this.aggregates))));
+    let claims = 0;
+    await this.measure('claims', () => session.claim(`/names/${nameOf(claims++)}`));
+    await this.cached();
+    await this.fromClients('commands from 16 clients', 16, 1, this.aggregates);
+    await this.fromClients('contended commands', 4, IN_FLIGHT / 4, Math.min(CONTENDED_AGGREGATES, this.aggregates));
+    await this.afterRestart();
+  }
+
+  /** It has separate data, because commands would make the aggregates longer than in the standard loads. */
+  async writer(): Promise<void> {
+    await this.fill(this.sizes.events);
+    const writer = this.store.connect({ inFlight: 1 });
+    const operation = this.loading(this.store.connect({ inFlight: IN_FLIGHT }));
+    await repeat(
+      times(4, () => operation),
+      this.sizes.warmUpSeconds,
+    );
+    let written = 0;
+    const row = (): Row => ({ aggregate: `/imports/${nameOf(written++)}`, version: 0, tags: undefined });
+    const [loads] = await Promise.all([
+      repeat(
+        times(IN_FLIGHT, () => operation),
+        this.sizes.seconds,
+      ),
+      repeat([() => writer.append(times(BATCH_EVENTS, row))], this.sizes.seconds),
+    ]);
+    this.figures['loads beside a writer/s'] = loads.perSecond;
+  }
+
+  async tags(): Promise<void> {
+    const { events } = this.sizes;
+    const { loadByTag, commandByTags } = this.store.connect({ inFlight: IN_FLIGHT });
+    assert.ok(loadByTag !== undefined && commandByTags !== undefined, 'the store has no tags');
+    const courses = events / COURSE_EVENTS;
+    const tagsOf = (position: number) => [
+      `account:${nameOf(position % this.aggregates)}`,
+      `course:${nameOf(position % courses)}`,
+    ];
+    this.figures['fill with two tags/s'] = await this.fill(events, tagsOf);
+    const load = () => loadByTag(`account:${nameOf(below(this.aggregates))}`);
+    await this.measure('loads by tag', async () => assert.equal(await load(), AGGREGATE_EVENTS));
+    await this.measure('commands on two tags', () => commandByTags(times(2, () => `course:${nameOf(below(courses))}`)));
+  }
+
+  async large(): Promise<void> {
+    const { store, figures, sizes } = this;
+    await this.fill(sizes.largeEvents);
+    const peakBytes = store.peakMemoryBytes?.();
+    figures['large: restart ms'] = await store.restart(evictFromPageCache);
+    // Warm up the code on a few aggregates, so that the others stay out of the page cache.
+    const session = store.connect({ inFlight: IN_FLIGHT });
+    await repeat(
+      times(4, () => this.loading(session, Math.min(16, this.aggregates))),
+      sizes.warmUpSeconds,
+    );
+    figures['large: uncached loads/s'] = (
+      await repeat(
+        times(IN_FLIGHT, () => this.loading(session)),
+        sizes.seconds,
+      )
+    ).perSecond;
+    if (peakBytes !== undefined)
+      figures['large: peak memory MiB'] = Math.max(peakBytes, store.peakMemoryBytes?.() ?? 0) / MIB;
+  }
+
+  /** Spreads each aggregate evenly over the log. Returns the events per second. */
+  private async fill(events: number, tagsOf?: (position: number) => string[]): Promise<number> {
+    const aggregates = events / AGGREGATE_EVENTS;
+    this.aggregates = aggregates;
+    const session = this.store.connect({ inFlight: 1 });
+    const rowAt = (position: number): Row => ({
+      aggregate: account(position % aggregates),
+      version: Math.floor(position / aggregates),
+      tags: tagsOf?.(position),
+    });
+    const startMs = performance.now();
+    for (let first = 0; first < events; first += BATCH_EVENTS)
+      await session.append(times(BATCH_EVENTS, (at) => rowAt(first + at)));
+    const perSecond = (1000 * events) / (performance.now() - startMs);
+    await this.store.optimize();
+    await sleep(1000 * this.sizes.pauseSeconds);
+    return perSecond;
+  }
+
+  private loading(session: Session, aggregates = this.aggregates): Operation {
+    return async () => assert.equal(await session.load(account(below(aggregates))), AGGREGATE_EVENTS);
+  }
+
+  private async measure(name: string, operation: Operation): Promise<void> {
+    const { seconds, warmUpSeconds } = this.sizes;
+    await repeat(
+      times(4, () => operation),
+      warmUpSeconds,
+    );
+    this.figures[`${name}: latency ms`] = (await repeat([operation], seconds)).medianMs;
+    const { perSecond, p99Ms } = await repeat(
+      times(IN_FLIGHT, () => operation),
+      seconds,
+    );
+    this.figures[`${name}/s`] = perSecond;
+    this.figures[`${name}: p99 ms`] = p99Ms;
+  }
+
+  private async cached(): Promise<void> {
+    const session = this.store.connect({ inFlight: IN_FLIGHT, caches: true });
+    const aggregates = Math.min(CACHED_AGGREGATES, this.aggregates);
+    for (let first = 0; first < aggregates; first += IN_FLIGHT)
+      await Promise.all(times(Math.min(IN_FLIGHT, aggregates - first), (at) => session.command(account(first + at))));
+    await this.measure('cached commands', () => session.command(account(below(aggregates))));
+  }
+
+  /** The aggregates are counted from the end, where the cached commands have not made them longer. */
+  private async fromClients(name: string, clients: number, inFlight: number, aggregates: number): Promise<void> {
+    const sessions = times(clients, () => this.store.connect({ inFlight }));
+    const commandsOn = (count: number): Operation[] =>
+      sessions.flatMap((session) =>
+        times(inFlight, () => () => session.command(account(this.aggregates - 1 - below(count)))),
+      );
+    await repeat(commandsOn(this.aggregates), this.sizes.warmUpSeconds);
+    this.figures[`${name}/s`] = (await repeat(commandsOn(aggregates), this.sizes.seconds)).perSecond;
+  }
+
+  private async afterRestart(): Promise<void> {
+    this.figures['restart ms'] = await this.store.restart();
+    const session = this.store.connect({ inFlight: 1 });
+    const seconds = Math.min(FIRST_SECONDS, 2 * this.sizes.seconds);
+    const { medianMs } = await repeat([() => session.command(account(below(this.aggregates)))], seconds);
+    this.figures['commands after a start: latency ms'] = medianMs;
+  }
+}
+
+/** Drops only this directory's files from the page cache, which needs GNU dd but no privileges. */
+function evictFromPageCache(directory: string): void {
+  const evict = 'for file; do sync "$file" && dd if="$file" iflag=nocache count=0 status=none; done';
+  execFileSync('find', [directory, '-type', 'f', '-exec', 'sh', '-c', evict, 'sh', '{}', '+']);
+}

@@ -1,0 +1,92 @@
+import { type ActorId, type Counter, invalidArgument, LIMITS, type LogIndex, viewOf } from '../base/index.js';
+import { BATCH_HEADER_BYTES, KEY_FLAG, readBatch } from './batch-header.js';
+
+/*
+ * An idempotency key is stored as a part of an events record, directly before its batch. The part has a batch header
+ * with KEY_FLAG, no events, and the batch's actor and first counter. It does not depend on the batch's body, which an
+ * erasure may rewrite. Its own body is little-endian:
+ *
+ *     offset  size
+ *          0     1  format, 1
+ *          1    16  hash of the account and the key
+ *         17     4  number of events in the batch
+ *         21     4  digest of the events
+ */
+const KEY_FORMAT = 1;
+export const KEY_HASH_BYTES = 16;
+const COUNT_OFFSET = 1 + KEY_HASH_BYTES;
+const DIGEST_OFFSET = COUNT_OFFSET + 4;
+export const KEY_BODY_BYTES = DIGEST_OFFSET + 4;
+
+/** The idempotency key of an append. */
+export interface HashedKey {
+  /** The first bytes of the SHA-256 of the account and the key. */
+  readonly hash: Uint8Array;
+  /**
+   * A log index that precedes the first attempt, if the caller reported that attempt's age. The append then fails if
+   * the stream may have forgotten the attempt.
+   */
+  readonly bornAfter?: LogIndex | undefined;
+}
+
+/** The batch that used a key. */
+export interface KeyedBatch {
+  readonly firstCounter: Counter;
+  readonly actor: ActorId;
+  readonly count: number;
+  /** Identifies the events as the producer sent them. */
+  readonly digest: number;
+}
+
+export interface StoredKey extends KeyedBatch {
+  readonly hash: Uint8Array;
+}
+
+/** Throws INVALID_ARGUMENT. */
+export function checkIdempotencyKey(key: unknown, field: string): asserts key is string {
+  if (typeof key !== 'string' || key === '' || key.length > LIMITS.idempotencyKeyLength)
+    throw invalidArgument(`${field}: must have 1 to ${LIMITS.idempotencyKeyLength} characters`);
+  // UTF-8 would turn different lone surrogates into the same character, and so different keys into one.
+  if (/\p{Surrogate}/u.test(key)) throw invalidArgument(`${field}: must not contain a lone surrogate`);
+}
+
+/** The first 53 bits of a hash. Before cluster version 5, an HTTP key is stored as the producer with this id. */
+export function producerIdOf(hash: Uint8Array): number {
+  const view = viewOf(hash);
+  return (view.getUint32(4, true) % 2 ** 21) * 2 ** 32 + view.getUint32(0, true) || 1;
+}
+
+export function encodeKeyBody({ hash, count, digest }: Pick<StoredKey, 'hash' | 'count' | 'digest'>): Uint8Array {
+  const body = new Uint8Array(KEY_BODY_BYTES);
+  const view = viewOf(body);
+  body[0] = KEY_FORMAT;
+  body.set(hash, 1);
+  view.setUint32(COUNT_OFFSET, count, true);
+  view.setUint32(DIGEST_OFFSET, digest, true);
+  return body;
+}
+
+/** The idempotency keys in the payload of an events record. */
+export function keysIn(payload: Uint8Array): StoredKey[] {
+  const view = viewOf(payload);
+  const keys: StoredKey[] = [];
+  for (let offset = 0; offset + BATCH_HEADER_BYTES <= payload.byteLength; ) {
+    const bodyAt = offset + BATCH_HEADER_BYTES;
+    const part = payload[offset + 1] === KEY_FLAG ? readBatch(payload, offset) : undefined;
+    if (part !== undefined)
+      keys.push({
+        hash: part.body.subarray(1, COUNT_OFFSET),
+        firstCounter: part.header.baseCounter,
+        actor: part.header.actor,
+        count: view.getUint32(bodyAt + COUNT_OFFSET, true),
+        digest: view.getUint32(bodyAt + DIGEST_OFFSET, true),
+      });
+    offset = bodyAt + view.getUint32(offset + 44, true);
+  }
+  return keys;
+}
+
+/** The hashes of the idempotency keys in a record of any kind. */
+export function idempotencyKeysIn(record: { readonly kind: string; readonly payload: Uint8Array }): Uint8Array[] {
+  return record.kind === 'events' ? keysIn(record.payload).map(({ hash }) => hash) : [];
+}

@@ -1,0 +1,62 @@
+import { runSliced, type TimeSlicer } from '../async/index.js';
+import { LIMITS, type LogIndex, logIndex } from '../base/index.js';
+import { type HashedKey, keysIn, producerIdOf } from '../event/index.js';
+import type { KeyClaim, KeyUse } from '../machine/stream/index.js';
+import { digesting, openingBody, type PackedBody } from '../wire/index.js';
+import type { EventIndex } from './event-index/index.js';
+import { firstOf, retryIfOvertaken, type StreamGroup } from './stream-group.js';
+
+export interface KeyLookupOptions {
+  readonly group: StreamGroup;
+  readonly index: EventIndex;
+  readonly turns: TimeSlicer;
+}
+
+/** Finds idempotency keys in the applied records of a stream. `KeyAdmission` checks the later ones. */
+export class KeyLookup {
+  private readonly options: KeyLookupOptions;
+
+  constructor(options: KeyLookupOptions) {
+    this.options = options;
+  }
+
+  /** Looks up the facts that the leader needs to decide on a keyed batch. A follower only forwards the key. */
+  async claim(key: HashedKey, { body }: PackedBody): Promise<KeyClaim> {
+    const { group, turns } = this.options;
+    if (group.role !== 'leader') return { key, digest: 0, through: undefined, found: undefined };
+    const digest = await runSliced(turns, digesting(await runSliced(turns, openingBody(body))));
+    const through = group.state.appliedIndex;
+    return { key, digest, through, found: await this.search(key.hash) };
+  }
+
+  /** Returns the batch that used a key. It covers every append that was acknowledged before this call. */
+  async find(hash: Uint8Array): Promise<Omit<KeyUse, 'digest'> | undefined> {
+    const { group } = this.options;
+    await group.confirmReadIndex();
+    return group.state.machine.producers.batch(producerIdOf(hash), 1) ?? (await this.search(hash));
+  }
+
+  private search(hash: Uint8Array): Promise<KeyUse | undefined> {
+    const { group } = this.options;
+    return retryIfOvertaken(group, async () => {
+      const { keys } = group.state.machine;
+      const recent = keys?.get(hash);
+      const from = logIndex(firstOf(group).index + 1);
+      if (keys === undefined || recent !== undefined || from > keys.forgottenIndex) return recent;
+      return await this.scan(hash, from, keys.forgottenIndex);
+    });
+  }
+
+  private async scan(hash: Uint8Array, from: LogIndex, to: LogIndex): Promise<KeyUse | undefined> {
+    const { group, turns } = this.options;
+    for (let next = from; next <= to; ) {
+      for (const { kind, payload, index, term } of await group.read(next, to, LIMITS.readChunkBytes)) {
+        const key = kind === 'events' && keysIn(payload).find((each) => Buffer.compare(each.hash, hash) === 0);
+        if (key) return { index, term, ...key };
+        next = logIndex(index + 1);
+      }
+      if (turns.isDue) await turns.next();
+    }
+    return undefined;
+  }
+}

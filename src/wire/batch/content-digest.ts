@@ -1,0 +1,41 @@
+import { crc32 } from 'node:zlib';
+import type { Work } from '../../base/index.js';
+import type { BodyReader } from './batch-body.js';
+
+/** Tracing adds these to each call, so they differ between two attempts to append the same events. */
+const TRACE_CONTEXT: ReadonlySet<string> = new Set(['traceparent', 'tracestate', 'baggage']);
+
+const EVENTS_AT_ONCE = 128;
+
+/**
+ * A CRC-32 that identifies a batch's events regardless of their encoding, the order of their metadata and their trace
+ * context. It is stored with idempotency keys, so its definition must not change.
+ */
+export function* digesting(body: BodyReader): Work<number> {
+  let digest = 0;
+  for (let position = 0; position < body.count; position++) {
+    const data = body.dataOf(position);
+    const parent = body.parentOf(position);
+    const { deliverAt, delayMs } = body.scheduleOf(position);
+    const metadata = [...(body.metadataOf(position) ?? [])]
+      .filter(([name]) => !TRACE_CONTEXT.has(name))
+      .sort(([left], [right]) => (left < right ? -1 : 1));
+    const fields = [
+      body.namespaceOf(position),
+      body.typeOf(position),
+      body.contentTypeOf(position),
+      body.tagsOf(position) ?? [],
+      metadata,
+      parent?.counter,
+      parent?.actor,
+      deliverAt,
+      delayMs,
+      data.byteLength,
+    ];
+    digest = crc32(JSON.stringify(fields), digest);
+    // zlib resets the checksum for an empty buffer without memory.
+    if (data.byteLength > 0) digest = crc32(data, digest);
+    if ((position + 1) % EVENTS_AT_ONCE === 0) yield;
+  }
+  return digest;
+}
