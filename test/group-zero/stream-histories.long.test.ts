@@ -68,7 +68,7 @@ const PLANTED: Readonly<Record<string, Planted>> = {
   },
   'a deleted stream reappears because a node creates replicas from an unconfirmed catalogue': {
     mistakes: [[RaftGroup.prototype, 'confirmReadIndex', async () => 0]],
-    showsAs: /a deleted stream has come back/,
+    showsAs: /a deleted stream has reappeared/,
   },
   'a move removes the old replica before the new one is a voter': {
     mistakes: [[MembershipReconciler.prototype, 'mayLeave', () => true]],

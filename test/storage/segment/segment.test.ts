@@ -92,7 +92,7 @@ test('settling leaves a table and an empty write-ahead log, so that opening is c
   assert.equal(logBytes, 0);
 });
 
-test('settling compresses compressible records', async (t) => {
+test('flushing a sealed segment compresses its records', async (t) => {
   const { tableBytes, logBytes } = await settled(t, { fill: 65 });
   assert.ok(tableBytes > 0 && tableBytes < 10_000, `${tableBytes}`);
   assert.equal(logBytes, 0);
