@@ -27,6 +27,7 @@ const PRINTED: readonly (readonly RegExp[])[] = [
   [/"name":"paid"/, /^\{"events":\[[^\n]*"type":"paid"\}\],"inc/m, /"name":"billing"/, /"parked":\[\]\}/, /"count":0/],
   [/"deliveryId":\d+,"attempt":1,"event":\{"id":"[^\n]*\n\{\}/],
   [/"namespace":"\/reminders\/7".*"deliverAt":.*"total":1/],
+  [/^\{\}$/m],
   [
     /"secret":"whsec_/,
     /"timeoutMs":3000/,

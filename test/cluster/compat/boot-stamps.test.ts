@@ -56,7 +56,8 @@ class SharedDirectory {
       for (const [id, { tail }] of this.chains.entries())
         assert.equal(storage.group(groupId(id)).recovered.tail.index, tail.index);
       if (!isKilledInStartup) {
-        await directory.recordStamped();
+        // The method has another name in the earlier releases.
+        await (directory.recordStamped ?? Reflect.get(directory, 'noteStamped')).call(directory);
         await storage.persist(this.chains.map((chain, id) => ({ group: groupId(id), records: [chain.add()] })));
       }
       this.dataDir = await copyOf(this.context, this.dataDir);
