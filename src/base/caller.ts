@@ -102,6 +102,9 @@ export interface Caller {
   readonly via?: ActorId;
 }
 
+/** The `address` of a caller in the node's own process. */
+export const IN_PROCESS = 'in-process';
+
 /** The unauthenticated caller, which has no permissions. */
 export const UNAUTHENTICATED_CALLER: Caller = { principal: 'nobody', permissions: [] };
 

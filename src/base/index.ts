@@ -22,6 +22,7 @@ export * from './limits.js';
 export * from './min-heap.js';
 export * from './nested-json.js';
 export * from './page.js';
+export { PROJECTION_STATES, type ProjectionState } from './projection-limits.js';
 export * from './quantities.js';
 export * from './random.js';
 export * from './rate-limit.js';

@@ -1,3 +1,16 @@
+/** From the most to the least urgent. A projection has the first state that applies. */
+export const PROJECTION_STATES = [
+  'mismatched',
+  'events-missing',
+  'failing',
+  'not-started',
+  'stopped',
+  'rebuilding',
+  'running',
+] as const;
+
+export type ProjectionState = (typeof PROJECTION_STATES)[number];
+
 /** Limits of projections and aggregate snapshots. They are part of `LIMITS`. */
 export const PROJECTION_LIMITS = {
   /** Per stream. All are part of its replicated state. */
@@ -14,6 +27,7 @@ export const PROJECTION_LIMITS = {
   projectionWaitMs: 250,
   projectionBatchEvents: 1000,
   projectionBatchEventsMax: 100_000,
+  projectionBatchTimeoutMsMax: 86_400_000,
   /** An instance stops reading ahead when this much event data waits for its handler. */
   projectionBatchBytes: 8 * 1024 * 1024,
   /** The pause after a failed batch doubles from the first value up to the second. */
@@ -21,6 +35,21 @@ export const PROJECTION_LIMITS = {
   projectionRetryMsMax: 10_000,
   /** How long a stopping instance may take to finish its batch and release its lease. */
   projectionStopMs: 5000,
+  /** The part of that time that it spends on checking whether the filter skips all remaining events. */
+  projectionFinalReadMs: 2000,
+  /** How long a batch may continue after its signal is aborted. */
+  projectionGraceMs: 5000,
+  /** How long the leader waits for the batch of a reset or deleted projection. It exceeds a poll plus the grace time. */
+  projectionSupersededMs: 10_000,
+  /** An instance warns about a batch that runs for this long. */
+  projectionSlowBatchMs: 60_000,
+  /** An idle instance checks this often whether the application's database was restored. */
+  projectionVerifyMs: 5000,
+  /** The skipped events that a projection remembers. Those behind the checkpoint are forgotten first. */
+  projectionSkips: 100,
+  projectionErrorLength: 1000,
+  /** How long a request or retention waits for the search for a projection's next event. */
+  projectionSearchMs: 200,
   /** The encoded state in an aggregate snapshot. */
   aggregateSnapshotBytes: 1024 * 1024,
   aggregateSnapshotKeyLength: 256,

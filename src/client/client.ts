@@ -25,7 +25,7 @@ import { Producer } from './produce/producer.js';
 import { ProducerIdentity } from './produce/producer-identity.js';
 import { Publisher } from './produce/publisher.js';
 import type { Receipt } from './produce/receipt.js';
-import { stopProjections } from './projections/instance.js';
+import { stopProjections } from './projections/local-instances.js';
 import { Projection } from './projections/projection.js';
 import { type ProjectionInfo, projectionsOf } from './projections/projection-info.js';
 import type { ProjectionOptions } from './projections/projection-options.js';

@@ -55,10 +55,11 @@ export type { EventInput } from './produce/event-input.js';
 export { Producer } from './produce/producer.js';
 export { Receipt } from './produce/receipt.js';
 export { Projection } from './projections/projection.js';
-export type { ProjectionInfo } from './projections/projection-info.js';
+export type { ProjectionFailure, ProjectionInfo, ProjectionState } from './projections/projection-info.js';
 export type {
   CheckpointStore,
   ProjectionContext,
+  ProjectionErrorContext,
   ProjectionHandler,
   ProjectionOptions,
   ProjectionProgress,

@@ -24,11 +24,13 @@ export function projectionHandlers(useCases: ProjectionUseCases): Handlers<typeo
       projections: (await useCases.list(caller, request)).map(toProto),
     }),
     resetProjection: (request, { caller }) => useCases.reset(caller, request).then(() => ({})),
+    skipProjectionEvent: async (request, { caller }) => ({ eventId: await useCases.skip(caller, request) }),
+    setProjectionFilter: (request, { caller }) => useCases.setFilter(caller, request).then(() => ({})),
     deleteProjection: (request, { caller }) => useCases.delete(caller, request).then(() => ({})),
   };
 }
 
 function toProto(status: ProjectionStatus): proto.Projection {
   const filter = filterToProto(status.filter);
-  return { ...status, filter };
+  return { ...status, filter, details: status.details, health: status.health };
 }

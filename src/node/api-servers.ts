@@ -35,7 +35,9 @@ import type { StatusLog } from './status-log.js';
 import { threadPoolOf } from './threads/node-threads.js';
 import type { ThreadPool } from './threads/thread-pool.js';
 
-type ServingParts = Omit<NodeParts, 'environment'>;
+type ServingParts = Omit<NodeParts, 'environment'> & {
+  readonly environment?: Pick<NodeParts['environment'], 'storeRun'>;
+};
 
 /** The node operations that the API servers call. */
 export interface NodeBackend {
@@ -204,6 +206,7 @@ function serviceOf(
       open: (to, call, options) => node.requireMember().links.relay(to, call, options),
     },
     observer,
+    storeRun: parts.environment?.storeRun,
   });
 }
 

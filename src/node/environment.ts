@@ -10,6 +10,8 @@ export interface NodeEnvironment {
   readonly openVolume: (config: ServerConfig, logging: Logging) => Promise<Volume>;
   /** If false, the gRPC services are only available in this process. */
   readonly bindsPort: boolean;
+  /** Identifies one opening of an embedded store. Its in-process clients end with it. */
+  readonly storeRun?: string;
   /** Replaces the network for calls to other nodes. */
   readonly channel?: ChannelSecurity;
   /** The pause between attempts to form the cluster. */

@@ -8,6 +8,11 @@ interface WebhookRequest {
 const PAUSING: Requirement = { version: VERSION_4, feature: 'pausing a consumer group' };
 const SCHEDULING: Requirement = { version: VERSION_4, feature: 'scheduled delivery' };
 const PROJECTIONS: Requirement = { version: VERSION_4, feature: 'a projection' };
+const GROWING_PROJECTION: Requirement = {
+  version: VERSION_5,
+  feature: 'a projection with growFilter',
+  usedBy: ({ growFilter }: { readonly growFilter?: boolean }) => growFilter === true,
+};
 const SNAPSHOTS: Requirement = { version: VERSION_4, feature: 'an aggregate snapshot' };
 const DISCARDING: Requirement = { version: VERSION_5, feature: 'discarding snapshots' };
 export const IDEMPOTENCY_KEYS: Requirement = { version: VERSION_5, feature: 'an idempotency key' };
@@ -448,7 +453,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
-    requires: [PROJECTIONS],
+    requires: [GROWING_PROJECTION, PROJECTIONS],
   },
   updateProjection: {
     rpc: 'ProjectionService/UpdateProjection',
@@ -489,6 +494,28 @@ export const OPERATIONS = {
     confirmsLeadership: true,
     effect: 'write',
     requires: [PROJECTIONS],
+    audit: true,
+  },
+  skipProjectionEvent: {
+    rpc: 'ProjectionService/SkipProjectionEvent',
+    relayName: 'projections.skip',
+    permission: 'manage',
+    scoped: true,
+    runsOn: 'stream-leader',
+    confirmsLeadership: true,
+    effect: 'write',
+    requires: [{ version: VERSION_5, feature: "skipping a projection's event" }],
+    audit: true,
+  },
+  setProjectionFilter: {
+    rpc: 'ProjectionService/SetProjectionFilter',
+    relayName: 'projections.setFilter',
+    permission: 'manage',
+    scoped: true,
+    runsOn: 'stream-leader',
+    confirmsLeadership: true,
+    effect: 'idempotent',
+    requires: [{ version: VERSION_5, feature: "changing a projection's filter" }],
     audit: true,
   },
   deleteProjection: {

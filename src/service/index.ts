@@ -22,7 +22,8 @@ export {
 export { addMember, type MembersView, transferAndWait } from './cluster/members.js';
 export type { StatusEvent } from './cluster/status-events.js';
 export type { AggregateUseCases } from './derived/aggregates.js';
-export type { ProjectionStatus, ProjectionUseCases } from './derived/projections.js';
+export type { ProjectionStatus } from './derived/projection-status.js';
+export type { ProjectionUseCases } from './derived/projections.js';
 export type { DiagnosticsUseCases, NodeReports } from './diagnostics/diagnostics.js';
 export type { NodeReport } from './diagnostics/survey.js';
 export type { GroupInfo, GroupStart, NewGroupSettings } from './groups/group-info.js';

@@ -45,6 +45,8 @@ export interface ServiceOptions {
   readonly relay: Relay;
   readonly tokens: Omit<TokenOptions, 'logIn'>;
   readonly observer?: ServiceObserver;
+  /** Identifies one opening of an embedded store. */
+  readonly storeRun?: string | undefined;
 }
 
 /** Observes activity within streaming calls. A transport sees only their final status. */
@@ -118,7 +120,7 @@ export class Service {
     const tokens = { ...options.tokens, logIn };
     const isSecured = tokens.keys !== undefined;
     this.tokens = new TokenUseCases(tokens, view);
-    this.projections = new ProjectionUseCases(dispatcher, { view, isSecured });
+    this.projections = new ProjectionUseCases(dispatcher, { view, isSecured, storeRun: options.storeRun });
     this.webhooks = new WebhookUseCases(dispatcher, isSecured);
     const revocations = new Revocations(view, this.webhooks);
     this.access = new AccessUseCases({ view, dispatcher, passwords, logIn, revocations });

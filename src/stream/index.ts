@@ -14,6 +14,7 @@ export type { Search } from './event-index/index.js';
 export type { LastBatch, LocatedEvent } from './event-lookup.js';
 export type { Listener, ListenerDelivery, NonDurableBatch } from './listeners.js';
 export * from './ports.js';
+export type { FailureInfo, ProjectionHealth, RunningBatch } from './projection-monitor.js';
 export { type OpenedProducer, Stream } from './stream.js';
 export {
   DEFAULT_GROUP,

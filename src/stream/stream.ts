@@ -60,6 +60,7 @@ import { arrivalMs, LogPositions } from './log-positions.js';
 import { LogTimeCorrector } from './log-time-corrector.js';
 import { listNamespaces, type NamespaceListing } from './namespace-list.js';
 import { type BatchOptions, type NamespaceCount, type SubmittedBatch, UNSLICED } from './ports.js';
+import { ProjectionMonitor } from './projection-monitor.js';
 import { Projections } from './projections.js';
 import { Retention } from './retention.js';
 import { maxAgeRejection } from './schedule/schedule-checks.js';
@@ -100,6 +101,7 @@ export class Stream {
   readonly events: EventLookup;
   readonly aggregateSnapshots: AggregateSnapshots;
   readonly projections: Projections;
+  readonly projectionMonitor: ProjectionMonitor;
   private readonly options: StreamOptions;
   private readonly startedMs: number;
   private readonly positions: LogPositions;
@@ -129,6 +131,7 @@ export class Stream {
     this.events = new EventLookup(group, index);
     this.aggregateSnapshots = new AggregateSnapshots(options, index);
     this.projections = new Projections(options);
+    this.projectionMonitor = new ProjectionMonitor(options, index, this.projections);
     this.conditions = new ConditionLookup({ group, index, events: this.events, turns });
     this.keys = new KeyLookup({ group, index, turns });
     this.checks = new EventChecks({ group, turns });
@@ -146,9 +149,10 @@ export class Stream {
       this.append(group.self, { body, schedule, isOwn: true }, (command) => group.propose(command)),
     );
     this.schedule = scheduler;
-    const retention = new Retention(options, (begin) =>
-      consumers.removing(begin.firstCounter, () => scheduler.removeBefore(begin)),
-    );
+    const retention = new Retention(options, async (begin) => {
+      await this.projectionMonitor.noteIdle(begin.firstCounter);
+      await consumers.removing(begin.firstCounter, () => scheduler.removeBefore(begin));
+    });
     const logTime = new LogTimeCorrector(options);
     let { firstCounter } = this.state.begin;
     group.listen({

@@ -155,7 +155,17 @@ class Nodes {
   }
 }
 
-const FILTER = { globs: ['/a/**'], exclude: ['/a/x'], types: ['made'], where: [], ignoreCase: false };
+const FILTER = {
+  globs: ['/a/**'],
+  exclude: ['/a/x'],
+  types: ['made'],
+  where: [],
+  ignoreCase: false,
+  subtrees: [],
+  templates: [],
+  tags: [],
+  anyOf: [],
+};
 
 function newEvent(node: Node, fields: object = {}) {
   const content = {
@@ -171,7 +181,7 @@ async function events(node: Node): Promise<string[]> {
   const { producerId, epoch, incarnation } = await node.call('openProducer', { name: 'till' });
   const stamp = (sequence: number) =>
     node.message('ProducerStamp', { producerId, epoch, sequence, incarnation, firstSentMsAgo: 1 });
-  const conditions = [{ globs: ['/b'], exclude: ['/c'], types: ['made'], after: '' }];
+  const conditions = [node.message('AppendCondition', { globs: ['/b'], exclude: ['/c'], types: ['made'] })];
   const first = (await node.call('append', { events: [newEvent(node)], producer: stamp(1), conditions })).receipt;
   const producer = node.session('produce');
   producer.send({ requestId: '1', events: [newEvent(node, { parentId: first.firstId })], producer: stamp(2) });
@@ -290,6 +300,11 @@ async function derivedState(node: Node, [incarnation, id]: string[]): Promise<vo
   await node.call('getProjection', named);
   await node.call('listProjections');
   await node.call('resetProjection', { ...named, filter: FILTER });
+  // Added in 0.3.0.
+  if (node.service.projections.skip !== undefined) {
+    await node.call('setProjectionFilter', { ...named, filter: { ...FILTER, globs: ['/**'] } });
+    await node.call('skipProjectionEvent', { ...named, eventId: id });
+  }
   await node.call('deleteProjection', named);
 
   const snapshot = { snapshotKey: 'order', globs: ['/a/1'], incarnation };

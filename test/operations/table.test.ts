@@ -28,7 +28,7 @@ const PERMISSIONS = {
   manage: `awaitCatalogue awaitStream countVoters createChannel createStream createWebhook deleteChannel deleteStream
     deleteWebhook discardSnapshots findAccountWebhooks getWebhook listWebhookAttempts listWebhooks pauseWebhook
     resumeWebhook rotateWebhookSecret setStream setWebhook testWebhook`,
-  'manage, scoped': 'cancelScheduledAsManager deleteProjection resetProjection',
+  'manage, scoped': 'cancelScheduledAsManager deleteProjection resetProjection setProjectionFilter skipProjectionEvent',
   'manage, scoped, named group': 'deleteGroup dropParked pauseGroup replayParked resetGroup resumeGroup setGroup',
 };
 

@@ -1,117 +1,180 @@
 import { FlotillaError, invalidArgument } from '../../base/index.js';
 import { CallbackFailure } from '../connection/resumable-read.js';
-import type { Start } from './feed.js';
-import type { Lease } from './lease.js';
+import type { ApplicationCalls } from './application-calls.js';
+import { type Lease, Superseded } from './lease.js';
+import type { Status } from './projection-info.js';
 import type { CheckpointStore } from './projection-options.js';
 
-type Work<Transaction> = ((transaction: Transaction) => unknown) | undefined;
+export type Work<Transaction> = ((transaction: Transaction) => unknown) | undefined;
+
+/** Runs everything that the application does for one batch. */
+export type Around = (run: () => unknown) => unknown;
+
+/** Where an epoch continues. */
+export interface Start {
+  readonly position: string;
+  /** Whether the read model must be cleared first. */
+  readonly isFresh: boolean;
+}
 
 /** Ties the application's work to the checkpoint for one epoch. Its errors are thrown as a CallbackFailure. */
 export interface Checkpoints<Transaction> {
-  /** Finds the position to continue from. Calls `reset` if that is the beginning. */
-  begin(reset: Work<Transaction>): Promise<Start>;
-  advance(position: string, work: Work<Transaction>): Promise<void>;
+  locate(): Promise<Start>;
+  /** Calls `reset`. The generation stays pending until the first {@link advance}. */
+  clear(reset: Work<Transaction>): Promise<void>;
+  advance(position: string, work?: Work<Transaction>, around?: Around): Promise<void>;
+  /** Throws Superseded if the checkpoint is no longer the one that this epoch wrote. */
+  verify(): Promise<void>;
 }
 
-export async function callApplication<Result>(call: () => Result): Promise<Awaited<Result>> {
-  try {
-    return await call();
-  } catch (error) {
-    throw new CallbackFailure(error);
-  }
-}
+const DIRECTLY: Around = (run) => run();
 
 /** Commits the checkpoint to Flotilla after the work. A crash between the two causes the work to be repeated. */
 export class FlotillaCheckpoints implements Checkpoints<undefined> {
   private readonly lease: Lease;
+  private readonly calls: ApplicationCalls;
 
-  constructor(lease: Lease) {
+  constructor(lease: Lease, calls: ApplicationCalls) {
     this.lease = lease;
+    this.calls = calls;
   }
 
-  async begin(reset: Work<undefined>): Promise<Start> {
+  async locate(): Promise<Start> {
     const { pending, checkpoint: position } = this.lease.status;
-    const isFresh = pending === 'create' || pending === 'rebuild';
-    await this.advance(position, isFresh ? reset : undefined);
-    return { position, isFresh };
+    return { position, isFresh: pending === 'create' || pending === 'rebuild' };
   }
 
-  async advance(position: string, work: Work<undefined>): Promise<void> {
-    await this.lease.requireValid();
-    await callApplication(() => work?.(undefined));
+  async clear(reset: Work<undefined>): Promise<void> {
+    await this.perform(reset, DIRECTLY);
+  }
+
+  async advance(position: string, work?: Work<undefined>, around = DIRECTLY): Promise<void> {
+    await this.perform(work, around);
     this.lease.commit(position);
     await this.lease.flush();
+  }
+
+  /** Each renewal of the lease verifies this checkpoint. */
+  async verify(): Promise<void> {
+    this.lease.signal.throwIfAborted();
+  }
+
+  private async perform(work: Work<undefined>, around: Around): Promise<void> {
+    await this.lease.requireValid();
+    if (work !== undefined) await this.calls.call(() => around(() => this.calls.complete(() => work(undefined))));
   }
 }
 
 /** INCARNATION:GENERATION:EPOCH:POSITION. The epoch keeps a value from recurring, even after a rebuild. */
-const STORED = /^([^:]+:\d+):\d+:(\d{25}|)$/;
+const STORED = /^([^:]+):(\d+):\d+:(\d{25}|)$/;
 
-/** Commits the checkpoint in the application's transaction. Flotilla gets a copy afterwards, for `waitFor`. */
+type StoredCheckpoint = Pick<Status, 'incarnation' | 'generation'> & { readonly position: string };
+
+/** Parses the result of `load()`. Returns undefined if the store has no checkpoint yet. */
+export function parseStored(stored: unknown): StoredCheckpoint | undefined {
+  if ((stored ?? '') === '') return undefined;
+  const [, incarnation, generation, position = ''] = (typeof stored === 'string' && STORED.exec(stored)) || [];
+  if (incarnation !== undefined) return { incarnation, generation: Number(generation), position };
+  throw invalidArgument('checkpoint.load: must return the string that compareAndSet stored, or an empty string');
+}
+
+/** The application's database has a checkpoint that does not belong to the projection's history. */
+export class ForeignCheckpoint extends Error {
+  constructor(name: string, { position }: StoredCheckpoint) {
+    super(
+      `the stored checkpoint of projection "${name}" is from another stream or projection, or predates its last ` +
+        `rebuild; rebuild it${position === '' ? '' : `, or seek to ${position} to keep its data`}`,
+    );
+  }
+}
+
+/** Commits the checkpoint in the application's transaction. Flotilla gets a copy afterwards, for other processes. */
 export class StoreCheckpoints<Transaction> implements Checkpoints<Transaction> {
   private readonly lease: Lease;
+  private readonly calls: ApplicationCalls;
   private readonly store: CheckpointStore<Transaction>;
-  private readonly generation: string;
   private stored = '';
 
-  constructor(lease: Lease, store: CheckpointStore<Transaction>) {
+  constructor(lease: Lease, calls: ApplicationCalls, store: CheckpointStore<Transaction>) {
     this.lease = lease;
+    this.calls = calls;
     this.store = store;
-    this.generation = `${lease.status.incarnation}:${lease.status.generation}`;
   }
 
-  async begin(reset: Work<Transaction>): Promise<Start> {
-    this.stored = (await callApplication(() => this.store.load())) ?? '';
+  async locate(): Promise<Start> {
+    const { lease } = this;
+    this.stored = await this.load();
     // If the epoch is still current after the load, the loaded value cannot have been written by a successor.
-    await this.lease.confirm();
+    await lease.confirm();
     const start = this.start();
-    if (start.isFresh && this.stored !== '' && reset === undefined)
-      throw invalidArgument(`reset: is required to rebuild projection "${this.lease.status.name}"`);
-    // Writing the new epoch fences the previous instance.
-    await this.advance(start.position, start.isFresh ? reset : undefined);
+    // The database was restored. Correct the copy before anything else can fail.
+    if (lease.status.pending === '' && start.position < lease.status.checkpoint) {
+      lease.commit(start.position);
+      await lease.flush();
+    }
     return start;
   }
 
-  async advance(position: string, work: Work<Transaction>): Promise<void> {
-    const { lease, store, stored } = this;
-    const next = `${this.generation}:${lease.status.epoch}:${position}`;
+  async clear(reset: Work<Transaction>): Promise<void> {
+    if (this.stored !== '' && reset === undefined)
+      throw invalidArgument(`reset: is required to rebuild projection "${this.lease.status.name}"`);
+    await this.write('', reset, DIRECTLY);
+  }
+
+  async advance(position: string, work?: Work<Transaction>, around = DIRECTLY): Promise<void> {
+    await this.write(position, work, around);
+    this.lease.commit(position);
+  }
+
+  async verify(): Promise<void> {
+    if ((await this.load()) !== this.stored) throw new Superseded('the stored checkpoint has changed');
+  }
+
+  private async load(): Promise<string> {
+    return (await this.calls.call(() => this.store.load())) ?? '';
+  }
+
+  /** The first write of an epoch fences the previous instance. */
+  private async write(position: string, work: Work<Transaction>, around: Around): Promise<void> {
+    const { lease, calls, store, stored } = this;
+    const { incarnation, generation, epoch } = lease.status;
+    const next = `${incarnation}:${generation}:${epoch}:${position}`;
+    if (next === stored && work === undefined) return;
     let isSet: unknown = true;
     let isDone = false;
+    const inTransaction = async (transaction: Transaction): Promise<void> => {
+      isDone = false;
+      isSet = await store.compareAndSet(transaction, stored, next);
+      if (isSet !== true) {
+        const expected = stored === '' ? "empty; a new checkpoint must be stored as '', not null" : `"${stored}"`;
+        throw new FlotillaError('CONDITION_FAILED', `the stored checkpoint is not ${expected}`);
+      }
+      // Giving up on a hung handler here makes the store roll back and release its locks.
+      await calls.complete(() => work?.(transaction));
+      isDone = true;
+    };
     await lease.requireValid();
     try {
-      await store.transaction(async (transaction) => {
-        isDone = false;
-        isSet = await store.compareAndSet(transaction, stored, next);
-        if (isSet !== true) {
-          const expected = stored === '' ? "empty; a new checkpoint must be stored as '', not null" : `"${stored}"`;
-          throw new FlotillaError('CONDITION_FAILED', `the stored checkpoint is not ${expected}`);
-        }
-        await work?.(transaction);
-        isDone = true;
-      });
+      await calls.call(() => around(() => store.transaction(inTransaction)));
     } catch (error) {
       if (typeof isSet !== 'boolean') throw invalidArgument('checkpoint.compareAndSet: must return true or false');
-      if (!isSet) await lease.confirm();
-      throw new CallbackFailure(error);
+      if (!isSet && error instanceof CallbackFailure) await lease.confirm();
+      throw error;
     }
     if (!isDone) throw invalidArgument('checkpoint.transaction: must await its callback and rethrow its errors');
     this.stored = next;
-    lease.commit(position);
   }
 
   private start(): Start {
-    const { stored } = this;
-    const { name, pending, checkpoint } = this.lease.status;
-    const [, generation, position = ''] = (typeof stored === 'string' && STORED.exec(stored)) || [];
-    if (generation === undefined && stored !== '')
-      throw invalidArgument('checkpoint.load: must return the string that compareAndSet stored, or an empty string');
-    if (generation === this.generation) return { position, isFresh: false };
+    const { name, pending, checkpoint, incarnation, generation, details } = this.lease.status;
+    const stored = parseStored(this.stored);
+    const own = stored?.incarnation === incarnation && stored.generation <= generation ? stored : undefined;
+    if (own?.generation === generation) return { position: own.position, isFresh: false };
     if (pending === 'seek') return { position: checkpoint, isFresh: false };
-    if (pending === 'rebuild' || stored === '') return { position: '', isFresh: true };
-    throw new FlotillaError(
-      'POSITION_MISMATCH',
-      `the stored checkpoint of projection "${name}" is from another stream or projection, or predates its last ` +
-        'rebuild; rebuild it, or seek to keep its data',
-    );
+    if (pending === 'rebuild' || stored === undefined) return { position: '', isFresh: true };
+    // A backup from before a seek still holds exactly the events up to its checkpoint.
+    if (own !== undefined && own.generation >= (details?.baseGeneration ?? generation))
+      return { position: own.position, isFresh: false };
+    throw new ForeignCheckpoint(name, stored);
   }
 }

@@ -1,17 +1,18 @@
-import { actorId, counter, FlotillaError, LIMITS } from '../../base/index.js';
-import { formatEventId } from '../../event/index.js';
+import { FlotillaError, LIMITS } from '../../base/index.js';
 import type { proto } from '../../wire/index.js';
 import { resumableRead } from '../connection/resumable-read.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import type { Event } from '../read/event.js';
 import { EventRead } from '../read/event-read.js';
-import { counterOf, type Status } from './projection-info.js';
+import { counterOf, positionBefore, type Status } from './projection-info.js';
 
-/** Where an epoch starts reading. */
-export interface Start {
-  readonly position: string;
-  /** Whether the read model was just cleared, so that reading may start at the first retained event. */
-  readonly isFresh: boolean;
+export interface FeedOptions {
+  readonly status: Status;
+  /** Undefined to start at the first retained event. */
+  readonly position: string | undefined;
+  readonly batchSize: number;
+  /** Whether to report the end of the stream as a position when the read has caught up. */
+  readonly reportsEnd: boolean;
 }
 
 export interface Batch {
@@ -23,42 +24,40 @@ export interface Batch {
 /** A tail that also reports its progress through skipped events, so that retention cannot overtake a narrow filter. */
 class PositionedTail extends EventRead {
   position: string;
-  private readonly status: Status;
-  private readonly isFresh: boolean;
+  /** Where the read began. Undefined until a node has accepted it. */
+  start: string | undefined;
+  private readonly feed: FeedOptions;
   private caughtUpId = '';
-  private hasBegun = false;
 
-  constructor(context: ClientContext, status: Status, { position, isFresh }: Start, signal: AbortSignal) {
-    super(context, { tail: true, startAfter: position || undefined, signal, ...status.filter });
-    this.position = position;
-    this.status = status;
-    this.isFresh = isFresh;
+  constructor(context: ClientContext, feed: FeedOptions, signal: AbortSignal) {
+    super(context, { tail: true, startAfter: feed.position || undefined, signal, ...feed.status.filter });
+    this.position = feed.position ?? '';
+    this.feed = feed;
   }
 
   override request(): proto.ReadRequest {
-    return { ...super.request(), startAfter: this.position, incarnation: this.status.incarnation };
+    return { ...super.request(), startAfter: this.position, incarnation: this.feed.status.incarnation };
   }
 
   override take(response: proto.ReadResponse, address: string): Event[] | undefined {
     const events = super.take(response, address);
-    const position = events?.at(-1)?.id ?? this.positionIn(response);
+    const { content } = response;
+    if (content?.$case === 'started') return this.begin(content.value);
+    const passed = content?.$case === 'checkpointId' ? content.value : '';
+    const position = events?.at(-1)?.id ?? (content?.$case === 'caughtUp' ? this.caughtUpId : passed);
     if (counterOf(position) <= counterOf(this.position)) return undefined;
     this.position = position;
     return events ?? [];
   }
 
-  private positionIn({ content }: proto.ReadResponse): string {
-    if (content?.$case === 'checkpointId') return content.value;
-    if (content?.$case === 'caughtUp') return this.caughtUpId;
-    if (content?.$case !== 'started') return '';
-    const { endId, firstCounter } = content.value;
-    const mayStartLate = this.isFresh && !this.hasBegun;
-    this.hasBegun = true;
-    this.caughtUpId = endId;
-    if (this.position !== '' || firstCounter <= 1) return '';
-    // A read accepts any actor in the id of the last removed event.
-    if (mayStartLate) return formatEventId({ counter: counter(firstCounter - 1), actor: actorId(1) });
-    throw new FlotillaError('POSITION_REMOVED', 'the first event is no longer retained');
+  private begin({ endId, firstCounter }: proto.ReadStarted): Event[] | undefined {
+    const isFirst = this.start === undefined;
+    if (this.feed.reportsEnd) this.caughtUpId = endId;
+    if (isFirst && this.feed.position === undefined) this.position = positionBefore(firstCounter);
+    if (this.position === '' && firstCounter > 1)
+      throw new FlotillaError('POSITION_REMOVED', 'the first event is no longer retained');
+    this.start ??= this.position;
+    return isFirst ? [] : undefined;
   }
 }
 
@@ -66,6 +65,7 @@ class PositionedTail extends EventRead {
 export class Feed {
   private readonly batchSize: number;
   private readonly stop = new AbortController();
+  private readonly tail: PositionedTail;
   private readonly events: Event[] = [];
   private bytes = 0;
   /** The position after all buffered events. Undefined once a batch has reported it. */
@@ -74,21 +74,33 @@ export class Feed {
   private wakeTaker: (() => void) | undefined;
   private wakeReader: (() => void) | undefined;
 
-  constructor(context: ClientContext, status: Status, start: Start, batchSize: number) {
-    this.batchSize = batchSize;
-    void this.read(context, new PositionedTail(context, status, start, this.stop.signal));
+  constructor(context: ClientContext, options: FeedOptions) {
+    this.batchSize = options.batchSize;
+    this.tail = new PositionedTail(context, options, this.stop.signal);
+    void this.read(context);
   }
 
-  /** Resolves with undefined once the feed is closed. A failure is thrown after the events that preceded it. */
-  async next(): Promise<Batch | undefined> {
-    while (!this.stop.signal.aborted) {
-      if (this.position !== undefined) return this.take(this.position);
-      if (this.failure !== undefined) throw this.failure.error;
-      await new Promise<void>((resolve) => {
-        this.wakeTaker = resolve;
-      });
-    }
-    return undefined;
+  get isClosed(): boolean {
+    return this.stop.signal.aborted;
+  }
+
+  /** Resolves with the position at which reading began, or with undefined if the feed is closed first. */
+  async started(): Promise<string | undefined> {
+    while (this.tail.start === undefined && !this.isClosed) await this.change();
+    return this.isClosed ? undefined : this.tail.start;
+  }
+
+  /**
+   * Takes up to `limit` events. Resolves with undefined if the feed is closed or interrupted. A failure is thrown after
+   * the events that preceded it.
+   */
+  async next(limit: number): Promise<Batch | undefined> {
+    if (this.position === undefined && !this.isClosed) await this.change();
+    return this.position === undefined || this.isClosed ? undefined : this.take(this.position, limit);
+  }
+
+  interrupt(): void {
+    this.wakeTaker?.();
   }
 
   close(): void {
@@ -97,8 +109,15 @@ export class Feed {
     this.wakeReader?.();
   }
 
-  private take(end: string): Batch {
-    const events = this.events.splice(0, this.batchSize);
+  private change(): Promise<void> {
+    if (this.failure !== undefined) throw this.failure.error;
+    return new Promise((resolve) => {
+      this.wakeTaker = resolve;
+    });
+  }
+
+  private take(end: string, limit: number): Batch {
+    const events = this.events.splice(0, limit);
     const cut = this.events.length > 0 ? events.at(-1) : undefined;
     for (const event of events) this.bytes -= event.data.byteLength;
     if (cut === undefined) this.position = undefined;
@@ -110,17 +129,17 @@ export class Feed {
     return this.events.length >= this.batchSize || this.bytes >= LIMITS.projectionBatchBytes;
   }
 
-  private async read(context: ClientContext, tail: PositionedTail): Promise<void> {
+  private async read(context: ClientContext): Promise<void> {
+    const { tail } = this;
     try {
       for await (const events of resumableRead(context, () => tail)) {
         for (const event of events) {
           this.bytes += event.data.byteLength;
           this.events.push(event);
-          this.position = event.id;
         }
-        this.position = tail.position;
+        if (tail.position !== tail.start) this.position = tail.position;
         this.wakeTaker?.();
-        while (this.isFull && !this.stop.signal.aborted)
+        while (this.isFull && !this.isClosed)
           await new Promise<void>((resolve) => {
             this.wakeReader = resolve;
           });

@@ -4,34 +4,19 @@ import { FlotillaError, LIMITS, messageOf, oneLine } from '../../base/index.js';
 import type { proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import { CallbackFailure } from '../connection/resumable-read.js';
-import { type ClientContext, clientClosed } from '../connection/retry-state.js';
+import { clientClosed } from '../connection/retry-state.js';
 import { abortable, onAbort, pause } from '../connection/signals.js';
-import { traceBatch } from '../tracing/process-span.js';
-import type { EventForm } from '../typed/event-form.js';
-import { type Checkpoints, callApplication, FlotillaCheckpoints, StoreCheckpoints } from './checkpoints.js';
-import { type Batch, Feed } from './feed.js';
+import type { Event } from '../read/event.js';
+import { outsideTrace } from '../tracing/process-span.js';
+import { warnOnce } from '../warnings.js';
+import { callApplication } from './application-calls.js';
+import { ForeignCheckpoint } from './checkpoints.js';
+import { type Definition, Epoch, isUnknownEvent } from './epoch.js';
 import { Lease, pollMsOf, Superseded } from './lease.js';
-import { counterOf, PROJECTION, statusOf } from './projection-info.js';
+import { LOCAL_INSTANCES, type LocalInstance } from './local-instances.js';
+import { getStatus, PROJECTION, type Status, selectionOf, statusOf } from './projection-info.js';
 import type { ProjectionHandler, ProjectionRunOptions } from './projection-options.js';
-
-export interface Definition<Out> {
-  readonly context: ClientContext;
-  readonly name: string;
-  /** Undefined to accept the stored filter. */
-  readonly filter: proto.Filter | undefined;
-  readonly form: Pick<EventForm<Out, never>, 'decode'>;
-}
-
-/** The running instances of each client, and the controllers that stop them. */
-const RUNNING = new WeakMap<ClientContext, Map<AbortController, Promise<void>>>();
-
-/** Stops a client's projections while it can still commit their checkpoints. Returns undefined if none is running. */
-export function stopProjections(context: ClientContext): Promise<unknown> | undefined {
-  const running = RUNNING.get(context);
-  if (running === undefined || running.size === 0) return undefined;
-  for (const stop of running.keys()) stop.abort();
-  return Promise.allSettled(running.values());
-}
+import { Retries } from './retries.js';
 
 /** One run of a projection, which alternates between standby and active. */
 export class Instance<Out, Transaction> {
@@ -43,8 +28,11 @@ export class Instance<Out, Transaction> {
   private readonly stop = new AbortController();
   /** Aborted when stopping takes too long. */
   private readonly abandon = new AbortController();
-  private hasJoined = false;
-  private retryMs: number = LIMITS.projectionRetryMs;
+  private readonly retries = new Retries();
+  /** The response to the last attempt to acquire the lease. */
+  private status: Status | undefined;
+  /** The current epoch, or the one that has just failed. */
+  private epoch: Epoch<Out, Transaction> | undefined;
 
   constructor(
     definition: Definition<Out>,
@@ -59,22 +47,37 @@ export class Instance<Out, Transaction> {
 
   async run(): Promise<void> {
     const { stop, abandon } = this;
-    const { context } = this.definition;
-    const { signal } = this.options;
+    const { context, name } = this.definition;
+    const { signal, checkpoint: store } = this.options;
     let timer: NodeJS.Timeout | undefined;
     onAbort([stop.signal], () => {
       timer = setTimeout(() => abandon.abort(), LIMITS.projectionStopMs);
     });
     const unlink = onAbort([signal, context.closing], () => stop.abort());
-    const done = abortable(this.loop(), abandon.signal, 'CANCELLED');
-    const running = RUNNING.get(context) ?? new Map();
-    RUNNING.set(context, running.set(stop, done));
+    const done = abortable(
+      outsideTrace(() => this.loop()),
+      abandon.signal,
+      'CANCELLED',
+    );
+    const local: LocalInstance = {
+      id: this.id,
+      context,
+      name,
+      store,
+      incarnation: () => this.status?.incarnation,
+      verify: () => this.epoch?.verify(),
+      stop() {
+        stop.abort();
+        return done;
+      },
+    };
+    LOCAL_INSTANCES.add(local);
     try {
       await done;
     } catch (error) {
       if (!abandon.signal.aborted) throw error;
     } finally {
-      running.delete(stop);
+      LOCAL_INSTANCES.delete(local);
       unlink();
       clearTimeout(timer);
     }
@@ -84,109 +87,147 @@ export class Instance<Out, Transaction> {
   private async loop(): Promise<void> {
     const { signal } = this.stop;
     while (!signal.aborted) {
+      this.epoch = undefined;
       try {
         const lease = await this.acquire();
         await (lease === undefined ? pause(pollMsOf(this.leaseMs), [signal]) : this.lead(lease));
       } catch (error) {
         if (error instanceof Superseded || (signal.aborted && !(error instanceof CallbackFailure))) continue;
-        await this.report(error);
-        await pause(this.retryMs, [signal]);
-        this.retryMs = Math.min(2 * this.retryMs, LIMITS.projectionRetryMsMax);
+        await this.recover(error);
       }
     }
   }
 
-  /** Throws if a retry cannot help. */
-  private async report(error: unknown): Promise<void> {
+  /** Reports an error and waits until the next attempt is due. Throws if a retry cannot help. */
+  private async recover(error: unknown): Promise<void> {
     const { name } = this.definition;
     const { onError } = this.options;
-    if (error instanceof FlotillaError && error.code === 'POSITION_REMOVED') {
+    if (error instanceof ForeignCheckpoint) throw new FlotillaError('POSITION_MISMATCH', error.message);
+    if (hasCode(error, 'POSITION_REMOVED')) {
       const message = `retention overtook projection "${name}"; rebuild it, or seek past the gap: ${error.message}`;
       throw new FlotillaError(error.code, message, { cause: error });
     }
-    const isOutage = this.hasJoined && error instanceof FlotillaError && (error.retryable || error.uncertain);
-    if (!isOutage && !(error instanceof CallbackFailure)) throw error;
-    const cause = error instanceof CallbackFailure ? error.cause : error;
-    if (onError !== undefined) await onError(cause);
-    else
-      process.emitWarning(
-        `projection "${name}" failed and will retry: ${oneLine(messageOf(cause))}`,
-        'FlotillaWarning',
-      );
+    if (!(error instanceof CallbackFailure) && !(this.status !== undefined && isOutage(error))) throw error;
+    const cause = causeOf(error);
+    const events = (error instanceof CallbackFailure && this.epoch?.uncommitted) || [];
+    const eventId = onlyIdIn(events);
+    if (onError !== undefined) await onError(cause, { eventId });
+    else {
+      const where = eventId === undefined ? '' : ` at event ${eventId}`;
+      const message = `projection "${name}" failed${where} and will retry: ${oneLine(textOf(cause))}`;
+      process.emitWarning(message, 'FlotillaWarning');
+    }
+    const delayMs = this.retries.failed(events);
+    const isForOthers = eventId !== undefined && isUnknownEvent(cause);
+    await this.standBy(isForOthers ? Number.POSITIVE_INFINITY : delayMs, eventId);
+  }
+
+  /** Waits, but only until an operator intervenes or another instance gets past the event. */
+  private async standBy(delayMs: number, eventId: string | undefined): Promise<void> {
+    const { context, name } = this.definition;
+    const { signal } = this.stop;
+    const selection = this.status && selectionOf(this.status);
+    const pollMs = pollMsOf(this.leaseMs);
+    for (let leftMs = delayMs; ; leftMs -= pollMs) {
+      await pause(Math.min(leftMs, pollMs), [signal]);
+      if (leftMs <= pollMs || signal.aborted) return;
+      // The next attempt to acquire the lease reports a lasting error.
+      const status = await getStatus(context, name, signal).catch(() => undefined);
+      if (status === undefined || selectionOf(status) !== selection) return;
+      if (eventId !== undefined && status.checkpoint >= eventId) return;
+    }
   }
 
   /** Tries to acquire the lease. Stopping does not cancel the call, because that could leak a lease. */
   private async acquire(): Promise<Lease | undefined> {
-    const { id: instance, leaseMs, hasJoined } = this;
+    const { context, name, growFilter } = this.definition;
+    const mayGrow = growFilter && (this.status === undefined || this.status.details !== undefined);
+    const status = await this.request(mayGrow).catch(async (error: unknown) => {
+      // Before cluster version 5, an unchanged filter still works. That version may also have become active since.
+      if (!growFilter || !hasCode(error, mayGrow ? 'UPGRADE_NEEDED' : 'ALREADY_EXISTS')) throw error;
+      return await this.request(!mayGrow).catch((next: unknown) => {
+        throw hasCode(next, 'ALREADY_EXISTS') && mayGrow ? error : next;
+      });
+    });
+    this.status = status;
+    if (status.details?.missedEvent)
+      warnOnce(
+        `the filter of projection "${name}" grew after its checkpoint had passed event ${status.details.missedEvent}, ` +
+          'which it now matches; rebuild the projection to include such events',
+      );
+    return status.instance === this.id ? new Lease(context, status, this.leaseMs) : undefined;
+  }
+
+  private async request(growFilter: boolean): Promise<Status> {
+    const { id: instance, leaseMs, status: last } = this;
     const { context, name, filter } = this.definition;
-    const request = { stream: context.stream, name, filter, create: !hasJoined, instance, leaseMs };
+    const isCurrent = last?.details !== undefined;
+    const joinedGeneration = isCurrent ? last.generation : 0;
+    const create = last === undefined;
+    const request = { stream: context.stream, name, filter, create, instance, leaseMs, growFilter, joinedGeneration };
+    const skipsVersionCheck = growFilter ? isCurrent : !create;
     // Repeating the call only starts another epoch, so it is retried like a read.
-    const asking = { isRead: true, skipsVersionCheck: hasJoined, signal: this.abandon.signal };
-    const status = statusOf(await callWithRetry(context, PROJECTION, 'acquireProjection', request, asking));
-    this.hasJoined = true;
-    return status.instance === instance ? new Lease(context, status, leaseMs) : undefined;
+    const asking = { isRead: true, skipsVersionCheck, signal: this.abandon.signal };
+    return statusOf(await callWithRetry(context, PROJECTION, 'acquireProjection', request, asking));
   }
 
   private async lead(lease: Lease): Promise<void> {
-    const { onActive } = this.options;
-    const unlink = onAbort([this.abandon.signal], () => lease.close());
+    const { definition, handler, options, retries } = this;
+    const [stop, abandon] = [this.stop.signal, this.abandon.signal];
+    const unlink = onAbort([abandon], () => lease.close());
+    const epoch = new Epoch({ definition, handler, options, retries, stop, abandon }, lease);
+    this.epoch = epoch;
+    retries.begin(lease.status.generation);
+    let failure: proto.FailureReport | undefined;
     try {
-      await callApplication(() => onActive?.(true));
-      if (!this.stop.signal.aborted) await this.follow(lease);
+      await epoch.work();
     } catch (error) {
-      // A handler that was aborted by its signal throws an error that hides the cause, so throw the cause instead.
-      lease.signal.throwIfAborted();
+      if (lease.signal.aborted || error instanceof Superseded || isOutage(error) || stop.aborted) throw error;
+      // A rebuild or seek may already have removed the cause of an error that would end the run.
+      if (!(error instanceof CallbackFailure)) await lease.confirm();
+      // The leader detects missing events itself.
+      if (!hasCode(error, 'POSITION_REMOVED')) failure = reportOf(error, epoch.uncommitted);
       throw error;
     } finally {
-      await callApplication(() => onActive?.(false)).finally(() => lease.release().then(unlink));
-    }
-  }
-
-  private async follow(lease: Lease): Promise<void> {
-    const { context, form, name } = this.definition;
-    const { checkpoint: store, reset, onProgress, batchSize = LIMITS.projectionBatchEvents } = this.options;
-    const { signal } = lease;
-    // Without a store, the transaction type is undefined.
-    const checkpoints = (
-      store ? new StoreCheckpoints(lease, store) : new FlotillaCheckpoints(lease)
-    ) as Checkpoints<Transaction>;
-    const start = await checkpoints.begin(reset && ((transaction) => reset({ transaction, signal })));
-    const feed = new Feed(context, lease.status, start, batchSize);
-    const unlink = onAbort([signal, this.stop.signal], () => feed.close());
-    try {
-      for (let batch = await feed.next(); batch !== undefined; batch = await feed.next()) {
-        const { events, position, failure } = decoded(batch, form);
-        const sources = failure === undefined ? batch.events : batch.events.slice(0, events.length);
-        const handle = (transaction: Transaction): unknown =>
-          traceBatch(context.stream, name, sources, () => this.handler([...events], { transaction, signal }));
-        await checkpoints.advance(position, events.length > 0 ? handle : undefined);
-        this.retryMs = LIMITS.projectionRetryMs;
-        if (failure !== undefined) throw failure;
-        const counter = counterOf(position);
-        await callApplication(() => onProgress?.({ position: counter, end: Math.max(counter, lease.endCounter) }));
-      }
-      signal.throwIfAborted();
-    } finally {
-      unlink();
-      feed.close();
+      await callApplication(() => options.onActive?.(false)).finally(() => lease.release(failure).then(unlink));
     }
   }
 }
 
-/** Ends the batch before an event that cannot be decoded, so that a seek past that event skips no others. */
-function decoded<Out>(
-  batch: Batch,
-  form: Definition<Out>['form'],
-): { events: Out[]; position: string; failure?: unknown } {
-  const events: Out[] = [];
+function reportOf(error: unknown, events: readonly Event[]): proto.FailureReport {
+  // The conversion replaces lone surrogates, which the protocol does not allow.
+  const message = Buffer.from(textOf(causeOf(error)).slice(0, LIMITS.projectionErrorLength)).toString();
+  return {
+    message: message || 'an error without a message',
+    eventId: onlyIdIn(events) ?? '',
+    through: events.at(-1)?.id ?? '',
+    isMismatch: error instanceof ForeignCheckpoint,
+  };
+}
+
+function onlyIdIn(events: readonly Event[]): string | undefined {
+  return events.length === 1 ? events[0]?.id : undefined;
+}
+
+function causeOf(error: unknown): unknown {
+  return error instanceof CallbackFailure ? error.cause : error;
+}
+
+/** A handler can throw a value that cannot be converted to text. */
+function textOf(error: unknown): string {
   try {
-    for (const event of batch.events) events.push(form.decode(event));
-    return { events, position: batch.position };
-  } catch (failure) {
-    const last = batch.events[events.length - 1];
-    if (last === undefined) throw failure;
-    return { events, position: last.id, failure };
+    return String(messageOf(error));
+  } catch {
+    return '';
   }
+}
+
+function hasCode(error: unknown, code: FlotillaError['code']): error is FlotillaError {
+  return error instanceof FlotillaError && error.code === code;
+}
+
+function isOutage(error: unknown): boolean {
+  return error instanceof FlotillaError && (error.retryable || error.uncertain);
 }
 
 function newInstanceId(): string {

@@ -5,7 +5,7 @@ import type { ClientContext } from '../connection/retry-state.js';
 import { pause } from '../connection/signals.js';
 import { PROJECTION, type Status, statusOf } from './projection-info.js';
 
-/** Another instance has taken over, or the projection was reset. */
+/** Another instance has taken over, or the projection was reset. It is no failure, so there is no pause. */
 export class Superseded extends Error {}
 
 /** The interval between lease renewals, and between a standby's attempts to acquire the lease. */
@@ -17,22 +17,28 @@ export function pollMsOf(leaseMs: number): number {
 export class Lease {
   /** The projection's status at the start of the epoch. */
   readonly status: Status;
-  /** The end of the stream as of the last response. */
-  endCounter: number;
+  /** The newest status within the epoch. */
+  latest: Status;
+  /** The batch that the handler is working on, which renewals report. */
+  batch: { readonly firstId: string; readonly events: number; readonly startedMs: number } | undefined;
   private readonly context: ClientContext;
   private readonly leaseMs: number;
   private readonly lost = new AbortController();
   private readonly closed = new AbortController();
   private validUntilMs = 0;
-  private committed: Pick<Status, 'checkpoint' | 'pending'>;
+  /** Flotilla's checkpoint. */
+  private committed: string;
+  /** Whether even an unchanged checkpoint must be committed, to end the pending state or a failure. */
+  private isCommitDue: boolean;
   private wanted: string | undefined;
   private committing: Promise<void> | undefined;
 
   constructor(context: ClientContext, status: Status, leaseMs: number) {
     this.context = context;
     this.status = status;
-    this.committed = status;
-    this.endCounter = status.endCounter;
+    this.latest = status;
+    this.committed = status.checkpoint;
+    this.isCommitDue = status.pending !== '' || status.details?.failure !== undefined;
     this.leaseMs = leaseMs;
     void this.keepRenewing();
   }
@@ -69,9 +75,10 @@ export class Lease {
   }
 
   /** Releases the lease so that a standby can take over. If the request fails, the lease is left to expire. */
-  async release(): Promise<void> {
+  async release(failure?: proto.FailureReport): Promise<void> {
     await this.committing;
-    await this.update(undefined, true);
+    this.batch = undefined;
+    await this.update({ release: true, failure });
     this.close();
   }
 
@@ -81,11 +88,11 @@ export class Lease {
   }
 
   private get isBehind(): boolean {
-    return !this.signal.aborted && (this.committed.pending !== '' || this.committed.checkpoint !== this.wanted);
+    return !this.signal.aborted && (this.isCommitDue || this.committed !== this.wanted);
   }
 
   private async keepCommitting(): Promise<void> {
-    while (this.isBehind) await this.update({ expected: this.committed.checkpoint, checkpoint: this.wanted ?? '' });
+    while (this.isBehind) await this.update({ commit: { expected: this.committed, checkpoint: this.wanted ?? '' } });
     this.committing = undefined;
   }
 
@@ -99,11 +106,22 @@ export class Lease {
   }
 
   /** Never rejects: a failure aborts {@link signal}. */
-  private async update(commit?: proto.CheckpointCommit, release = false): Promise<void> {
-    const { context } = this;
-    const { name, instance, epoch } = this.status;
-    const request = { stream: context.stream, name, instance, epoch, commit, release };
+  private async update({
+    commit,
+    release = false,
+    failure,
+  }: Partial<proto.UpdateProjectionRequest> = {}): Promise<void> {
+    const { context, batch } = this;
+    const { name, instance, epoch, details } = this.status;
     const sentMs = performance.now();
+    const running = batch && {
+      firstId: batch.firstId,
+      events: batch.events,
+      runningMs: Math.round(sentMs - batch.startedMs),
+    };
+    // Without details, the cluster does not accept reports.
+    const reports = { failure: details && failure, batch: details && running };
+    const request = { stream: context.stream, name, instance, epoch, commit, release, ...reports };
     try {
       // Time out and fail over as quickly as a read, before the lease expires.
       const asking = { isRead: true, skipsVersionCheck: true, signal: this.closed.signal };
@@ -111,8 +129,11 @@ export class Lease {
       const isRefused = commit !== undefined && status.checkpoint !== commit.checkpoint;
       if (status.epoch !== epoch || status.instance !== instance || isRefused)
         throw new Superseded(`this instance of projection "${name}" is no longer active`);
-      if (commit !== undefined) this.committed = status;
-      this.endCounter = status.endCounter;
+      if (commit !== undefined) {
+        this.committed = status.checkpoint;
+        this.isCommitDue = false;
+      }
+      if (status.endCounter >= this.latest.endCounter) this.latest = status;
       this.validUntilMs = Math.max(this.validUntilMs, sentMs + this.leaseMs);
     } catch (error) {
       this.lost.abort(error);

@@ -1,5 +1,5 @@
-import { FlotillaError } from '../../base/index.js';
-import { parseEventId } from '../../event/index.js';
+import { actorId, counter, FlotillaError, type ProjectionState } from '../../base/index.js';
+import { formatEventId, parseEventId } from '../../event/index.js';
 import { proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import { resumableRead } from '../connection/resumable-read.js';
@@ -12,14 +12,47 @@ import type { ReadOptions } from '../read/read-options.js';
 
 export const PROJECTION = proto.ProjectionServiceDefinition;
 
+export type { ProjectionState };
+
+export interface ProjectionFailure {
+  /** Undefined if the stream's leader has changed since the last attempt. */
+  readonly message: string | undefined;
+  /** The event that fails, once retries have narrowed the batch to one. */
+  readonly eventId: string | undefined;
+  /** The first and the latest failure in a row. */
+  readonly since: Date;
+  readonly last: Date;
+  readonly attempts: number;
+}
+
 export interface ProjectionInfo extends FilterInfo {
   readonly name: string;
+  /**
+   * - `not-started`: no instance has begun the first build or a rebuild.
+   * - `rebuilding`: an instance is working through the events that existed when the build began.
+   * - `running` and `stopped`: an instance is active, or none is.
+   * - `failing`: the last attempt failed. See `failure`.
+   * - `events-missing`: retention has removed unhandled events. Rebuild or seek.
+   * - `mismatched`: the checkpoint belongs to another history, such as before a restore. Rebuild or seek.
+   */
+  readonly state: ProjectionState;
   /** Every matching event up to this id has been handled. Undefined at the start. */
   readonly checkpoint: string | undefined;
   /** The host name, process id and a random suffix of the active instance, if there is one. */
   readonly instance: string | undefined;
   /** The number of events, matching or not, from the first unhandled one on. 0 if the projection has caught up. */
   readonly lag: number;
+  /** How long an unhandled event has waited while the checkpoint did not move. */
+  readonly stalledMs: number;
+  readonly failure: ProjectionFailure | undefined;
+  /** The progress of an unfinished build, in events, matching or not. */
+  readonly rebuild: { readonly done: number; readonly total: number } | undefined;
+  /** The batch that the active instance last reported working on. */
+  readonly batch: { readonly firstId: string; readonly events: number; readonly runningMs: number } | undefined;
+  /** The ids of the last 100 events that were skipped on request since the last rebuild. */
+  readonly skipped: readonly string[];
+  /** The first event that the filter came to match after the checkpoint had passed it. Rebuild to include it. */
+  readonly missedEvent: string | undefined;
 }
 
 export interface Status extends Omit<proto.Projection, 'filter'> {
@@ -48,29 +81,99 @@ export async function getStatus(
   );
 }
 
-/** Returns the first matching event after the checkpoint, or the last one with `backwards`. */
-export async function unhandledEvent(
+/** A position after the last removed event. A read accepts any actor in its id. */
+export function positionBefore(firstCounter: number): string {
+  return firstCounter <= 1 ? '' : formatEventId({ counter: counter(firstCounter - 1), actor: actorId(1) });
+}
+
+/** Whether the read model is about to be cleared, and may then start at the first retained event. */
+export function acceptsGap({ details, pending }: Status): boolean {
+  return details?.acceptsGap ?? (pending === 'create' || pending === 'rebuild');
+}
+
+/** Changes when an operator or another deployment changes which events the projection handles next. */
+export function selectionOf({ generation, filter, details }: Status): string {
+  return JSON.stringify([generation, filter, details?.skipped]);
+}
+
+export interface Found {
+  readonly event: Event | undefined;
+  /** The first retained event and the last event of the stream when the read began. */
+  readonly firstCounter: number;
+  readonly endId: string;
+}
+
+/** Finds the first matching event after a position, or the last one with `backwards`. */
+export async function findEvent(
   context: ClientContext,
-  status: Status,
+  { filter }: Status,
+  position: string,
   range: ReadOptions,
-): Promise<Event | undefined> {
-  const startAfter = status.checkpoint || undefined;
-  const read = new EventRead(context, { startAfter, limit: 1, consistency: 'confirmed', ...status.filter, ...range });
-  for await (const [event] of resumableRead(context, () => read)) return event;
-  return undefined;
+): Promise<Found> {
+  let endId = '';
+  const onStarted: ReadOptions['onStarted'] = (started) => {
+    endId = started.endId ?? '';
+  };
+  const startAfter = position || undefined;
+  const read = new EventRead(context, {
+    startAfter,
+    limit: 1,
+    consistency: 'confirmed',
+    onStarted,
+    ...filter,
+    ...range,
+  });
+  for await (const [event] of resumableRead(context, () => read))
+    return { event, firstCounter: read.firstCounter, endId };
+  return { event: undefined, firstCounter: read.firstCounter, endId };
 }
 
 export async function infoOf(context: ClientContext, status: Status, signal?: AbortSignal): Promise<ProjectionInfo> {
-  const { name, checkpoint, instance, endCounter } = status;
-  let lag = endCounter - counterOf(checkpoint);
+  const { name, checkpoint, instance, details, health } = status;
+  const { state, lag } = health ?? (await estimateHealth(context, status, signal));
+  const failure = details?.failure;
+  return {
+    name,
+    state: state as ProjectionState,
+    checkpoint: checkpoint || undefined,
+    instance: instance || undefined,
+    lag,
+    stalledMs: health?.stalledMs ?? 0,
+    failure: failure && {
+      message: failure.message || undefined,
+      eventId: failure.eventId || undefined,
+      since: new Date(failure.sinceMs),
+      last: new Date(failure.lastMs),
+      attempts: failure.attempts,
+    },
+    rebuild: health?.rebuild,
+    batch: health?.batch,
+    skipped: details?.skipped ?? [],
+    missedEvent: details?.missedEvent || undefined,
+    ...status.filter,
+  };
+}
+
+/** Before cluster version 5, the leader reports neither the state nor the lag. */
+async function estimateHealth(
+  context: ClientContext,
+  status: Status,
+  signal: AbortSignal | undefined,
+): Promise<Pick<ProjectionInfo, 'state' | 'lag'>> {
+  const { checkpoint, instance, endCounter } = status;
+  const behind = endCounter - counterOf(checkpoint);
+  const idle = acceptsGap(status) ? 'not-started' : 'stopped';
+  const state = instance === '' ? idle : 'running';
+  if (behind <= 0) return { state, lag: 0 };
   try {
-    const next = lag > 0 ? await unhandledEvent(context, status, { signal }) : undefined;
-    lag = next === undefined ? 0 : Math.max(1, endCounter - next.counter + 1);
+    const { event, firstCounter } = await findEvent(context, status, checkpoint, { signal });
+    if (checkpoint === '' && firstCounter > 1 && !acceptsGap(status)) return { state: 'events-missing', lag: behind };
+    return { state, lag: event === undefined ? 0 : Math.max(1, endCounter - event.counter + 1) };
   } catch (error) {
     // A projection that cannot continue must still be listed.
     if (!(error instanceof FlotillaError && error.code.startsWith('POSITION_'))) throw error;
+    return { state: error.code === 'POSITION_REMOVED' ? 'events-missing' : 'mismatched', lag: behind };
   }
-  return { name, checkpoint: checkpoint || undefined, instance: instance || undefined, lag, ...status.filter };
 }
 
 export async function projectionsOf(context: ClientContext, options: CallOptions): Promise<ProjectionInfo[]> {

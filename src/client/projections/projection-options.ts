@@ -4,7 +4,13 @@ import { optionsCheck } from '../option-check.js';
 import { FILTER_KINDS, type FilterOptions } from '../read/filter-options.js';
 
 /** Selects the events of a projection. Without any option, an existing projection keeps its filter. */
-export type ProjectionOptions = FilterOptions;
+export interface ProjectionOptions extends FilterOptions {
+  /**
+   * If the stored filter lacks some of these namespaces, `run()` adds them and continues from the checkpoint. It never
+   * removes any, so instances of several deployments can run side by side.
+   */
+  readonly growFilter?: boolean | undefined;
+}
 
 /** Keeps the checkpoint, an opaque string of up to 200 characters, in the same database as the read model. */
 export interface CheckpointStore<Transaction> {
@@ -19,11 +25,14 @@ export interface CheckpointStore<Transaction> {
 export interface ProjectionContext<Transaction = undefined> {
   /** The transaction of the checkpoint store. Make all changes through it. */
   readonly transaction: Transaction;
-  /** Aborted when the instance learns that it is no longer active, or takes too long to stop. */
+  /**
+   * Aborted when the batch can no longer commit: it was superseded or timed out, or the instance took too long to stop.
+   * Stop using the transaction then. If the call has not returned 5 seconds later, the instance continues without it.
+   */
   readonly signal: AbortSignal;
 }
 
-/** Applies a batch of events, in stream order. If it throws, the events are delivered again. */
+/** Applies a batch of events, in stream order. If it throws, the events are delivered again in smaller batches. */
 export type ProjectionHandler<Out, Transaction = undefined> = (
   events: Out[],
   context: ProjectionContext<Transaction>,
@@ -35,6 +44,11 @@ export interface ProjectionProgress {
   readonly end: number;
 }
 
+export interface ProjectionErrorContext {
+  /** The event that failed, once retries have narrowed the batch to one. */
+  readonly eventId: string | undefined;
+}
+
 export interface ProjectionRunOptions<Transaction = undefined> extends CallOptions {
   /** Commits each batch together with its checkpoint, exactly once. Without it, delivery is at least once. */
   readonly checkpoint?: CheckpointStore<Transaction> | undefined;
@@ -42,6 +56,8 @@ export interface ProjectionRunOptions<Transaction = undefined> extends CallOptio
   readonly reset?: ((context: ProjectionContext<Transaction>) => unknown) | undefined;
   /** The maximum number of events in a batch. Default: 1,000. */
   readonly batchSize?: number | undefined;
+  /** A batch that takes longer fails with DEADLINE_EXCEEDED and is retried. Default: no limit. */
+  readonly batchTimeoutMs?: number | undefined;
   /** A standby takes over when the active instance has been silent for this long. Default: 10 seconds. */
   readonly leaseMs?: number | undefined;
   /** Called when this instance becomes the active one, and when it no longer is. */
@@ -49,12 +65,14 @@ export interface ProjectionRunOptions<Transaction = undefined> extends CallOptio
   /** Called after each checkpoint. */
   readonly onProgress?: ((progress: ProjectionProgress) => void) | undefined;
   /** Called before a failure is retried. Throw to end the run instead. Default: emit a process warning. */
-  readonly onError?: ((error: unknown) => unknown) | undefined;
+  readonly onError?: ((error: unknown, context: ProjectionErrorContext) => unknown) | undefined;
 }
 
 export interface ProjectionWaitOptions extends CallOptions {
   /** Reject with DEADLINE_EXCEEDED after this long without progress. Default: the client's `timeoutMs`. */
   readonly timeoutMs?: number | undefined;
+  /** Also waits for the checkpoint in this store. Default: the store of an instance that runs in this process. */
+  readonly checkpoint?: Pick<CheckpointStore<never>, 'load'> | undefined;
   readonly onProgress?: ((progress: ProjectionProgress) => void) | undefined;
 }
 
@@ -63,13 +81,15 @@ export interface RebuildOptions extends CallOptions {
   readonly history?: 'complete' | 'partial' | undefined;
 }
 
-export const checkProjectionOptions = optionsCheck<ProjectionOptions>(FILTER_KINDS, {
-  refused: /^(checkpoint|reset|batchSize|leaseMs|handler?|signal)$/,
-});
+export const checkProjectionOptions = optionsCheck<ProjectionOptions>(
+  { ...FILTER_KINDS, growFilter: 'boolean' },
+  { refused: /^(checkpoint|reset|batchSize|batchTimeoutMs|leaseMs|handler?|signal)$/ },
+);
 export const checkRebuildOptions = optionsCheck<RebuildOptions>({ history: 'any', signal: 'signal' });
 
 const checkWaitKeys = optionsCheck<ProjectionWaitOptions>({
   timeoutMs: 'number',
+  checkpoint: 'object',
   onProgress: 'function',
   signal: 'signal',
 });
@@ -79,6 +99,7 @@ const checkRunKeys = optionsCheck<ProjectionRunOptions>(
     checkpoint: 'object',
     reset: 'function',
     batchSize: 'number',
+    batchTimeoutMs: 'number',
     leaseMs: 'number',
     onActive: 'function',
     onProgress: 'function',
@@ -92,11 +113,14 @@ const checkRunKeys = optionsCheck<ProjectionRunOptions>(
 export function checkWaitOptions(options: ProjectionWaitOptions): void {
   checkWaitKeys(options);
   if (options.timeoutMs !== undefined && !(options.timeoutMs > 0)) throw invalidArgument('timeoutMs: must be positive');
+  if (options.checkpoint !== undefined && typeof options.checkpoint.load !== 'function')
+    throw invalidArgument('checkpoint.load: must be a value of type function');
 }
 
 export function checkRunOptions<Transaction>(options: ProjectionRunOptions<Transaction>): void {
   checkRunKeys(options);
   checkRange(options.batchSize, 'batchSize', 1, LIMITS.projectionBatchEventsMax);
+  checkRange(options.batchTimeoutMs, 'batchTimeoutMs', 1, LIMITS.projectionBatchTimeoutMsMax);
   checkRange(options.leaseMs, 'leaseMs', LIMITS.projectionLeaseMsMin, LIMITS.projectionLeaseMsMax);
   for (const method of ['load', 'transaction', 'compareAndSet'] as const)
     if (options.checkpoint !== undefined && typeof options.checkpoint[method] !== 'function')

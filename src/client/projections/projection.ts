@@ -6,7 +6,8 @@ import type { ClientContext } from '../connection/retry-state.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import type { Event } from '../read/event.js';
 import { FILTER_KINDS, filterOf } from '../read/filter-options.js';
-import { type Definition, Instance } from './instance.js';
+import type { Definition } from './epoch.js';
+import { Instance } from './instance.js';
 import { getStatus, infoOf, PROJECTION, type ProjectionInfo } from './projection-info.js';
 import {
   checkProjectionOptions,
@@ -33,7 +34,8 @@ export class Projection<Out = Event> {
     checkProjectionOptions(options, 'options', context.stream);
     const hasFilter = Object.keys(FILTER_KINDS).some((key) => Reflect.get(options, key) !== undefined);
     this.name = name;
-    this.definition = { context, name, form, filter: hasFilter ? filterOf(options) : undefined };
+    const filter = hasFilter ? filterOf(options) : undefined;
+    this.definition = { context, name, form, filter, growFilter: hasFilter && options.growFilter === true };
   }
 
   /**
@@ -56,7 +58,7 @@ export class Projection<Out = Event> {
 
   /**
    * Waits until every matching event up to `id` has been handled, by an instance in any process. Without an id, it
-   * waits for all events that exist now.
+   * waits for all events that exist now. Rejects with POSITION_REMOVED or POSITION_MISMATCH if that cannot happen.
    * @example
    * const { lastId } = await client.append(events);
    * await projection.waitFor(lastId);
@@ -88,7 +90,34 @@ export class Projection<Out = Event> {
     await this.reset(fullId(id), false, signalOf(options));
   }
 
-  /** Returns the checkpoint, the lag and the active instance. Rejects with NOT_FOUND before the first run. */
+  /**
+   * Makes the instances leave out one event, by default the one that the projection is failing on. All other events are
+   * still handled. Resolves with the event's id. A rebuild delivers it again.
+   * @example
+   * const { failure } = await projection.info();
+   * if (failure?.eventId !== undefined) await projection.skip(failure.eventId);
+   */
+  async skip(id?: string, options: CallOptions = {}): Promise<string> {
+    const { context, name } = this.definition;
+    const request = { stream: context.stream, name, eventId: id === undefined ? '' : fullId(id) };
+    const asking = { signal: signalOf(options) };
+    return (await callWithRetry(context, PROJECTION, 'skipProjectionEvent', request, asking)).eventId;
+  }
+
+  /**
+   * Stores this handle's filter and keeps the checkpoint. Use it to narrow a filter that has grown, once the instances
+   * with the wider one have stopped.
+   * @example
+   * await client.projection('totals', { glob: ['/orders/**'], growFilter: true }).setFilter();
+   */
+  async setFilter(options: CallOptions = {}): Promise<void> {
+    const { context, name, filter } = this.definition;
+    const asking = { signal: signalOf(options) };
+    if (filter === undefined) throw invalidArgument('setFilter: pass a filter to projection() first');
+    await callWithRetry(context, PROJECTION, 'setProjectionFilter', { stream: context.stream, name, filter }, asking);
+  }
+
+  /** Returns the state, the lag and the last failure. Rejects with NOT_FOUND before the first run. */
   async info(options: CallOptions = {}): Promise<ProjectionInfo> {
     const { context, name } = this.definition;
     const signal = signalOf(options);

@@ -1,42 +1,218 @@
-import { FlotillaError } from '../../base/index.js';
+import { withTimeout } from '../../async/index.js';
+import { FlotillaError, LIMITS, messageOf, oneLine } from '../../base/index.js';
 import { BackOff, type ClientContext } from '../connection/retry-state.js';
-import { pause } from '../connection/signals.js';
-import { counterOf, getStatus, type Status, unhandledEvent } from './projection-info.js';
+import { abortable, pause } from '../connection/signals.js';
+import { parseStored } from './checkpoints.js';
+import { type LocalInstance, localInstancesOf } from './local-instances.js';
+import {
+  acceptsGap,
+  counterOf,
+  findEvent,
+  getStatus,
+  positionBefore,
+  type Status,
+  selectionOf,
+} from './projection-info.js';
 import type { ProjectionWaitOptions } from './projection-options.js';
+
+/** The result of a search for the last matching event. If the filter skips later ones, they need not be reached. */
+interface Target {
+  /** Empty if no retained event after the counter `after` matches. */
+  readonly id: string;
+  readonly after: number;
+  readonly selection: string;
+  readonly firstCounter: number;
+}
 
 /** Waits until a projection has handled all matching events up to a 25-digit id, or up to the current end. */
 export async function waitFor(
   context: ClientContext,
   name: string,
   id: string | undefined,
-  { timeoutMs = context.timeoutMs, signal, onProgress }: ProjectionWaitOptions,
+  options: ProjectionWaitOptions,
 ): Promise<void> {
-  const backOff = new BackOff();
-  let deadlineMs = performance.now() + timeoutMs;
-  let status = await statusOnceCreated(context, name, deadlineMs, signal);
-  let target = await targetOf(context, status, id, signal);
-  for (;;) {
-    const { checkpoint, generation } = status;
-    onProgress?.({ position: Math.min(counterOf(checkpoint), counterOf(target)), end: counterOf(target) });
-    if (status.pending === '' && checkpoint >= target) return;
-    if (performance.now() >= deadlineMs) throw stalled(status, timeoutMs);
-    if (target === '') await pause(backOff.nextMs(), [context.closing, signal]);
-    status = await getStatus(context, name, signal, target);
-    if (status.checkpoint !== checkpoint) deadlineMs = performance.now() + timeoutMs;
-    if (status.generation !== generation) target = await targetOf(context, status, id, signal);
+  const { timeoutMs = context.timeoutMs, signal } = options;
+  const deadlineMs = performance.now() + timeoutMs;
+  const status = await statusOnceCreated(context, name, deadlineMs, signal);
+  await new Wait(context, status, id, { ...options, timeoutMs }, deadlineMs).run();
+}
+
+class Wait {
+  private readonly context: ClientContext;
+  private readonly id: string | undefined;
+  /** The counter of the last event to wait for, matching or not. */
+  private readonly last: number;
+  private readonly options: ProjectionWaitOptions & { readonly timeoutMs: number };
+  private status: Status;
+  private deadlineMs: number;
+  private target: Target | undefined;
+  /** Why the application's checkpoint was not enough when it was last checked. */
+  private storeProblem = '';
+
+  constructor(
+    context: ClientContext,
+    status: Status,
+    id: string | undefined,
+    options: Wait['options'],
+    deadlineMs: number,
+  ) {
+    this.context = context;
+    this.status = status;
+    this.id = id;
+    this.last = id === undefined ? status.endCounter : counterOf(id);
+    this.options = options;
+    this.deadlineMs = deadlineMs;
+  }
+
+  async run(): Promise<void> {
+    const { context } = this;
+    const { signal, onProgress } = this.options;
+    for (const backOff = new BackOff(); ; ) {
+      requireIncarnation(context, this.status);
+      if (this.target?.selection !== selectionOf(this.status)) this.target = undefined;
+      const { checkpoint, pending, details } = this.status;
+      const isUsable = pending === '' && details?.isMismatched !== true;
+      const committed = isUsable && this.isEnough(checkpoint) ? await this.confirmedByStores(checkpoint) : checkpoint;
+      const isDone = isUsable && committed !== undefined && this.isEnough(committed);
+      const position = committed ?? checkpoint;
+      const mustSearch = !isDone && counterOf(position) < (this.target?.after ?? this.last);
+      if (mustSearch && (await this.search(position))) {
+        // Retention may have removed matching events during the search, so only a later status can end the wait.
+        await this.refresh(this.target?.id || checkpoint);
+        continue;
+      }
+      const end = this.target === undefined ? this.last : Math.max(this.needed, isDone ? this.target.after : 0);
+      onProgress?.({ position: Math.min(counterOf(position), end), end });
+      if (isDone) return;
+      this.requireProspect(position);
+      const awaited = this.target?.id || positionBefore(this.needed + 1);
+      // The node holds the request only while its own checkpoint is behind.
+      if (checkpoint >= awaited) await pause(backOff.nextMs(), [context.closing, signal]);
+      await this.refresh(awaited);
+    }
+  }
+
+  /** The lowest position that lacks no removed event. */
+  private get resumable(): number {
+    const { status, target } = this;
+    return acceptsGap(status) ? 0 : (status.details?.resumableCounter ?? (target?.firstCounter ?? 1) - 1);
+  }
+
+  private get needed(): number {
+    return Math.max(counterOf(this.target?.id ?? ''), Math.min(this.last, this.resumable));
+  }
+
+  private isEnough(position: string): boolean {
+    const counter = counterOf(position);
+    return counter >= this.last || (this.target !== undefined && counter >= Math.max(this.target.after, this.needed));
+  }
+
+  /** Returns false if retention got in the way. */
+  private async search(position: string): Promise<boolean> {
+    const { context, status, id, last } = this;
+    const { firstCounter = 0 } = status.details ?? {};
+    const found = { after: counterOf(position), selection: selectionOf(status) };
+    if (last < firstCounter) {
+      this.target = { id: '', firstCounter, ...found };
+      return true;
+    }
+    const from = found.after < firstCounter - 1 ? '' : position;
+    try {
+      const read = await findEvent(context, status, from, { backwards: true, endAt: id, signal: this.options.signal });
+      this.target = { id: read.event?.id ?? '', firstCounter: read.firstCounter, ...found };
+      return true;
+    } catch (error) {
+      if (status.details === undefined || !(error instanceof FlotillaError) || error.code !== 'POSITION_REMOVED')
+        throw error;
+      return false;
+    }
+  }
+
+  private async refresh(awaited: string): Promise<void> {
+    const { name, checkpoint } = this.status;
+    this.status = await getStatus(this.context, name, this.options.signal, awaited);
+    if (this.status.checkpoint !== checkpoint) this.deadlineMs = performance.now() + this.options.timeoutMs;
+  }
+
+  /**
+   * Returns how much of Flotilla's copy of the checkpoint the application's database really has. Returns undefined if
+   * the database cannot be read or is from another generation.
+   */
+  private async confirmedByStores(copy: string): Promise<string | undefined> {
+    const { status } = this;
+    const instances = this.instances;
+    const active = instances.filter(({ id }) => id === status.instance);
+    const { checkpoint: given } = this.options;
+    const stores = given ? [given] : (active.length > 0 ? active : instances).flatMap(({ store }) => store ?? []);
+    if (stores.length === 0) return copy;
+    const positions = await Promise.all([...new Set(stores)].map((store) => this.positionIn(store)));
+    const best = positions
+      .flatMap((position) => position ?? [])
+      .sort()
+      .at(-1);
+    if (best !== undefined && best >= copy) {
+      this.storeProblem = '';
+      return copy;
+    }
+    for (const instance of active) instance.verify();
+    return best;
+  }
+
+  private async positionIn(store: NonNullable<LocalInstance['store']>): Promise<string | undefined> {
+    const { status, context } = this;
+    const limitMs = Math.min(Math.max(this.deadlineMs - performance.now(), LIMITS.projectionPollMs), context.timeoutMs);
+    // The load can fail for a reason that passes, such as a failed transaction on the same connection.
+    const loading = (async () => ({ value: await store.load() }))().catch((error: unknown) => ({ error }));
+    const loaded = await withTimeout(limitMs, abortable(loading, this.options.signal, 'CANCELLED'));
+    if (loaded === undefined || 'error' in loaded) {
+      this.storeProblem = `checkpoint.load ${loaded ? `failed: ${oneLine(messageOf(loaded.error))}` : 'did not return'}`;
+      return undefined;
+    }
+    const stored = parseStored(loaded.value);
+    this.storeProblem = "the checkpoint in the application's database is behind";
+    const isCurrent = stored?.incarnation === status.incarnation && stored.generation === status.generation;
+    return isCurrent ? stored.position : undefined;
+  }
+
+  private get instances(): LocalInstance[] {
+    return localInstancesOf(this.context, this.status);
+  }
+
+  /** Throws if waiting is pointless. An instance may still get past a gap or mismatch, and ends its run if it cannot. */
+  private requireProspect(position: string): void {
+    const { name, instance, details } = this.status;
+    if (instance === '' && this.instances.length === 0) {
+      if (details?.isMismatched === true)
+        throw new FlotillaError(
+          'POSITION_MISMATCH',
+          `the checkpoint of projection "${name}" belongs to another history; rebuild it, or seek to keep its data`,
+        );
+      if (counterOf(position) < this.resumable)
+        throw new FlotillaError(
+          'POSITION_REMOVED',
+          `retention overtook projection "${name}"; rebuild it, or seek past the gap`,
+        );
+    }
+    if (performance.now() < this.deadlineMs) return;
+    const hints = [this.storeProblem, hintOf(this.status)].filter((hint) => hint !== '').join('; ');
+    const message = `projection "${name}" made no progress for ${this.options.timeoutMs} ms; ${hints}`;
+    throw new FlotillaError('DEADLINE_EXCEEDED', message);
   }
 }
 
-/** Returns the checkpoint to wait for. If the filter skips the event `id`, the checkpoint need not reach it. */
-async function targetOf(context: ClientContext, status: Status, id?: string, signal?: AbortSignal): Promise<string> {
-  const { first } = context.incarnation;
-  if (first !== '' && first !== status.incarnation)
-    throw new FlotillaError(
-      'POSITION_MISMATCH',
-      `projection "${status.name}" and this client use different incarnations; the stream was recreated or restored`,
-    );
-  if (id !== undefined && status.checkpoint >= id) return id;
-  return (await unhandledEvent(context, status, { backwards: true, endAt: id, signal }))?.id ?? status.checkpoint;
+function hintOf({ instance, details }: Status): string {
+  const failure = details?.failure;
+  if (failure === undefined) return instance === '' ? 'no instance is active' : `the active instance is ${instance}`;
+  const where = failure.eventId === '' ? '' : ` at event ${failure.eventId}`;
+  return `it is failing${where}${failure.message === '' ? '' : `: ${oneLine(failure.message)}`}`;
+}
+
+function requireIncarnation({ incarnation: { first } }: ClientContext, { name, incarnation }: Status): void {
+  if (first === '' || first === incarnation) return;
+  throw new FlotillaError(
+    'POSITION_MISMATCH',
+    `projection "${name}" and this client use different incarnations; the stream was recreated or restored`,
+  );
 }
 
 /** Retries on NOT_FOUND until the deadline, because the first instance may still be starting. */
@@ -54,9 +230,4 @@ async function statusOnceCreated(
         throw error;
     }
   }
-}
-
-function stalled({ name, instance }: Status, timeoutMs: number): FlotillaError {
-  const hint = instance === '' ? 'no instance is active' : `the active instance is ${instance}`;
-  return new FlotillaError('DEADLINE_EXCEEDED', `projection "${name}" made no progress for ${timeoutMs} ms; ${hint}`);
 }

@@ -37,12 +37,18 @@ export function traceDelivery(
   });
 }
 
-/** If tracing is on, runs a projection's handler in a new trace that links to the producers of the batch. */
+/** If tracing is on, runs a projection's batch in a new trace that links to the producers of the batch. */
 export function traceBatch(stream: string, name: string, events: readonly Stored[], handle: () => unknown): unknown {
   const telemetry = registeredTelemetry();
   if (telemetry === undefined) return handle();
   const attributes = { 'messaging.destination.subscription.name': name };
   return traceProcess(telemetry, { stream, events, attributes, parent: ROOT_CONTEXT }, handle);
+}
+
+/** Runs long-lived work outside the caller's span, whose trace would otherwise keep growing. */
+export function outsideTrace<Result>(work: () => Result): Result {
+  const telemetry = registeredTelemetry();
+  return telemetry === undefined ? work() : telemetry.runIn(ROOT_CONTEXT, work);
 }
 
 /** The parent of a send span. A `for await` loop cannot make the process span active, so a response looks it up. */

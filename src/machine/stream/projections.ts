@@ -1,9 +1,10 @@
 import { LIMITS, type LogIndex } from '../../base/index.js';
+import { parseEventId } from '../../event/index.js';
 import { decodeContent, unknownContent } from '../content.js';
 import type { FilterOrigin, StoredFilter } from './channels.js';
 
 /** The replicated state of a projection. Only the leader knows when its lease was last renewed. */
-export interface Projection extends FilterOrigin {
+export interface Projection extends FilterOrigin, Tracking {
   readonly name: string;
   readonly filter: StoredFilter;
   /** The stream's incarnation when the generation began. */
@@ -14,7 +15,7 @@ export interface Projection extends FilterOrigin {
   readonly pending: 'create' | 'rebuild' | 'seek' | '';
   /** An event id, or empty for the start of the stream. */
   readonly checkpoint: string;
-  /** The record that last changed the generation or the instance. Changes based on another epoch have no effect. */
+  /** The record that last changed the generation, instance or selection. Changes for another epoch have no effect. */
   readonly epoch: number;
   /** The holder of the lease, or empty. */
   readonly instance: string;
@@ -23,21 +24,94 @@ export interface Projection extends FilterOrigin {
   readonly owner?: string;
 }
 
+/** The fields that require cluster version 5. */
+interface Tracking {
+  /** The record that created the projection. It distinguishes a recreated projection from its predecessor. */
+  readonly created?: number;
+  /** The generation of the last rebuild, if a seek has followed it. */
+  readonly base?: number;
+  /** The last rebuild covers the counters after `from`, up to `to`. */
+  readonly build?: { readonly from: number; readonly to: number; readonly isComplete: boolean };
+  /** The read model needs no event in this range of counters, so retention may remove them all. */
+  readonly idle?: { readonly after: number; readonly through: number };
+  /** The ids of events that instances leave out, sorted. */
+  readonly skipped?: readonly string[];
+  /** The first event that the filter came to match after the checkpoint had passed it. */
+  readonly missed?: string;
+  readonly failure?: ProjectionFailure;
+  /** The embedded store in whose process the instance runs. `run` differs each time that the store is opened. */
+  readonly host?: { readonly actor: number; readonly run: string };
+}
+
+/** The error's message is not stored, because it can quote event data that retention or an erasure removes. */
+export interface ProjectionFailure {
+  /** Empty unless the failed batch had only one event. */
+  readonly eventId: string;
+  /** A commit that reaches this checkpoint ends the failure. */
+  readonly through: string;
+  readonly isMismatch: boolean;
+  readonly sinceMs: number;
+}
+
 /** The content of a `projection` record. Each change is a compare-and-set on `epoch`, which is 0 for a new name. */
 export type ProjectionChange = Pick<Projection, 'name' | 'epoch'> &
   (
     | ({ readonly action: 'begin' } & Pick<
         Projection,
-        'filter' | 'incarnation' | 'pending' | 'checkpoint' | 'limitedTo'
+        'filter' | 'incarnation' | 'pending' | 'checkpoint' | 'limitedTo' | 'base' | 'build' | 'skipped'
       >)
-    | ({ readonly action: 'assign' } & Pick<Projection, 'instance' | 'leaseMs' | 'owner'>)
-    /** Adds the owner to a lease that has none, within its epoch. Requires cluster version 5. */
-    | { readonly action: 'claim'; readonly owner: string }
+    | ({ readonly action: 'assign' } & Pick<Projection, 'instance' | 'leaseMs' | 'owner' | 'host'>)
     | { readonly action: 'commit'; readonly expected: string; readonly checkpoint: string }
     | { readonly action: 'delete' }
+    // The remaining actions require cluster version 5.
+    /** Adds the owner to a lease that has none, within its epoch. */
+    | { readonly action: 'claim'; readonly owner: string }
+    /** Sets fields within the epoch. */
+    | ({ readonly action: 'note' } & Pick<Projection, 'idle' | 'missed' | 'failure'>)
+    /** Changes which events the instances handle. It starts an epoch, so that they learn of it. */
+    | ({ readonly action: 'select' } & Pick<Projection, 'filter' | 'limitedTo' | 'skipped' | 'idle'>)
   );
 
-const ACTIONS: readonly ProjectionChange['action'][] = ['begin', 'assign', 'claim', 'commit', 'delete'];
+const ACTIONS: readonly ProjectionChange['action'][] = [
+  'begin',
+  'assign',
+  'commit',
+  'delete',
+  'claim',
+  'note',
+  'select',
+];
+
+const TRACKING: readonly (keyof Tracking)[] = [
+  'created',
+  'base',
+  'build',
+  'idle',
+  'skipped',
+  'missed',
+  'failure',
+  'host',
+];
+
+/** Whether a projection or a change has content that release 0.2.0 would reject or drop. */
+export function isTracked(content: Projection | ProjectionChange): boolean {
+  return ('action' in content && content.action === 'select') || TRACKING.some((field) => field in content);
+}
+
+export function checkpointCounter(checkpoint: string): number {
+  return checkpoint === '' ? 0 : parseEventId(checkpoint, 'checkpoint').counter;
+}
+
+/** Whether the read model is about to be cleared, and may then start at the first retained event. */
+export function acceptsGap({ pending, build }: Projection): boolean {
+  return pending === 'create' || (pending === 'rebuild' && build?.isComplete !== true);
+}
+
+/** The lowest position that lacks none of the events that retention has removed. */
+export function resumableCounter({ idle }: Projection, firstCounter: number): number {
+  const lastRemoved = firstCounter - 1;
+  return idle !== undefined && idle.through >= lastRemoved ? Math.min(idle.after, lastRemoved) : lastRemoved;
+}
 
 export function decodeProjectionChange(payload: Uint8Array): ProjectionChange {
   const change = decodeContent<ProjectionChange>('a projection record', payload);
@@ -67,26 +141,56 @@ export function changedProjections(
 }
 
 function changed(found: Projection | undefined, change: ProjectionChange, index: LogIndex): Projection | undefined {
+  if (found === undefined) return change.action === 'begin' ? begun(found, change, index) : undefined;
   switch (change.action) {
-    case 'begin': {
-      const { filter, incarnation, pending, checkpoint, limitedTo } = change;
-      // The instance keeps its lease, so that its running batch cannot overlap with a rebuild by another one.
-      const { name = change.name, instance = '', leaseMs = 0, owner } = found ?? {};
-      const lease = { epoch: index, instance, leaseMs, ...(owner && { owner }) };
-      const origin = limitedTo && { limitedTo };
-      return { name, filter, incarnation, generation: index, pending, checkpoint, ...lease, ...origin };
-    }
+    case 'begin':
+      return begun(found, change, index);
     case 'assign': {
-      if (found === undefined) return undefined;
-      const { owner: _, ...unowned } = found;
-      const { instance, leaseMs, owner } = change;
-      return { ...unowned, epoch: index, instance, leaseMs, ...(owner && { owner }) };
+      const { owner: _, host: __, ...free } = found;
+      const { instance, leaseMs, owner, host } = change;
+      return { ...free, epoch: index, instance, leaseMs, ...(owner && { owner }), ...(host && { host }) };
     }
     case 'claim':
-      return found && found.instance !== '' ? { owner: change.owner, ...found } : found;
+      return found.instance !== '' ? { owner: change.owner, ...found } : found;
     case 'commit':
-      return found?.checkpoint === change.expected ? { ...found, pending: '', checkpoint: change.checkpoint } : found;
+      return found.checkpoint === change.expected ? committed(found, change.checkpoint) : found;
+    case 'note': {
+      const { idle, missed, failure } = change;
+      return { ...found, ...(idle && { idle }), ...(missed && { missed }), ...(failure && { failure }) };
+    }
+    case 'select': {
+      const { limitedTo: _, skipped: __, idle: ___, failure, ...kept } = found;
+      const { filter, limitedTo, skipped, idle } = change;
+      const optional = { ...(limitedTo && { limitedTo }), ...(skipped && { skipped }), ...(idle && { idle }) };
+      const isFailing = failure !== undefined && skipped?.includes(failure.eventId) !== true;
+      return { ...kept, filter, epoch: index, ...optional, ...(isFailing && { failure }) };
+    }
     case 'delete':
       return undefined;
   }
+}
+
+function begun(
+  found: Projection | undefined,
+  change: ProjectionChange & { readonly action: 'begin' },
+  index: LogIndex,
+): Projection {
+  const { filter, incarnation, pending, checkpoint, limitedTo, base, build, skipped } = change;
+  // The instance keeps its lease, so that its running batch cannot overlap with a rebuild by another one.
+  const { name = change.name, instance = '', leaseMs = 0, owner, host } = found ?? {};
+  const lease = { epoch: index, instance, leaseMs, ...(owner && { owner }) };
+  // Under cluster version 5, every change has `build` or `base`.
+  const created = found === undefined && (build ?? base) !== undefined ? index : found?.created;
+  const optional = Object.entries({ limitedTo, created, base, build, skipped, host });
+  const given = Object.fromEntries(optional.filter(([, value]) => value !== undefined));
+  return { name, filter, incarnation, generation: index, pending, checkpoint, ...lease, ...given };
+}
+
+function committed(found: Projection, checkpoint: string): Projection {
+  const { failure, ...rest } = found;
+  const isFailing = failure !== undefined && checkpoint < failure.through;
+  // The first commit is where reading began. A read model that is emptied later may begin there again.
+  const isLateStart = found.build !== undefined && acceptsGap(found) && checkpoint !== '';
+  const gap = isLateStart && { idle: { after: 0, through: checkpointCounter(checkpoint) } };
+  return { ...rest, pending: '', checkpoint, ...gap, ...(isFailing && { failure }) };
 }

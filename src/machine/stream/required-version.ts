@@ -5,7 +5,7 @@ import type { CommittedRecord } from '../state-machine.js';
 import { decodeChannelChange, type StoredFilter } from './channels.js';
 import { decodeGroupChange, decodeProgress } from './consumer-groups.js';
 import { marksLegacyRange } from './legacy/index.js';
-import { decodeProjectionChange } from './projections.js';
+import { decodeProjectionChange, isTracked } from './projections.js';
 import type { StreamMachine } from './stream-machine.js';
 import type { Webhook } from './webhooks.js';
 
@@ -20,7 +20,10 @@ export function versionRequiredByRecord(record: Pick<CommittedRecord, 'kind' | '
   if (kind === 'events') return versionRequiredByBatch(payload);
   if (kind === 'group') return versionRequiredByGroupChange(payload);
   if (kind === 'channel' && hasQuery(decodeChannelChange(payload))) return VERSION_5;
-  if (kind === 'projection' && hasVersion5Fields(decodeProjectionChange(payload))) return VERSION_5;
+  if (kind === 'projection') {
+    const change = decodeProjectionChange(payload);
+    if (hasVersion5Fields(change) || isTracked(change)) return VERSION_5;
+  }
   return marksLegacyRange(record) ? VERSION_4 : traitsOf(kind).since;
 }
 
@@ -28,7 +31,7 @@ export function versionRequiredByRecord(record: Pick<CommittedRecord, 'kind' | '
 export function versionRequiredByState(machine: StreamMachine): number {
   const { isLegacy, groups, schedule, projections } = machine;
   if (machine.keys !== undefined) return VERSION_5;
-  if (machine.snapshotLedger !== undefined) return VERSION_5;
+  if (machine.snapshotLedger !== undefined || projections.some(isTracked)) return VERSION_5;
   if ([...projections, ...groups.all(), ...machine.channels].some(hasVersion5Fields)) return VERSION_5;
   let version = isLegacy || schedule !== undefined || projections.length > 0 ? VERSION_4 : FIRST_VERSION;
   for (const { deferred, isPaused, webhook } of groups.all()) {

@@ -1,5 +1,6 @@
+import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { FlotillaError, invalidArgument, toFlotillaError } from '../../base/index.js';
+import { FlotillaError, IN_PROCESS, invalidArgument, toFlotillaError } from '../../base/index.js';
 import { type ChannelSecurity, channelPartsOf, NO_SECURITY } from '../../rpc/index.js';
 import { localChannel } from '../../rpc/server.js';
 import { HOST, type NodeEnvironment } from '../environment.js';
@@ -57,7 +58,8 @@ export async function openIn(environment: NodeEnvironment, options: OpenOptions)
     await volume.directory.close();
     throw invalidArgument(`${config.dataDirectory} belongs to a cluster with other members; set port`);
   };
-  const node = await GuestNode.start(config, { ...environment, bindsPort, openVolume }).catch((cause: unknown) => {
+  const embedded = { ...environment, bindsPort, openVolume, storeRun: randomUUID() };
+  const node = await GuestNode.start(config, embedded).catch((cause: unknown) => {
     const { code, message } = toFlotillaError(cause);
     const isBadPath = BAD_PATH_CODES.includes(Reflect.get(new Object(cause), 'code'));
     throw new FlotillaError(
@@ -117,6 +119,6 @@ function channelOf(node: GuestNode, bindsPort: boolean): ChannelSecurity {
   return {
     headers: {},
     route: (address) =>
-      isLocal(address) ? localChannel({ from: 'in-process', address, target }) : channelPartsOf(channel),
+      isLocal(address) ? localChannel({ from: IN_PROCESS, address, target }) : channelPartsOf(channel),
   };
 }

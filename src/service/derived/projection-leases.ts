@@ -1,4 +1,4 @@
-import { type Caller, FlotillaError, LIMITS, VERSION_5 } from '../../base/index.js';
+import { type Caller, FlotillaError, IN_PROCESS, LIMITS, VERSION_5 } from '../../base/index.js';
 import type { Projection } from '../../machine/stream/index.js';
 import type { Stream } from '../../stream/index.js';
 import { type AccountRef, accountRefOf, CLUSTER_ACCOUNT, isValidAccount } from '../auth/account-ref.js';
@@ -8,6 +8,13 @@ export interface LeaseOptions {
   readonly view: VersionView;
   /** Whether the cluster authenticates its callers. Otherwise leases need no owner. */
   readonly isSecured: boolean;
+  /** Identifies one opening of an embedded store. */
+  readonly storeRun?: string | undefined;
+}
+
+/** Whether the cluster version allows the fields and actions that were added after release 0.2.0. */
+export function isTracking(view: VersionView): boolean {
+  return requireCluster(view()).isActive(VERSION_5);
 }
 
 /**
@@ -21,12 +28,16 @@ export class Leases {
   private readonly stream: Stream;
   private readonly options: LeaseOptions;
   private readonly account: AccountRef;
+  /** Set if the caller is a client in the process of this embedded store. */
+  private readonly host: Projection['host'];
   private revoked: readonly AccountRef[] = [];
 
   constructor(stream: Stream, caller: Caller, options: LeaseOptions) {
     this.stream = stream;
     this.options = options;
     this.account = accountRefOf(caller, requireCluster(options.view()).state);
+    const run = caller.address === IN_PROCESS && caller.via === undefined ? options.storeRun : undefined;
+    this.host = run === undefined ? undefined : { actor: stream.group.self, run };
   }
 
   /** Checks which lease owners of these projections were revoked. Must be called before the other methods. */
@@ -46,6 +57,9 @@ export class Leases {
 
   /** Whether an instance holds the lease, which prevents other instances from acquiring it. */
   isLeased(projection: Projection): boolean {
+    const { host } = projection;
+    // The instance ended when this store was last closed.
+    if (host !== undefined && host.actor === this.stream.group.self && host.run !== this.options.storeRun) return false;
     const owner = this.ownerOf(projection);
     if (owner !== undefined && this.revoked.includes(owner)) return false;
     const limitMs = owner === undefined ? LIMITS.projectionUnownedLeaseMs : projection.leaseMs;
@@ -62,6 +76,11 @@ export class Leases {
     this.stream.projections.renew(projection, this.account);
   }
 
+  /** Renews or releases the caller's lease on a deleted projection, if it has one. */
+  updateRemnant(name: string, instance: string, release: boolean): void {
+    this.stream.projections.updateRemnant(name, instance, this.account, release);
+  }
+
   /** Stores the caller as the owner of a lease that it acquired before cluster version 5. */
   async claim({ name, epoch, owner }: Projection): Promise<void> {
     if (owner === undefined && this.storesOwner)
@@ -72,13 +91,14 @@ export class Leases {
   async assign({ name, epoch }: Projection, instance: string, leaseMs: number): Promise<void> {
     const { projections } = this.stream;
     const owner = this.storesOwner && { owner: this.account };
-    const index = await projections.change({ action: 'assign', name, epoch, instance, leaseMs, ...owner });
+    const host = this.host !== undefined && isTracking(this.options.view) && { host: this.host };
+    const index = await projections.change({ action: 'assign', name, epoch, instance, leaseMs, ...owner, ...host });
     const assigned = projections.get(name);
     if (assigned?.epoch === index) this.renew(assigned);
   }
 
   private get storesOwner(): boolean {
-    return this.options.isSecured && requireCluster(this.options.view()).isActive(VERSION_5);
+    return this.options.isSecured && isTracking(this.options.view);
   }
 
   private ownerOf(projection: Projection): AccountRef | undefined {

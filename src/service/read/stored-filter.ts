@@ -1,4 +1,5 @@
-import { canonicalTags, type QueryItem } from '../../event/index.js';
+import { LIMITS } from '../../base/index.js';
+import { canonicalTags, DEFAULT_GLOB, type QueryItem, selectsNamespaces } from '../../event/index.js';
 import type { StoredFilter } from '../../machine/stream/index.js';
 import { compileStoredFilter, type FilterTerms, portableTerm } from '../../wire/index.js';
 
@@ -30,4 +31,54 @@ export function storedFilter(terms: FilterTerms, existing?: StoredFilter): Store
 function storedItem({ globs, subtrees, templates, types, tags }: QueryItem): QueryItem {
   const lists = { globs, subtrees, templates, types, tags: tags && canonicalTags(tags) };
   return Object.fromEntries(Object.entries(lists).filter(([, texts]) => texts?.length));
+}
+
+/** Whether two filters have the same terms, in any order. */
+export function isSameFilter(one: StoredFilter, other: StoredFilter): boolean {
+  return one === other || keyOf(one) === keyOf(other);
+}
+
+function keyOf(filter: StoredFilter): string {
+  const listsOf = ({ globs, subtrees, templates, types, tags }: QueryItem): string =>
+    JSON.stringify([globs, subtrees, templates, types, tags].map((terms = []) => terms.toSorted()));
+  const { exclude, where, ignoreCase, anyOf = [] } = filter;
+  return JSON.stringify([listsOf(filter), anyOf.map(listsOf).sort(), exclude.toSorted(), where.toSorted(), ignoreCase]);
+}
+
+const NO_NAMESPACES = { globs: [], subtrees: [], templates: [] };
+
+/**
+ * Adds the namespaces of `wanted` to `stored`. Returns `stored` itself if it has them all, and undefined if the filters
+ * differ in other terms.
+ */
+export function grownFilter(stored: StoredFilter, wanted: StoredFilter): StoredFilter | undefined {
+  if (!isSameFilter({ ...stored, ...NO_NAMESPACES }, { ...wanted, ...NO_NAMESPACES })) return undefined;
+  const added = addedNamespaces(stored, wanted);
+  if (added === undefined) return stored;
+  const [old, more] = [selectorsOf(stored), selectorsOf(added)];
+  // Templates have a higher limit than globs, and match the same names.
+  const isFull = old.globs.length + more.globs.length > LIMITS.filterTerms;
+  const moved = isFull ? more.globs.filter((glob) => TEMPLATE.test(glob)) : [];
+  const globs = [...old.globs, ...more.globs.filter((glob) => !moved.includes(glob))];
+  const templates = [...old.templates, ...more.templates, ...moved];
+  return storedFilter({ ...stored, globs, templates, subtrees: [...old.subtrees, ...more.subtrees] }, stored);
+}
+
+const TEMPLATE = /^(\/(\*|[^/*?{}[\]()!\\]+))+$/;
+
+/** Returns `wanted` with only the namespace patterns that `stored` lacks, or undefined if there are none. */
+export function addedNamespaces(stored: StoredFilter, wanted: StoredFilter): StoredFilter | undefined {
+  const [old, next] = [selectorsOf(stored), selectorsOf(wanted)];
+  const patterns = new Set([...old.globs, ...old.templates]);
+  const added = {
+    globs: next.globs.filter((glob) => !patterns.has(glob)),
+    templates: next.templates.filter((template) => !patterns.has(template)),
+    subtrees: next.subtrees.filter((root) => !old.subtrees.includes(root)),
+  };
+  return selectsNamespaces(added) ? { ...wanted, ...added } : undefined;
+}
+
+function selectorsOf(filter: StoredFilter): Record<keyof typeof NO_NAMESPACES, readonly string[]> {
+  const { globs, subtrees = [], templates = [] } = filter;
+  return { globs: selectsNamespaces(filter) ? globs : [DEFAULT_GLOB], subtrees, templates };
 }

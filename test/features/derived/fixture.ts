@@ -93,7 +93,7 @@ export function start<Out, Transaction = undefined>(
   };
 }
 
-interface Tables {
+export interface Tables {
   checkpoint: string;
   counters: number[];
 }

@@ -20,8 +20,9 @@ test(
     await fill(client, '/a', 3);
     const first = run();
     await projection.waitFor();
-    const checkpoint = await fill(client, '/a', 1);
-    await projection.waitFor(await fill(client, '/skipped', 2));
+    await fill(client, '/a', 1);
+    const checkpoint = await fill(client, '/skipped', 2);
+    await projection.waitFor(checkpoint);
     await first.stop();
     const [info] = await client.projections();
     assert.deepEqual([info?.checkpoint, info?.lag, info?.instance, info?.glob], [checkpoint, 0, undefined, ['/a']]);

@@ -18,6 +18,46 @@ export interface Projection {
   pending: string;
   incarnation: string;
   endCounter: number;
+  details: ProjectionDetails | undefined;
+  health: ProjectionHealth | undefined;
+}
+
+export interface ProjectionDetails {
+  firstCounter: number;
+  resumableCounter: number;
+  acceptsGap: boolean;
+  baseGeneration: number;
+  skipped: string[];
+  isMismatched: boolean;
+  missedEvent: string;
+  failure: ProjectionFailure | undefined;
+}
+
+export interface ProjectionFailure {
+  message: string;
+  eventId: string;
+  sinceMs: number;
+  lastMs: number;
+  attempts: number;
+}
+
+export interface ProjectionHealth {
+  state: string;
+  lag: number;
+  stalledMs: number;
+  rebuild: RebuildProgress | undefined;
+  batch: RunningBatch | undefined;
+}
+
+export interface RebuildProgress {
+  done: number;
+  total: number;
+}
+
+export interface RunningBatch {
+  firstId: string;
+  events: number;
+  runningMs: number;
 }
 
 export interface AcquireProjectionRequest {
@@ -27,6 +67,8 @@ export interface AcquireProjectionRequest {
   create: boolean;
   instance: string;
   leaseMs: number;
+  growFilter: boolean;
+  joinedGeneration: number;
 }
 
 export interface AcquireProjectionResponse {
@@ -40,6 +82,15 @@ export interface UpdateProjectionRequest {
   epoch: number;
   commit: CheckpointCommit | undefined;
   release: boolean;
+  failure: FailureReport | undefined;
+  batch: RunningBatch | undefined;
+}
+
+export interface FailureReport {
+  message: string;
+  eventId: string;
+  through: string;
+  isMismatch: boolean;
 }
 
 export interface CheckpointCommit {
@@ -80,6 +131,25 @@ export interface ResetProjectionRequest {
 export interface ResetProjectionResponse {
 }
 
+export interface SkipProjectionEventRequest {
+  stream: string;
+  name: string;
+  eventId: string;
+}
+
+export interface SkipProjectionEventResponse {
+  eventId: string;
+}
+
+export interface SetProjectionFilterRequest {
+  stream: string;
+  name: string;
+  filter: Filter | undefined;
+}
+
+export interface SetProjectionFilterResponse {
+}
+
 export interface DeleteProjectionRequest {
   stream: string;
   name: string;
@@ -99,6 +169,8 @@ function createBaseProjection(): Projection {
     pending: "",
     incarnation: "",
     endCounter: 0,
+    details: undefined,
+    health: undefined,
   };
 }
 
@@ -130,6 +202,12 @@ export const Projection: MessageFns<Projection> = {
     }
     if (message.endCounter !== 0) {
       writer.uint32(72).int64(message.endCounter);
+    }
+    if (message.details !== undefined) {
+      ProjectionDetails.encode(message.details, writer.uint32(82).fork()).join();
+    }
+    if (message.health !== undefined) {
+      ProjectionHealth.encode(message.health, writer.uint32(90).fork()).join();
     }
     return writer;
   },
@@ -219,6 +297,459 @@ export const Projection: MessageFns<Projection> = {
             message.endCounter = longToNumber(reader.int64());
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.details = ProjectionDetails.decode(reader, reader.uint32());
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.health = ProjectionHealth.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseProjectionDetails(): ProjectionDetails {
+  return {
+    firstCounter: 0,
+    resumableCounter: 0,
+    acceptsGap: false,
+    baseGeneration: 0,
+    skipped: [],
+    isMismatched: false,
+    missedEvent: "",
+    failure: undefined,
+  };
+}
+
+export const ProjectionDetails: MessageFns<ProjectionDetails> = {
+  encode(message: ProjectionDetails, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.firstCounter !== 0) {
+      writer.uint32(8).int64(message.firstCounter);
+    }
+    if (message.resumableCounter !== 0) {
+      writer.uint32(16).int64(message.resumableCounter);
+    }
+    if (message.acceptsGap !== false) {
+      writer.uint32(24).bool(message.acceptsGap);
+    }
+    if (message.baseGeneration !== 0) {
+      writer.uint32(32).int64(message.baseGeneration);
+    }
+    for (const v of message.skipped) {
+      writer.uint32(42).string(v!);
+    }
+    if (message.isMismatched !== false) {
+      writer.uint32(48).bool(message.isMismatched);
+    }
+    if (message.missedEvent !== "") {
+      writer.uint32(58).string(message.missedEvent);
+    }
+    if (message.failure !== undefined) {
+      ProjectionFailure.encode(message.failure, writer.uint32(66).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ProjectionDetails {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseProjectionDetails();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.firstCounter = longToNumber(reader.int64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.resumableCounter = longToNumber(reader.int64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.acceptsGap = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.baseGeneration = longToNumber(reader.int64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.skipped.push(reader.string());
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.isMismatched = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.missedEvent = reader.string();
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.failure = ProjectionFailure.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseProjectionFailure(): ProjectionFailure {
+  return { message: "", eventId: "", sinceMs: 0, lastMs: 0, attempts: 0 };
+}
+
+export const ProjectionFailure: MessageFns<ProjectionFailure> = {
+  encode(message: ProjectionFailure, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.message !== "") {
+      writer.uint32(10).string(message.message);
+    }
+    if (message.eventId !== "") {
+      writer.uint32(18).string(message.eventId);
+    }
+    if (message.sinceMs !== 0) {
+      writer.uint32(24).int64(message.sinceMs);
+    }
+    if (message.lastMs !== 0) {
+      writer.uint32(32).int64(message.lastMs);
+    }
+    if (message.attempts !== 0) {
+      writer.uint32(40).uint32(message.attempts);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ProjectionFailure {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseProjectionFailure();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.message = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.eventId = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.sinceMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.lastMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.attempts = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseProjectionHealth(): ProjectionHealth {
+  return { state: "", lag: 0, stalledMs: 0, rebuild: undefined, batch: undefined };
+}
+
+export const ProjectionHealth: MessageFns<ProjectionHealth> = {
+  encode(message: ProjectionHealth, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.state !== "") {
+      writer.uint32(10).string(message.state);
+    }
+    if (message.lag !== 0) {
+      writer.uint32(16).int64(message.lag);
+    }
+    if (message.stalledMs !== 0) {
+      writer.uint32(24).int64(message.stalledMs);
+    }
+    if (message.rebuild !== undefined) {
+      RebuildProgress.encode(message.rebuild, writer.uint32(34).fork()).join();
+    }
+    if (message.batch !== undefined) {
+      RunningBatch.encode(message.batch, writer.uint32(42).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ProjectionHealth {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseProjectionHealth();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.state = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.lag = longToNumber(reader.int64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.stalledMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.rebuild = RebuildProgress.decode(reader, reader.uint32());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.batch = RunningBatch.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRebuildProgress(): RebuildProgress {
+  return { done: 0, total: 0 };
+}
+
+export const RebuildProgress: MessageFns<RebuildProgress> = {
+  encode(message: RebuildProgress, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.done !== 0) {
+      writer.uint32(8).int64(message.done);
+    }
+    if (message.total !== 0) {
+      writer.uint32(16).int64(message.total);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RebuildProgress {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRebuildProgress();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.done = longToNumber(reader.int64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.total = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRunningBatch(): RunningBatch {
+  return { firstId: "", events: 0, runningMs: 0 };
+}
+
+export const RunningBatch: MessageFns<RunningBatch> = {
+  encode(message: RunningBatch, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.firstId !== "") {
+      writer.uint32(10).string(message.firstId);
+    }
+    if (message.events !== 0) {
+      writer.uint32(16).uint32(message.events);
+    }
+    if (message.runningMs !== 0) {
+      writer.uint32(24).int64(message.runningMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RunningBatch {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRunningBatch();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.firstId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.events = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.runningMs = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -233,7 +764,16 @@ export const Projection: MessageFns<Projection> = {
 };
 
 function createBaseAcquireProjectionRequest(): AcquireProjectionRequest {
-  return { stream: "", name: "", filter: undefined, create: false, instance: "", leaseMs: 0 };
+  return {
+    stream: "",
+    name: "",
+    filter: undefined,
+    create: false,
+    instance: "",
+    leaseMs: 0,
+    growFilter: false,
+    joinedGeneration: 0,
+  };
 }
 
 export const AcquireProjectionRequest: MessageFns<AcquireProjectionRequest> = {
@@ -255,6 +795,12 @@ export const AcquireProjectionRequest: MessageFns<AcquireProjectionRequest> = {
     }
     if (message.leaseMs !== 0) {
       writer.uint32(48).uint32(message.leaseMs);
+    }
+    if (message.growFilter !== false) {
+      writer.uint32(56).bool(message.growFilter);
+    }
+    if (message.joinedGeneration !== 0) {
+      writer.uint32(64).int64(message.joinedGeneration);
     }
     return writer;
   },
@@ -320,6 +866,22 @@ export const AcquireProjectionRequest: MessageFns<AcquireProjectionRequest> = {
             message.leaseMs = reader.uint32();
             continue;
           }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.growFilter = reader.bool();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.joinedGeneration = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -380,7 +942,16 @@ export const AcquireProjectionResponse: MessageFns<AcquireProjectionResponse> = 
 };
 
 function createBaseUpdateProjectionRequest(): UpdateProjectionRequest {
-  return { stream: "", name: "", instance: "", epoch: 0, commit: undefined, release: false };
+  return {
+    stream: "",
+    name: "",
+    instance: "",
+    epoch: 0,
+    commit: undefined,
+    release: false,
+    failure: undefined,
+    batch: undefined,
+  };
 }
 
 export const UpdateProjectionRequest: MessageFns<UpdateProjectionRequest> = {
@@ -402,6 +973,12 @@ export const UpdateProjectionRequest: MessageFns<UpdateProjectionRequest> = {
     }
     if (message.release !== false) {
       writer.uint32(48).bool(message.release);
+    }
+    if (message.failure !== undefined) {
+      FailureReport.encode(message.failure, writer.uint32(58).fork()).join();
+    }
+    if (message.batch !== undefined) {
+      RunningBatch.encode(message.batch, writer.uint32(66).fork()).join();
     }
     return writer;
   },
@@ -465,6 +1042,101 @@ export const UpdateProjectionRequest: MessageFns<UpdateProjectionRequest> = {
             }
 
             message.release = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.failure = FailureReport.decode(reader, reader.uint32());
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.batch = RunningBatch.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseFailureReport(): FailureReport {
+  return { message: "", eventId: "", through: "", isMismatch: false };
+}
+
+export const FailureReport: MessageFns<FailureReport> = {
+  encode(message: FailureReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.message !== "") {
+      writer.uint32(10).string(message.message);
+    }
+    if (message.eventId !== "") {
+      writer.uint32(18).string(message.eventId);
+    }
+    if (message.through !== "") {
+      writer.uint32(26).string(message.through);
+    }
+    if (message.isMismatch !== false) {
+      writer.uint32(32).bool(message.isMismatch);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FailureReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFailureReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.message = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.eventId = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.through = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.isMismatch = reader.bool();
             continue;
           }
         }
@@ -914,6 +1586,223 @@ export const ResetProjectionResponse: MessageFns<ResetProjectionResponse> = {
   },
 };
 
+function createBaseSkipProjectionEventRequest(): SkipProjectionEventRequest {
+  return { stream: "", name: "", eventId: "" };
+}
+
+export const SkipProjectionEventRequest: MessageFns<SkipProjectionEventRequest> = {
+  encode(message: SkipProjectionEventRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stream !== "") {
+      writer.uint32(10).string(message.stream);
+    }
+    if (message.name !== "") {
+      writer.uint32(18).string(message.name);
+    }
+    if (message.eventId !== "") {
+      writer.uint32(26).string(message.eventId);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SkipProjectionEventRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSkipProjectionEventRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stream = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.eventId = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSkipProjectionEventResponse(): SkipProjectionEventResponse {
+  return { eventId: "" };
+}
+
+export const SkipProjectionEventResponse: MessageFns<SkipProjectionEventResponse> = {
+  encode(message: SkipProjectionEventResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.eventId !== "") {
+      writer.uint32(10).string(message.eventId);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SkipProjectionEventResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSkipProjectionEventResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.eventId = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSetProjectionFilterRequest(): SetProjectionFilterRequest {
+  return { stream: "", name: "", filter: undefined };
+}
+
+export const SetProjectionFilterRequest: MessageFns<SetProjectionFilterRequest> = {
+  encode(message: SetProjectionFilterRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stream !== "") {
+      writer.uint32(10).string(message.stream);
+    }
+    if (message.name !== "") {
+      writer.uint32(18).string(message.name);
+    }
+    if (message.filter !== undefined) {
+      Filter.encode(message.filter, writer.uint32(26).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SetProjectionFilterRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSetProjectionFilterRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stream = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.filter = Filter.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSetProjectionFilterResponse(): SetProjectionFilterResponse {
+  return {};
+}
+
+export const SetProjectionFilterResponse: MessageFns<SetProjectionFilterResponse> = {
+  encode(_: SetProjectionFilterResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SetProjectionFilterResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSetProjectionFilterResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseDeleteProjectionRequest(): DeleteProjectionRequest {
   return { stream: "", name: "" };
 }
@@ -1048,6 +1937,22 @@ export const ProjectionServiceDefinition = {
       requestType: ResetProjectionRequest as typeof ResetProjectionRequest,
       requestStream: false,
       responseType: ResetProjectionResponse as typeof ResetProjectionResponse,
+      responseStream: false,
+      options: {},
+    },
+    skipProjectionEvent: {
+      name: "SkipProjectionEvent",
+      requestType: SkipProjectionEventRequest as typeof SkipProjectionEventRequest,
+      requestStream: false,
+      responseType: SkipProjectionEventResponse as typeof SkipProjectionEventResponse,
+      responseStream: false,
+      options: {},
+    },
+    setProjectionFilter: {
+      name: "SetProjectionFilter",
+      requestType: SetProjectionFilterRequest as typeof SetProjectionFilterRequest,
+      requestStream: false,
+      responseType: SetProjectionFilterResponse as typeof SetProjectionFilterResponse,
       responseStream: false,
       options: {},
     },

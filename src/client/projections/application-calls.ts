@@ -1,0 +1,58 @@
+import { LIMITS } from '../../base/index.js';
+import { CallbackFailure } from '../connection/resumable-read.js';
+import { abortable, onAbort } from '../connection/signals.js';
+
+export async function callApplication<Result>(call: () => Result): Promise<Awaited<Result>> {
+  try {
+    return await call();
+  } catch (error) {
+    throw new CallbackFailure(error);
+  }
+}
+
+/** Calls the application during one epoch. Once the epoch has ended, a call gets a limited time to return. */
+export class ApplicationCalls {
+  private readonly ended = new AbortController();
+  private readonly expired = new AbortController();
+  private timer: NodeJS.Timeout | undefined;
+  private readonly unlinks: readonly (() => void)[];
+
+  /** `lost` ends the epoch, and `abandon` also ends the wait for a running call. */
+  constructor(lost: AbortSignal, abandon: AbortSignal) {
+    this.unlinks = [onAbort([lost], () => this.end(lost.reason)), onAbort([abandon], () => this.expired.abort())];
+  }
+
+  /** The signal for the application. Its reason is why the epoch has ended. */
+  get signal(): AbortSignal {
+    return this.ended.signal;
+  }
+
+  end(reason: unknown, graceMs: number = LIMITS.projectionGraceMs): void {
+    if (this.signal.aborted) return;
+    this.timer = setTimeout(() => this.expired.abort(), graceMs);
+    this.ended.abort(reason);
+  }
+
+  /** Throws a CallbackFailure if the call fails or runs out of time. */
+  call<Result>(call: () => Result): Promise<Awaited<Result>> {
+    return callApplication(() => this.limited(call));
+  }
+
+  /** Also fails if the epoch ends during the work, because the signal may have made it return early. */
+  async complete(work: () => unknown): Promise<void> {
+    this.signal.throwIfAborted();
+    await this.limited(work);
+    this.signal.throwIfAborted();
+  }
+
+  close(reason: unknown): void {
+    for (const unlink of this.unlinks) unlink();
+    clearTimeout(this.timer);
+    this.ended.abort(reason);
+    this.expired.abort();
+  }
+
+  private async limited<Result>(call: () => Result): Promise<Awaited<Result>> {
+    return await abortable(Promise.resolve(call()), this.expired.signal, 'CANCELLED');
+  }
+}

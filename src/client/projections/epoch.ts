@@ -1,0 +1,260 @@
+import { FlotillaError, LIMITS } from '../../base/index.js';
+import type { proto } from '../../wire/index.js';
+import { CallbackFailure } from '../connection/resumable-read.js';
+import type { ClientContext } from '../connection/retry-state.js';
+import { onAbort } from '../connection/signals.js';
+import type { Event } from '../read/event.js';
+import { traceBatch } from '../tracing/process-span.js';
+import type { EventForm } from '../typed/event-form.js';
+import { ApplicationCalls } from './application-calls.js';
+import { type Around, type Checkpoints, FlotillaCheckpoints, StoreCheckpoints } from './checkpoints.js';
+import { type Batch, Feed } from './feed.js';
+import type { Lease } from './lease.js';
+import { acceptsGap, counterOf, findEvent, positionBefore } from './projection-info.js';
+import type { ProjectionHandler, ProjectionRunOptions } from './projection-options.js';
+import type { Retries } from './retries.js';
+
+export interface Definition<Out> {
+  readonly context: ClientContext;
+  readonly name: string;
+  /** Undefined to accept the stored filter. */
+  readonly filter: proto.Filter | undefined;
+  readonly growFilter: boolean;
+  readonly form: Pick<EventForm<Out, never>, 'decode' | 'knows'>;
+}
+
+/** What the epochs of one instance share. */
+export interface Run<Out, Transaction> {
+  readonly definition: Definition<Out>;
+  readonly handler: ProjectionHandler<Out, Transaction>;
+  readonly options: ProjectionRunOptions<Transaction>;
+  readonly retries: Retries;
+  readonly stop: AbortSignal;
+  /** Aborted when stopping takes too long. */
+  readonly abandon: AbortSignal;
+}
+
+/** Whether the error means that a newer deployment has to handle the event. */
+export function isUnknownEvent(error: unknown): boolean {
+  return error instanceof FlotillaError && error.reason === 'UNKNOWN_DEFINITION';
+}
+
+/** The work of an instance while it holds one lease. */
+export class Epoch<Out, Transaction> {
+  /** The events that the application has received, but that are not committed. After a failure, one of them caused it. */
+  uncommitted: readonly Event[] = [];
+  private readonly run: Run<Out, Transaction>;
+  private readonly lease: Lease;
+  private readonly calls: ApplicationCalls;
+  private readonly checkpoints: Checkpoints<Transaction>;
+  private feed: Feed | undefined;
+  private position = '';
+  private isVerifyDue = false;
+
+  constructor(run: Run<Out, Transaction>, lease: Lease) {
+    const { checkpoint: store } = run.options;
+    this.run = run;
+    this.lease = lease;
+    this.calls = new ApplicationCalls(lease.signal, run.abandon);
+    // Without a store, the transaction type is undefined.
+    this.checkpoints = (
+      store ? new StoreCheckpoints(lease, this.calls, store) : new FlotillaCheckpoints(lease, this.calls)
+    ) as Checkpoints<Transaction>;
+  }
+
+  /** Handles events until the instance stops. Throws if the epoch ends for any other reason. */
+  async work(): Promise<void> {
+    const { calls, lease } = this;
+    const { stop, options } = this.run;
+    const unlink = onAbort([calls.signal, stop], () => this.feed?.close());
+    const timer = options.checkpoint && setInterval(() => this.verify(), LIMITS.projectionVerifyMs);
+    try {
+      await calls.call(() => options.onActive?.(true));
+      if (!stop.aborted) await this.follow();
+      calls.signal.throwIfAborted();
+    } catch (error) {
+      // A handler that was aborted by its signal throws an error that hides the cause, so throw the cause instead.
+      lease.signal.throwIfAborted();
+      throw calls.signal.aborted ? new CallbackFailure(calls.signal.reason) : error;
+    } finally {
+      clearInterval(timer);
+      unlink();
+      this.feed?.close();
+      calls.close(
+        new FlotillaError('CANCELLED', `this instance of projection "${lease.status.name}" is no longer active`),
+      );
+    }
+  }
+
+  /** Checks the application's checkpoint as soon as no batch is running. */
+  verify(): void {
+    this.isVerifyDue = true;
+    this.feed?.interrupt();
+  }
+
+  /**
+   * Whether the checkpoint stays at the last handled event if it can. A newer deployment then still gets the later
+   * events that only its filter matches. The leader keeps retention from overtaking such a checkpoint.
+   */
+  private get mayGrow(): boolean {
+    return this.run.definition.growFilter && this.lease.status.details !== undefined;
+  }
+
+  private async follow(): Promise<void> {
+    const { checkpoints, lease, calls } = this;
+    const { reset } = this.run.options;
+    const { position, isFresh } = await checkpoints.locate();
+    this.position = position;
+    // Find a gap before the read model is cleared.
+    let from = position === '' && acceptsGap(lease.status) ? undefined : this.resumePosition();
+    if (isFresh) await checkpoints.clear(reset && ((transaction) => reset({ transaction, signal: calls.signal })));
+    for (;;) {
+      try {
+        return await this.readFrom(from);
+      } catch (error) {
+        if (!(error instanceof FlotillaError) || error.code !== 'POSITION_REMOVED') throw error;
+        // The leader may know that none of the removed events matched.
+        await lease.confirm();
+        const resumed = this.resumePosition();
+        if (resumed === this.position || resumed === from) throw error;
+        from = resumed;
+      }
+    }
+  }
+
+  /** Moves the position past removed events that the read model does not need. */
+  private resumePosition(): string {
+    const { position } = this;
+    const { details } = this.lease.latest;
+    if (details === undefined || counterOf(position) >= details.firstCounter - 1) return position;
+    if (counterOf(position) >= details.resumableCounter) return positionBefore(details.firstCounter);
+    const what = position === '' ? 'the first event' : `the event after ${position}`;
+    throw new FlotillaError('POSITION_REMOVED', `${what} is no longer retained`);
+  }
+
+  private async readFrom(position: string | undefined): Promise<void> {
+    const { checkpoints, lease } = this;
+    const { definition, options, retries, stop } = this.run;
+    const { batchSize = LIMITS.projectionBatchEvents } = options;
+    const { status } = lease;
+    if (stop.aborted || this.calls.signal.aborted) return;
+    // A failure lasts until the checkpoint has passed its event, which may no longer be delivered.
+    const reportsEnd = !this.mayGrow || status.details?.failure !== undefined;
+    const feed = new Feed(definition.context, { status, position, batchSize, reportsEnd });
+    this.feed = feed;
+    const start = await feed.started();
+    if (start === undefined) return;
+    await checkpoints.advance(start);
+    await lease.flush();
+    this.position = start;
+    retries.passed(counterOf(start));
+    while (!feed.isClosed) {
+      const batch = await feed.next(retries.limit(batchSize));
+      if (batch !== undefined) await this.handle(batch);
+      else if (this.isVerifyDue && !feed.isClosed) await checkpoints.verify();
+      this.isVerifyDue = false;
+    }
+    if (!this.mayGrow && !this.calls.signal.aborted) await this.commitSkippedEnd();
+  }
+
+  private async handle(batch: Batch): Promise<void> {
+    const { lease } = this;
+    const { definition, handler, options, retries } = this.run;
+    // Events from after the last response may have been read with a filter that has grown since.
+    if (this.mayGrow && counterOf(batch.position) > lease.latest.endCounter) await lease.confirm();
+    const { sources, events, position, rejected } = decoded(batch, definition.form, lease.status.details?.skipped);
+    if (position !== undefined) {
+      const work = (transaction: Transaction): unknown => {
+        this.uncommitted = sources;
+        return handler([...events], { transaction, signal: this.calls.signal });
+      };
+      await (events.length === 0
+        ? this.checkpoints.advance(position)
+        : this.checkpoints.advance(position, work, this.supervised(sources)));
+      this.uncommitted = [];
+      this.position = position;
+      const counter = counterOf(position);
+      retries.succeeded(counter);
+      const end = Math.max(counter, lease.latest.endCounter);
+      if (options.onProgress) await this.calls.call(() => options.onProgress?.({ position: counter, end }));
+    }
+    if (rejected === undefined) return;
+    this.uncommitted = [rejected.event];
+    throw isUnknownEvent(rejected.error) ? new CallbackFailure(rejected.error) : rejected.error;
+  }
+
+  /** Traces a batch, reports it to the leader, and applies the time limits. */
+  private supervised(sources: readonly Event[]): Around {
+    const { lease, calls } = this;
+    const { context, name } = this.run.definition;
+    const { batchTimeoutMs } = this.run.options;
+    const firstId = sources[0]?.id ?? '';
+    const what = `the batch of projection "${name}" that starts at event ${firstId}`;
+    const warn = (): void =>
+      process.emitWarning(`${what} has been running for ${LIMITS.projectionSlowBatchMs / 1000} s`, 'FlotillaWarning');
+    const expire = (limitMs: number): void => {
+      const error = new FlotillaError('DEADLINE_EXCEEDED', `${what} exceeded the batchTimeoutMs of ${limitMs}`);
+      calls.end(error, Math.min(limitMs, LIMITS.projectionGraceMs));
+    };
+    return async (run) => {
+      lease.batch = { firstId, events: sources.length, startedMs: performance.now() };
+      const timers = [setTimeout(warn, LIMITS.projectionSlowBatchMs)];
+      if (batchTimeoutMs !== undefined) timers.push(setTimeout(expire, batchTimeoutMs, batchTimeoutMs));
+      const cancel = (): void => {
+        for (const timer of timers) clearTimeout(timer);
+      };
+      // A hung call never reaches the end of this function.
+      const unlink = onAbort([calls.signal], cancel);
+      try {
+        return await traceBatch(context.stream, name, sources, run);
+      } finally {
+        unlink();
+        cancel();
+        lease.batch = undefined;
+      }
+    };
+  }
+
+  /** On a stop, commits the end of the stream if the filter skips all remaining events. */
+  private async commitSkippedEnd(): Promise<void> {
+    const { context } = this.run.definition;
+    const signal = AbortSignal.timeout(LIMITS.projectionFinalReadMs);
+    try {
+      const { event, endId, firstCounter } = await findEvent(context, this.lease.status, this.position, { signal });
+      const counter = counterOf(this.position);
+      if (event === undefined && counter >= firstCounter - 1 && counterOf(endId) > counter)
+        await this.checkpoints.advance(endId);
+    } catch {
+      // The checkpoint stays valid, and the application may have closed its database already.
+    }
+  }
+}
+
+interface Decoded<Out> {
+  readonly sources: readonly Event[];
+  readonly events: readonly Out[];
+  /** Undefined if the first event was rejected. */
+  readonly position: string | undefined;
+  readonly rejected?: { readonly event: Event; readonly error: unknown };
+}
+
+/** Leaves out skipped events, and ends the batch before one that cannot be decoded. */
+function decoded<Out>(batch: Batch, form: Definition<Out>['form'], skipped: readonly string[] = []): Decoded<Out> {
+  const sources = skipped.length === 0 ? batch.events : batch.events.filter(({ id }) => !skipped.includes(id));
+  const events: Out[] = [];
+  for (const event of sources) {
+    try {
+      if (form.knows?.(event) === false) throw unknownEvent(event);
+      events.push(form.decode(event));
+    } catch (error) {
+      const before = sources.slice(0, events.length);
+      return { sources: before, events, position: before.at(-1)?.id, rejected: { event, error } };
+    }
+  }
+  return { sources, events, position: batch.position };
+}
+
+function unknownEvent({ id, namespace }: Event): FlotillaError {
+  const message = `this program does not define event ${id} in ${namespace}, so it waits for an instance that does`;
+  return new FlotillaError('UNEXPECTED_EVENT', message, { reason: 'UNKNOWN_DEFINITION' });
+}

@@ -1,0 +1,35 @@
+/** The instances that run in this process, so that `waitFor()` can check their stores and `close()` can stop them. */
+import { DEFAULT_STREAM } from '../../event/index.js';
+import type { ClientContext } from '../connection/retry-state.js';
+import type { Status } from './projection-info.js';
+import type { CheckpointStore } from './projection-options.js';
+
+export interface LocalInstance {
+  readonly id: string;
+  readonly context: ClientContext;
+  readonly name: string;
+  readonly store: Pick<CheckpointStore<never>, 'load'> | undefined;
+  /** The incarnation of its stream. Undefined until the cluster has responded. */
+  incarnation(): string | undefined;
+  /** Makes an idle instance check its store now. */
+  verify(): void;
+  stop(): Promise<unknown>;
+}
+
+export const LOCAL_INSTANCES = new Set<LocalInstance>();
+
+/** Stops a client's projections while it can still commit their checkpoints. Returns undefined if none is running. */
+export function stopProjections(context: ClientContext): Promise<unknown> | undefined {
+  const own = [...LOCAL_INSTANCES].filter((each) => each.context === context);
+  return own.length === 0 ? undefined : Promise.allSettled(own.map((each) => each.stop()));
+}
+
+/** Includes those of other clients. One that is still connecting may turn out to belong to another cluster. */
+export function localInstancesOf(context: ClientContext, { name, incarnation }: Status): LocalInstance[] {
+  const keyOf = (stream: string, projection: string): string =>
+    `${stream || DEFAULT_STREAM}/${projection}`.toLowerCase();
+  const key = keyOf(context.stream, name);
+  return [...LOCAL_INSTANCES].filter(
+    (each) => keyOf(each.context.stream, each.name) === key && (each.incarnation() ?? incarnation) === incarnation,
+  );
+}

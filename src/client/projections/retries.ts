@@ -1,0 +1,47 @@
+import { LIMITS } from '../../base/index.js';
+import type { Event } from '../read/event.js';
+
+/**
+ * Paces the retries of an instance, and halves a failing batch until only the failing event is left. The first retry
+ * repeats the whole batch, because most failures are transient.
+ */
+export class Retries {
+  private delayMs: number = LIMITS.projectionRetryMs;
+  private generation = 0;
+  /** Up to the event with the counter `through`, batches have at most `size` events. */
+  private suspect: { readonly through: number; readonly size: number } | undefined;
+
+  /** Called at the start of each epoch. */
+  begin(generation: number): void {
+    if (generation !== this.generation) this.succeeded(Number.POSITIVE_INFINITY);
+    this.generation = generation;
+  }
+
+  limit(batchSize: number): number {
+    return this.suspect?.size ?? batchSize;
+  }
+
+  /** Records that all events up to a counter have been handled, by any instance. */
+  passed(counter: number): void {
+    if (this.suspect !== undefined && counter >= this.suspect.through) this.suspect = undefined;
+  }
+
+  succeeded(counter: number): void {
+    this.delayMs = LIMITS.projectionRetryMs;
+    this.passed(counter);
+  }
+
+  /** Records the events that the handler got in a failed attempt, if any. Returns the pause before the next one. */
+  failed(events: readonly Event[]): number {
+    const last = events.at(-1);
+    if (last !== undefined) {
+      const size = this.suspect === undefined ? events.length : Math.ceil(events.length / 2);
+      this.suspect = { through: last.counter, size };
+    }
+    // Narrowing takes a few attempts at most, so it need not back off.
+    if (events.length > 1) return LIMITS.projectionRetryMs;
+    const { delayMs } = this;
+    this.delayMs = Math.min(2 * delayMs, LIMITS.projectionRetryMsMax);
+    return delayMs;
+  }
+}

@@ -1,0 +1,178 @@
+/** The calls that change which events a projection handles next. */
+import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { checkProjectionName, formatEventId, parseEventId } from '../../event/index.js';
+import type { Projection, StoredFilter } from '../../machine/stream/index.js';
+import type { Stream } from '../../stream/index.js';
+import type { proto } from '../../wire/index.js';
+import { originOf } from '../auth/filter-origin.js';
+import { eventAt, noSuchEvent, startPosition } from '../read/read-position.js';
+import { addedNamespaces, isSameFilter } from '../read/stored-filter.js';
+import type { StreamContext } from '../routing/dispatcher.js';
+import { findProjection, permittedFilter } from './projection-access.js';
+import { isTracking } from './projection-leases.js';
+import { changedConcurrently, type LeaseContext } from './projection-status.js';
+
+type Origin = Pick<Projection, 'limitedTo'>;
+
+export async function reset(context: StreamContext, request: proto.ResetProjectionRequest): Promise<void> {
+  const { stream, scope } = context;
+  const { name, startAfter, allowPartial } = request;
+  checkProjectionName(name, 'name');
+  const wanted = request.filter && permittedFilter(request.filter, scope);
+  const isNew = wanted !== undefined && stream.projections.get(name) === undefined;
+  const find = (): Projection | undefined => (isNew ? undefined : findProjection(stream, name, scope));
+  find();
+  const id = startAfter === '' ? undefined : parseEventId(startAfter, 'start_after');
+  if (id !== undefined) await startPosition(stream, { id, included: false, field: 'start_after' });
+  else if (stream.first.firstCounter > 1 && !allowPartial)
+    throw new FlotillaError(
+      'POSITION_REMOVED',
+      `retention has removed events, so a rebuild of projection "${name}" would be incomplete; ` +
+        'allow a partial history to rebuild it from the retained events',
+    );
+  const found = find();
+  const generation = await begin(context, found, {
+    name,
+    filter: wanted ?? findProjection(stream, name, scope).filter,
+    pending: id === undefined ? 'rebuild' : 'seek',
+    checkpoint: id === undefined ? '' : formatEventId(id),
+    isComplete: !allowPartial,
+    ...originAfter(context, found, wanted),
+  });
+  if (findProjection(stream, name, scope).generation < generation) throw changedConcurrently(name);
+}
+
+/** A restricted caller that resubmits the stored filter does not count as choosing it. */
+function originAfter({ scope, view }: StreamContext, found?: Projection, wanted?: StoredFilter): Origin {
+  const choosesFilter =
+    found === undefined || (wanted !== undefined && (scope === undefined || !isSameFilter(wanted, found.filter)));
+  return choosesFilter ? originOf(scope, view) : originIn(found);
+}
+
+function originIn({ limitedTo }: Origin): Origin {
+  return limitedTo === undefined ? {} : { limitedTo };
+}
+
+interface Beginning extends Pick<Projection, 'name' | 'filter' | 'pending' | 'checkpoint' | 'limitedTo'> {
+  readonly isComplete: boolean;
+}
+
+/** Proposes a new generation. Returns its log index, which is the generation number if the change took effect. */
+export async function begin(
+  { stream, view }: StreamContext,
+  found: Projection | undefined,
+  { isComplete, ...start }: Beginning,
+): Promise<number> {
+  const { name, pending, checkpoint } = start;
+  requireRoom(stream, name);
+  const build = { from: stream.first.firstCounter - 1, to: stream.state.nextCounter - 1, isComplete };
+  const tracking = isTracking(view) && (pending === 'seek' ? keptBySeek(stream, found, checkpoint) : { build });
+  const fixed = { action: 'begin', incarnation: stream.group.incarnation, epoch: found?.epoch ?? 0 } as const;
+  const index = await stream.projections.change({ ...fixed, ...start, ...tracking });
+  requireRoom(stream, name);
+  const begun = stream.projections.get(name);
+  if (begun?.generation === index) stream.projectionMonitor.moved(begun);
+  return index;
+}
+
+/** A seek back over a skipped event delivers it again. A new projection has no earlier checkpoint that is valid. */
+function keptBySeek(
+  { state }: Stream,
+  found: Projection | undefined,
+  checkpoint: string,
+): Pick<Projection, 'base' | 'build' | 'skipped'> {
+  if (found === undefined) return { base: state.appliedIndex + 1 };
+  const { base = found.generation, build, skipped = [] } = found;
+  const kept = skipped.filter((id) => id <= checkpoint || id > found.checkpoint);
+  return { base, ...(build && { build }), ...(kept.length > 0 && { skipped: kept }) };
+}
+
+function requireRoom({ projections, state }: Stream, name: string): void {
+  if (state.projections.length < LIMITS.projections || projections.get(name) !== undefined) return;
+  const message = `the stream has reached its limit of ${LIMITS.projections} projections; delete one first`;
+  throw new FlotillaError('LIMIT_REACHED', message);
+}
+
+export async function skip(
+  { stream, scope }: StreamContext,
+  request: proto.SkipProjectionEventRequest,
+): Promise<string> {
+  const find = (): Projection => findProjection(stream, request.name, scope);
+  const { name, failure, filter } = find();
+  const given = request.eventId || (failure?.eventId ?? '');
+  if (given === '') {
+    const why = failure === undefined ? 'is not failing' : 'has not traced its failure to one event';
+    throw invalidArgument(`event_id: is required, because projection "${name}" ${why}`);
+  }
+  const event = await eventAt(stream, parseEventId(given, 'event_id'), 'event_id');
+  const id = formatEventId(event.id);
+  if (scope?.matches(event.namespace) === false) throw noSuchEvent(event.id, 'event_id');
+  if (!(await stream.projectionMonitor.matches(filter, event)))
+    throw invalidArgument(`event_id: event ${id} does not match the filter of projection "${name}"`);
+  const found = find();
+  const { epoch, checkpoint, idle, skipped: before = [] } = found;
+  if (before.includes(id)) return id;
+  if (id <= checkpoint) throw invalidArgument(`event_id: projection "${name}" has already handled event ${id}`);
+  if (before.filter((each) => each > checkpoint).length >= LIMITS.projectionSkips)
+    throw new FlotillaError(
+      'LIMIT_REACHED',
+      `projection "${name}" has ${LIMITS.projectionSkips} skipped events ahead of it; run it, or seek past them`,
+    );
+  const skipped = [...before, id].sort().slice(-LIMITS.projectionSkips);
+  const kept = { filter: found.filter, ...originIn(found), ...(idle && { idle }) };
+  await stream.projections.change({ action: 'select', name, epoch, skipped, ...kept });
+  if (find().skipped?.includes(id) !== true) throw changedConcurrently(name);
+  return id;
+}
+
+export async function setFilter(context: StreamContext, request: proto.SetProjectionFilterRequest): Promise<void> {
+  const { stream, scope } = context;
+  const found = findProjection(stream, request.name, scope);
+  if (request.filter === undefined) throw invalidArgument('filter: is required');
+  const wanted = permittedFilter(request.filter, scope);
+  if (!isSameFilter(wanted, found.filter))
+    await changeFilter(stream, found, wanted, originAfter(context, found, wanted));
+}
+
+/** Replaces the filter and keeps the checkpoint. */
+export async function changeFilter(
+  { projections, projectionMonitor, first }: Stream,
+  found: Projection,
+  filter: StoredFilter,
+  origin = originIn(found),
+): Promise<void> {
+  const { name, epoch, skipped, idle } = found;
+  // The retained part of the idle range was only checked against the old filter.
+  const removed = idle && { idle: { after: idle.after, through: Math.min(idle.through, first.firstCounter - 1) } };
+  await projections.change({
+    action: 'select',
+    name,
+    epoch,
+    filter,
+    ...origin,
+    ...(skipped && { skipped }),
+    ...removed,
+  });
+  const changed = projections.get(name);
+  if (changed === undefined || !isSameFilter(changed.filter, filter)) throw changedConcurrently(name);
+  const added = addedNamespaces(found.filter, filter);
+  if (added === undefined || changed.missed !== undefined) return;
+  const missed = await projectionMonitor.findMissed(changed, added, found.filter);
+  // The instance starts a new epoch at about this time, so a note can lose the race.
+  for (let tries = 0; missed !== '' && tries < NOTE_TRIES; tries++) {
+    const current = projections.get(name);
+    if (current?.generation !== changed.generation || current.missed !== undefined) return;
+    await projections.change({ action: 'note', name, epoch: current.epoch, missed });
+  }
+}
+
+const NOTE_TRIES = 5;
+
+export async function remove(context: LeaseContext, { name }: proto.DeleteProjectionRequest): Promise<void> {
+  const { stream, scope, leases } = context;
+  await leases.checkOwners([findProjection(stream, name, scope)]);
+  const found = findProjection(stream, name, scope);
+  if (leases.isLeased(found)) stream.projections.keepRemnant(found);
+  const index = await stream.projections.change({ action: 'delete', name, epoch: found.epoch });
+  if ((stream.projections.get(name)?.generation ?? index) < index) throw changedConcurrently(name);
+}

@@ -1,0 +1,66 @@
+import { FlotillaError } from '../../base/index.js';
+import { acceptsGap, type Projection, resumableCounter } from '../../machine/stream/index.js';
+import type { ProjectionHealth } from '../../stream/index.js';
+import type { proto } from '../../wire/index.js';
+import type { StreamContext } from '../routing/dispatcher.js';
+import { isTracking, type Leases } from './projection-leases.js';
+
+/** A projection as the leader sees it: `instance` is empty if the lease has expired. */
+export interface ProjectionStatus
+  extends Pick<
+    Projection,
+    'name' | 'filter' | 'incarnation' | 'generation' | 'pending' | 'checkpoint' | 'epoch' | 'instance' | 'leaseMs'
+  > {
+  readonly endCounter: number;
+  /** Absent before cluster version 5. */
+  readonly details?: proto.ProjectionDetails | undefined;
+  readonly health?: ProjectionHealth | undefined;
+}
+
+/** The context of one call on the stream's leader. */
+export interface LeaseContext extends StreamContext {
+  readonly leases: Leases;
+}
+
+/** Builds the status. If the recipient holds the lease, also renews it so that a slow commit does not use it up. */
+export function statusFor(context: LeaseContext, projection: Projection, recipient?: string): ProjectionStatus {
+  const { stream, leases, view } = context;
+  const { name, filter, incarnation, generation, pending, checkpoint, epoch, instance, leaseMs } = projection;
+  const status = {
+    details: isTracking(view) ? detailsOf(context, projection) : undefined,
+    endCounter: stream.state.nextCounter - 1,
+    ...{ name, filter, incarnation, generation, pending, checkpoint, epoch, instance, leaseMs },
+  };
+  if (instance === recipient) {
+    // Another account uses the same instance name. The recipient must not conclude that it is active.
+    if (!leases.isOwn(projection, recipient)) return { ...status, instance: '', epoch: 0 };
+    leases.renew(projection);
+  }
+  return leases.isLeased(projection) ? status : { ...status, instance: '' };
+}
+
+/** Like {@link statusFor}, but also searches for the next unhandled event. */
+export async function statusWithHealth(context: LeaseContext, projection: Projection): Promise<ProjectionStatus> {
+  const status = statusFor(context, projection);
+  if (status.details === undefined) return status;
+  return { health: await context.stream.projectionMonitor.healthOf(projection, status.instance !== ''), ...status };
+}
+
+function detailsOf({ stream }: StreamContext, projection: Projection): proto.ProjectionDetails {
+  const { base = projection.generation, skipped = [], missed = '' } = projection;
+  const { firstCounter } = stream.first;
+  return {
+    firstCounter,
+    resumableCounter: resumableCounter(projection, firstCounter),
+    acceptsGap: acceptsGap(projection),
+    baseGeneration: base,
+    skipped: [...skipped],
+    isMismatched: stream.projectionMonitor.isMismatched(projection),
+    missedEvent: missed,
+    failure: stream.projectionMonitor.failureOf(projection),
+  };
+}
+
+export function changedConcurrently(name: string): FlotillaError {
+  return new FlotillaError('NOT_READY', `projection "${name}" changed concurrently; try again`);
+}

@@ -1,0 +1,238 @@
+import { runSliced, withTimeout } from '../async/index.js';
+import { FlotillaError, LIMITS, type ProjectionState, VERSION_5 } from '../base/index.js';
+import { type Event, formatEventId } from '../event/index.js';
+import {
+  acceptsGap,
+  checkpointCounter,
+  type Projection,
+  type ProjectionFailure,
+  resumableCounter,
+  type StoredFilter,
+} from '../machine/stream/index.js';
+import { compileStoredFilter } from '../wire/index.js';
+import { type CountedLog, scanToCount } from './consumers/tally.js';
+import type { EventIndex } from './event-index/index.js';
+import type { Projections } from './projections.js';
+import { firstOf, type StreamOptions } from './stream-group.js';
+
+export interface RunningBatch {
+  readonly firstId: string;
+  readonly events: number;
+  readonly runningMs: number;
+}
+
+export interface FailureInfo extends Pick<ProjectionFailure, 'eventId' | 'sinceMs'> {
+  /** Empty if it was reported to an earlier leader. */
+  readonly message: string;
+  readonly lastMs: number;
+  readonly attempts: number;
+}
+
+/** See `ProjectionHealth` in proto/flotilla/v1/projection_service.proto. */
+export interface ProjectionHealth {
+  readonly state: ProjectionState;
+  readonly lag: number;
+  readonly stalledMs: number;
+  readonly rebuild: { readonly done: number; readonly total: number } | undefined;
+  readonly batch: RunningBatch | undefined;
+}
+
+/** The progress of a search: no event after `after`, up to `through`, matches the filter. */
+interface Cleared {
+  readonly filter: StoredFilter;
+  readonly after: number;
+  through: number;
+  /** The timestamp of the matching event that follows `through`, if the last search found one. */
+  nextMs?: number | undefined;
+  searching?: Promise<void> | undefined;
+}
+
+/** What only the leader knows about one generation of a projection. */
+interface Observed {
+  readonly generation: number;
+  cleared?: Cleared;
+  movedMs?: number;
+  error?: Omit<FailureInfo, 'eventId'>;
+  batch?: { readonly epoch: number; readonly atMs: number; readonly running: RunningBatch } | undefined;
+}
+
+/** Determines on the leader how far each projection has come, and whether it can continue. */
+export class ProjectionMonitor {
+  private readonly options: StreamOptions;
+  private readonly log: CountedLog;
+  private readonly projections: Projections;
+  private readonly observed = new Map<string, Observed>();
+
+  constructor(options: StreamOptions, index: EventIndex, projections: Projections) {
+    const { group, budget } = options;
+    this.options = options;
+    this.log = { group, index, turns: budget.turns, countingReads: budget.countingReads };
+    this.projections = projections;
+  }
+
+  isMismatched({ incarnation, failure }: Projection): boolean {
+    return incarnation !== this.options.group.incarnation || failure?.isMismatch === true;
+  }
+
+  /** If the search for the next event takes too long, the lag is an upper bound, and the search continues. */
+  async healthOf(
+    projection: Projection,
+    isLeased = this.projections.isLeased(projection, projection.leaseMs),
+  ): Promise<ProjectionHealth> {
+    const { clock, group } = this.options;
+    const { pending, failure, build } = projection;
+    const end = group.state.machine.nextCounter - 1;
+    const { firstCounter } = firstOf(group);
+    const batch = isLeased ? this.batchOf(projection) : undefined;
+    const stuck = (state: ProjectionState, lag: number): ProjectionHealth => {
+      return { state, lag: Math.max(1, lag), stalledMs: 0, rebuild: undefined, batch };
+    };
+    if (this.isMismatched(projection)) return stuck('mismatched', end - firstCounter + 1);
+    const isOvertaken = this.isOvertaken(projection);
+    // An active instance may have read the removed events already. If not, it releases its lease.
+    if (isOvertaken && !isLeased) return stuck('events-missing', end - checkpointCounter(projection.checkpoint));
+    const { through, nextMs } = await this.search(projection);
+    const position = isOvertaken ? checkpointCounter(projection.checkpoint) : Math.min(through, end);
+    const { movedMs = Number.NEGATIVE_INFINITY } = this.observedOf(projection);
+    const waitedMs = nextMs === undefined ? 0 : Math.min(clock.utcMs() - nextMs, clock.nowMs() - movedMs);
+    const isNew = pending === 'create' || pending === 'rebuild';
+    const rebuild =
+      build !== undefined && (isNew || position < build.to)
+        ? { done: Math.max(0, Math.min(position, build.to) - build.from), total: build.to - build.from }
+        : undefined;
+    let state: ProjectionState = rebuild === undefined ? 'running' : 'rebuilding';
+    if (!isLeased) state = isNew ? 'not-started' : 'stopped';
+    if (failure !== undefined) state = 'failing';
+    return { state, lag: end - position, stalledMs: Math.max(0, Math.round(waitedMs)), rebuild, batch };
+  }
+
+  failureOf(projection: Projection): FailureInfo | undefined {
+    if (projection.failure === undefined) return undefined;
+    const { eventId, sinceMs } = projection.failure;
+    const { error } = this.observedOf(projection);
+    if (error?.sinceMs === sinceMs) return { eventId, ...error };
+    return { eventId, sinceMs, message: '', lastMs: sinceMs, attempts: 0 };
+  }
+
+  /** Records a failed attempt. Writes to the log only if another batch has failed than the last time. */
+  async failed(projection: Projection, report: Omit<ProjectionFailure, 'sinceMs'>, message: string): Promise<void> {
+    const { name, epoch, failure: known } = projection;
+    const lastMs = Math.round(this.options.clock.utcMs());
+    const { sinceMs = lastMs, attempts = 0 } = this.failureOf(projection) ?? {};
+    this.observedOf(projection).error = { message, sinceMs, lastMs, attempts: attempts + 1 };
+    const { eventId, through, isMismatch } = report;
+    if (known?.eventId === eventId && known.through === through && known.isMismatch === isMismatch) return;
+    await this.projections.change({ action: 'note', name, epoch, failure: { eventId, through, isMismatch, sinceMs } });
+  }
+
+  /** Records that the checkpoint has moved, or that a generation has begun. */
+  moved(projection: Projection): void {
+    this.observedOf(projection).movedMs = this.options.clock.nowMs();
+  }
+
+  /** Records what the active instance is doing. */
+  working(projection: Projection, running: RunningBatch | undefined): void {
+    const atMs = this.options.clock.nowMs();
+    this.observedOf(projection).batch = running && { epoch: projection.epoch, atMs, running };
+  }
+
+  /**
+   * Called before retention removes the events before `firstKept`. For each projection that needs none of them, stores
+   * that fact, which cannot be determined afterwards. One record covers everything up to the next matching event.
+   */
+  async noteIdle(firstKept: number): Promise<void> {
+    if (this.options.activeVersion.current < VERSION_5) return;
+    const note = async (projection: Projection): Promise<void> => {
+      const { name, epoch, checkpoint, idle } = projection;
+      const position = checkpointCounter(checkpoint);
+      const isWithin = idle !== undefined && idle.after <= position && position <= idle.through;
+      if ((isWithin ? idle.through : position) >= firstKept - 1) return;
+      if (acceptsGap(projection) || this.isOvertaken(projection)) return;
+      const { through } = await this.search(projection);
+      if (through < firstKept - 1) return;
+      const after = isWithin ? idle.after : position;
+      await this.projections.change({ action: 'note', name, epoch, idle: { after, through } });
+    };
+    await Promise.all(this.options.group.state.machine.projections.map(note));
+  }
+
+  async matches(filter: StoredFilter, event: Event): Promise<boolean> {
+    const { namespaces, condition } = compileStoredFilter(filter);
+    if (!namespaces.matches(event.namespace)) return false;
+    return condition === undefined || (await runSliced(this.log.turns, condition(event)));
+  }
+
+  /** Searches briefly for an event up to the checkpoint that matches `added`, but not the previous filter. */
+  async findMissed({ checkpoint }: Projection, added: StoredFilter, previous: StoredFilter): Promise<string> {
+    const { clock } = this.options;
+    const untilMs = clock.nowMs() + LIMITS.projectionSearchMs;
+    const { namespaces } = compileStoredFilter(previous);
+    let missed: Event | undefined;
+    await scanToCount(this.log, compileStoredFilter(added), [1, checkpointCounter(checkpoint)], ({ events }) => {
+      missed = events.find(({ namespace }) => !namespaces.matches(namespace));
+      return missed === undefined && clock.nowMs() < untilMs;
+    });
+    return missed === undefined ? '' : formatEventId(missed.id);
+  }
+
+  /** Whether retention may have removed a matching event after the checkpoint. */
+  private isOvertaken(projection: Projection): boolean {
+    const resumable = resumableCounter(projection, firstOf(this.options.group).firstCounter);
+    return !acceptsGap(projection) && checkpointCounter(projection.checkpoint) < resumable;
+  }
+
+  /** Searches the retained events after the checkpoint for one that matches, continuing where the last search ended. */
+  private async search(projection: Projection): Promise<Cleared> {
+    const { filter, checkpoint } = projection;
+    const observed = this.observedOf(projection);
+    const position = checkpointCounter(checkpoint);
+    const known = observed.cleared;
+    const isValid = known?.filter === filter && known.after <= position && position <= known.through;
+    const cleared = isValid ? known : { filter, after: position, through: position };
+    observed.cleared = cleared;
+    const search = async (): Promise<void> => {
+      // A search that is already running may end before events that exist now.
+      await cleared.searching;
+      cleared.searching ??= this.extend(cleared).finally(() => {
+        cleared.searching = undefined;
+      });
+      await cleared.searching;
+    };
+    await withTimeout(LIMITS.projectionSearchMs, search(), this.options.clock);
+    return cleared;
+  }
+
+  private async extend(cleared: Cleared): Promise<void> {
+    const end = this.options.group.state.machine.nextCounter - 1;
+    if (cleared.through >= end) return;
+    try {
+      await scanToCount(this.log, compileStoredFilter(cleared.filter), [cleared.through + 1, end], (step) => {
+        const [next] = step.events;
+        cleared.through = next === undefined ? step.through : next.id.counter - 1;
+        cleared.nextMs = next?.timestampMs;
+        return next === undefined;
+      });
+    } catch (error) {
+      // The events that could not be read count as unhandled.
+      if (!(error instanceof FlotillaError)) throw error;
+    }
+  }
+
+  private batchOf(projection: Projection): RunningBatch | undefined {
+    const { batch } = this.observedOf(projection);
+    if (batch?.epoch !== projection.epoch) return undefined;
+    const { firstId, events, runningMs } = batch.running;
+    return { firstId, events, runningMs: runningMs + Math.round(this.options.clock.nowMs() - batch.atMs) };
+  }
+
+  private observedOf({ name, generation }: Projection): Observed {
+    const known = this.observed.get(name);
+    if (known?.generation === generation) return known;
+    // A call that began before a reset must not replace what is known about the new generation.
+    if (known !== undefined && known.generation > generation) return { generation };
+    for (const each of this.observed.keys()) if (this.projections.get(each)?.name !== each) this.observed.delete(each);
+    const observed = { generation };
+    this.observed.set(name, observed);
+    return observed;
+  }
+}

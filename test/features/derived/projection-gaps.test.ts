@@ -1,0 +1,189 @@
+/** A read model is complete, or the projection says that it is not. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { until } from '../../support/until.js';
+import { Database, fill, retain, securedNode, start } from './fixture.js';
+
+const withStream = await securedNode();
+const ignore = (): void => undefined;
+const range = (first: number, last: number): number[] =>
+  Array.from({ length: last - first + 1 }, (_, at) => first + at);
+
+test(
+  'a complete rebuild that retention overtakes before it starts fails without clearing the read model',
+  withStream(async ({ client }) => {
+    const database = new Database();
+    const projection = client.projection('p');
+    const first = database.run(projection);
+    await projection.waitFor(await fill(client, '/a', 10));
+    await first.stop();
+    await projection.rebuild({ history: 'complete' });
+    assert.equal((await projection.info()).state, 'not-started');
+    await fill(client, '/a', 4);
+    await retain(client, 10);
+
+    await assert.rejects(database.run(projection).done, { code: 'POSITION_REMOVED' });
+    await assert.rejects(projection.run(ignore, { reset: () => assert.fail() }), { code: 'POSITION_REMOVED' });
+    await assert.rejects(projection.waitFor(), { code: 'POSITION_REMOVED' });
+    assert.deepEqual([database.tables.counters, (await projection.info()).state], [range(1, 10), 'events-missing']);
+  }),
+);
+
+test(
+  'an empty checkpoint that retention has overtaken is reported',
+  withStream(async ({ client }) => {
+    const projection = client.projection('p', { glob: '/orders' });
+    const running = start(projection, ignore);
+    await projection.waitFor();
+    await running.stop();
+    const orderId = await fill(client, '/orders', 3);
+    const lastId = await fill(client, '/other', 10);
+    await retain(client, 5);
+
+    for (const id of [undefined, orderId, lastId])
+      await assert.rejects(projection.waitFor(id), { code: 'POSITION_REMOVED' });
+    const { state, lag } = await projection.info();
+    assert.deepEqual([state, lag], ['events-missing', 13]);
+    await assert.rejects(projection.run(ignore), { code: 'POSITION_REMOVED' });
+  }),
+);
+
+test(
+  'an idle instance notices a restored database without a new event',
+  withStream(async ({ client }) => {
+    const database = new Database();
+    const projection = client.projection('p');
+    database.run(projection, { onError: (error) => assert.ifError(error) });
+    await projection.waitFor(await fill(client, '/a', 3));
+    const backup = database.tables;
+    await projection.waitFor(await fill(client, '/a', 3));
+    database.tables = backup;
+    await until('the read model has caught up again', () => database.tables.counters.length === 6);
+    database.tables = backup;
+    await projection.waitFor();
+    assert.deepEqual(database.tables.counters, range(1, 6));
+  }),
+);
+
+test(
+  "waitFor checks the application's checkpoint",
+  withStream(async ({ client, connect }) => {
+    const projection = client.projection('p');
+    const first = new Database().run(projection);
+    const id = await fill(client, '/a', 50);
+    await projection.waitFor(id);
+    await first.stop();
+
+    const replaced = new Database();
+    await assert.rejects(projection.waitFor(id, { checkpoint: replaced, timeoutMs: 1 }), {
+      code: 'DEADLINE_EXCEEDED',
+      message: /database is behind/,
+    });
+    replaced.run(connect().projection('P'), { batchSize: 10 });
+    await projection.waitFor(id);
+    assert.deepEqual(replaced.tables.counters, range(1, 50));
+  }),
+);
+
+test(
+  'an emptied database starts at the first retained event only if the first run did',
+  withStream(async ({ client }) => {
+    await fill(client, '/a', 5);
+    await retain(client, 3);
+    const projection = client.projection('p');
+    for (const database of [new Database(), new Database()]) {
+      const running = database.run(projection);
+      await projection.waitFor();
+      await running.stop();
+      assert.deepEqual(database.tables.counters, [3, 4, 5]);
+    }
+    await retain(client, 2);
+    await assert.rejects(new Database().run(projection).done, { code: 'POSITION_REMOVED' });
+    assert.equal((await projection.info()).state, 'events-missing');
+  }),
+);
+
+test(
+  'a backup from before a seek continues, and one from before a rebuild names the id to seek to',
+  withStream(async ({ client }) => {
+    const database = new Database();
+    const projection = client.projection('p');
+    const catchUp = async (): Promise<number[]> => {
+      const running = database.run(projection);
+      await projection.waitFor();
+      await running.stop();
+      return database.tables.counters;
+    };
+    const backupId = await fill(client, '/a', 3);
+    await catchUp();
+    const backup = database.tables;
+    await projection.seek(await fill(client, '/a', 1));
+    await fill(client, '/a', 1);
+    assert.deepEqual(await catchUp(), [1, 2, 3, 5]);
+    database.tables = backup;
+    assert.deepEqual(await catchUp(), range(1, 5));
+
+    await projection.rebuild();
+    await catchUp();
+    database.tables = backup;
+    const mismatch = { code: 'POSITION_MISMATCH', message: new RegExp(`seek to ${backupId}`) };
+    await assert.rejects(database.run(projection).done, mismatch);
+    const { state, lag, failure } = await projection.info();
+    assert.deepEqual([state, lag], ['mismatched', 5]);
+    assert.match(failure?.message ?? '', mismatch.message);
+    await assert.rejects(projection.waitFor(), { code: 'POSITION_MISMATCH' });
+    await projection.seek(backupId);
+    assert.deepEqual(await catchUp(), range(1, 5));
+  }),
+);
+
+test(
+  'a stopped projection continues after retention has removed only events that its filter skips',
+  withStream(async ({ client }) => {
+    const database = new Database();
+    const projection = client.projection('p', { glob: '/orders' });
+    const running = database.run(projection);
+    await projection.waitFor(await fill(client, '/orders', 1));
+    const passedId = await fill(client, '/other', 100);
+    await running.stop();
+    assert.equal((await projection.info()).checkpoint, passedId);
+
+    await fill(client, '/other', 100);
+    await retain(client, 50);
+    await projection.waitFor();
+    await fill(client, '/other', 100);
+    await fill(client, '/orders', 1);
+    await retain(client, 40);
+    const { state, lag } = await projection.info();
+    assert.deepEqual([state, lag], ['stopped', 1]);
+    database.run(projection);
+    await projection.waitFor();
+    assert.deepEqual(database.tables.counters, [1, 302]);
+  }),
+);
+
+test(
+  'the state follows a rebuild',
+  withStream(async ({ client }) => {
+    await fill(client, '/a', 4);
+    const projection = client.projection('p', { glob: '/a' });
+    await projection.rebuild();
+    let proceed = ignore;
+    const held = new Promise<void>((resolve) => {
+      proceed = resolve;
+    });
+    const running = start(projection, ([event]) => event?.counter === 4 && held, { batchSize: 1 });
+    await until(
+      'the last batch is reported',
+      async () => (await projection.info()).batch?.firstId.includes('40') === true,
+    );
+    const { state, lag, rebuild } = await projection.info();
+    assert.deepEqual([state, lag, rebuild], ['rebuilding', 1, { done: 3, total: 4 }]);
+    proceed();
+    await projection.waitFor();
+    const after = await projection.info();
+    assert.deepEqual([after.state, after.lag, after.rebuild, after.batch], ['running', 0, undefined, undefined]);
+    await running.stop();
+    assert.equal((await projection.info()).state, 'stopped');
+  }),
+);

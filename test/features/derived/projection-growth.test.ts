@@ -1,0 +1,99 @@
+/** Deployments with different filters and definitions share one projection. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { type Event, FlotillaError, type ProjectionContext } from '../../../src/client/index.js';
+import { until } from '../../support/until.js';
+import { Database, fill, securedNode, start, type Tables } from './fixture.js';
+
+const withStream = await securedNode();
+const ignore = (): void => undefined;
+const OLD = { glob: ['/placed'], growFilter: true };
+const NEW = { glob: ['/placed', '/refunded'], growFilter: true };
+
+test(
+  'a filter grows from the checkpoint on, and only setFilter narrows it',
+  withStream(async ({ client }) => {
+    const database = new Database();
+    const [old, grown] = [client.projection('p', OLD), client.projection('p', NEW)];
+    const catchUp = async (projection: typeof old): Promise<void> => {
+      const running = database.run(projection);
+      await until('it runs', async () => (await client.projections())[0]?.instance !== undefined);
+      await projection.waitFor();
+      await running.stop();
+    };
+    await fill(client, '/placed', 1);
+    await fill(client, '/refunded', 1);
+    await catchUp(old);
+    await catchUp(grown);
+    await fill(client, '/refunded', 1);
+    await catchUp(old);
+    const { glob, missedEvent } = await old.info();
+    assert.deepEqual([database.tables.counters, glob, missedEvent], [[1, 2, 3], NEW.glob, undefined]);
+
+    for (const options of [{ glob: '/placed' }, { ...NEW, type: 'other' }])
+      await assert.rejects(client.projection('p', options).run(ignore), { code: 'ALREADY_EXISTS' });
+    await old.setFilter();
+    await fill(client, '/refunded', 1);
+    await fill(client, '/placed', 1);
+    await catchUp(old);
+    assert.deepEqual(database.tables.counters, [1, 2, 3, 5]);
+  }),
+);
+
+test(
+  'a projection reports an event that its filter came to match too late',
+  withStream(async ({ client }) => {
+    const missedId = await fill(client, '/refunded', 1);
+    start(client.projection('p', OLD), ignore);
+    const grown = client.projection('p', NEW);
+    await grown.waitFor(await fill(client, '/placed', 1));
+    start(grown, ignore);
+    await until('it is reported', async () => (await grown.info()).missedEvent === missedId);
+    await grown.rebuild();
+    assert.equal((await grown.info()).missedEvent, undefined);
+  }),
+);
+
+test(
+  'an old instance leaves an event that it does not know to a new one',
+  withStream(async ({ client }) => {
+    const database = new Database();
+    const errors: (string | undefined)[] = [];
+    const oldHandler = (events: Event[], { transaction }: ProjectionContext<Tables>): void => {
+      if (events.some(({ namespace }) => namespace !== '/placed'))
+        throw new FlotillaError('UNEXPECTED_EVENT', 'unknown', { reason: 'UNKNOWN_DEFINITION' });
+      transaction.counters.push(...events.map(({ counter }) => counter));
+    };
+    // With this lease, only the check before each batch tells the old instance in time that the filter has grown.
+    const options = { checkpoint: database, leaseMs: 60_000 };
+    const projection = client.projection('p', OLD);
+    start(projection, oldHandler, { ...options, onError: (_, { eventId }) => errors.push(eventId) });
+    await projection.waitFor(await fill(client, '/placed', 1));
+    const standby = database.run(client.projection('p', NEW), { leaseMs: 60_000 });
+    await until('the filter has grown', async () => (await projection.info()).glob.length === 2);
+    await standby.stop();
+
+    const unknownId = await fill(client, '/refunded', 1);
+    await fill(client, '/placed', 1);
+    await until('the old instance has given up', () => errors.includes(unknownId));
+    assert.deepEqual([database.tables.counters, (await projection.info()).state], [[1], 'failing']);
+    const upgraded = database.run(client.projection('p', NEW));
+    await projection.waitFor();
+    await upgraded.stop();
+    await projection.waitFor(await fill(client, '/placed', 1));
+    assert.deepEqual(database.tables.counters, [1, 2, 3, 4]);
+    assert.equal(errors.filter((id) => id === unknownId).length, 1);
+  }),
+);
+
+test(
+  'a restricted caller cannot grow a filter beyond its namespaces, or skip without the manage permission',
+  withStream(async ({ client, connectWith }) => {
+    const tenant = await connectWith({ actions: ['read', 'consume'], namespaces: ['/placed'] });
+    await client.projection('p', OLD).rebuild();
+    const id = await fill(client, '/placed', 1);
+    const handle = tenant.projection('p', NEW);
+    for (const call of [() => handle.run(ignore), () => handle.skip(id), () => tenant.projection('p', OLD).setFilter()])
+      await assert.rejects(call, { code: 'PERMISSION_DENIED' });
+  }),
+);
