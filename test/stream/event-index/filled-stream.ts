@@ -16,13 +16,17 @@ export async function filled(eventAt = deposit, segmentBytes = 64 * 1024, count 
   const cluster = new TestCluster({ founders: [1], cacheBytes: 1, segmentBytes });
   await cluster.elect(1);
   const stream = cluster.stream(1);
-  for (let first = 0; first < count; first += 100) {
-    trackPromise(stream.submit(packBody(Array.from({ length: 100 }, (_, at) => eventAt(first + at)))));
-    await cluster.propagateCommit();
-  }
+  await append(cluster, eventAt, count);
   await cluster.advance(LIMITS.indexTickMs);
   const { storage, streams } = cluster.node(1);
   return { cluster, stream, storage, streams, files: storage.indexFiles(GROUP) };
+}
+
+export async function append(cluster: TestCluster, eventAt: typeof deposit, count: number): Promise<void> {
+  for (let first = 0; first < count; first += 100) {
+    trackPromise(cluster.stream(1).submit(packBody(Array.from({ length: 100 }, (_, at) => eventAt(first + at)))));
+    await cluster.propagateCommit();
+  }
 }
 
 export function sizeOf({ files }: MemoryIndexFiles): number {

@@ -1,6 +1,7 @@
 /** The I/O, memory and file usage of the event index. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
+import { EventEmitter, once } from 'node:events';
 import { test } from 'node:test';
 import { actorId, counter, LIMITS } from '../../../src/base/index.js';
 import { compileConditions, compileGlob } from '../../../src/event/index.js';
@@ -11,7 +12,7 @@ import { packBody } from '../../../src/wire/index.js';
 import { readWith } from '../../service/read-fixture.js';
 import { trackPromise } from '../../support/fakes/group-parts.js';
 import { batch, TestCluster } from '../../support/fakes/test-cluster.js';
-import { ACCOUNTS, aggregate, deposit, filled, sizeOf } from './filled-stream.js';
+import { ACCOUNTS, aggregate, append, deposit, filled, sizeOf } from './filled-stream.js';
 
 const data = Buffer.alloc(20);
 const FIRST_ACCOUNT = [2, 2002, 4002, 6002, 8002];
@@ -77,6 +78,52 @@ test('rebuilds a missing index in the background, and a corrupt one when a query
     assert.equal(storage.readRequests > 0, scans);
     await cluster.advance(LIMITS.indexTickMs);
   }
+});
+
+test('replaces the index of release 0.2.0, and scans the log until it can', async () => {
+  const { cluster, files } = await filled();
+  cluster.crash(1);
+  const content = Buffer.alloc(600);
+  files.files = new Map(['0-50.keys', '0-0.events'].map((name) => [name, { content, synced: content }]));
+  files.isFull = true;
+  const { storage } = cluster.start(1);
+  await cluster.elect(1);
+  for (const scans of [true, false]) {
+    storage.readRequests = 0;
+    assert.deepEqual((await readWith(cluster.stream(1), { filter: aggregate(1) })).counters, FIRST_ACCOUNT);
+    assert.equal(storage.readRequests > 0, scans);
+    files.isFull = false;
+    await cluster.advance(LIMITS.indexRetryMs + 2 * LIMITS.indexTickMs);
+  }
+  // That release would report a file with its own extension as corrupt.
+  assert.deepEqual([...files.files.keys()].filter((name) => !name.endsWith('.run')), []);
+});
+
+test('small merges continue while a large one is waiting', async (t) => {
+  const { indexLargeMergeBytes } = LIMITS;
+  t.after(() => Object.assign(LIMITS, { indexLargeMergeBytes }));
+  Object.assign(LIMITS, { indexLargeMergeBytes: 100_000 });
+  const { cluster, stream, files } = await filled(deposit, 2048, 0);
+  const gate = new EventEmitter();
+  void stream['options'].budget.index.rewrites.run(() => once(gate, 'open'));
+  await append(cluster, deposit, 10_000);
+  assert.ok(stream.index['tasks'].has('consolidate'));
+  const waiting = files.files.size;
+  assert.ok(waiting < 30, `${waiting} runs`);
+  gate.emit('open');
+  await cluster.advanceUntil('the large merges have run', 5000, () => files.files.size < waiting / 2);
+  assert.deepEqual((await readWith(stream, { filter: aggregate(1) })).counters, FIRST_ACCOUNT);
+});
+
+test('finds the events of a record that has too many tags to index', async () => {
+  const { cluster, stream, streams } = await filled((at) => ({ ...deposit(at), tags: [`${at}.0`] }), 1 << 26, 100);
+  const tagsOf = (at: number) => Array.from({ length: LIMITS.tags }, (_, tag) => `${at}.${tag}`);
+  const events = Array.from({ length: 8300 }, (_, at) => ({ ...deposit(at), tags: tagsOf(at) }));
+  const appended = trackPromise(stream.submit(packBody(events)));
+  await cluster.advanceUntil('the batch is committed', 5000, () => appended.value !== undefined);
+  assert.deepEqual((await readWith(stream, { filter: { tags: ['7.0'] } })).counters, [8, 108]);
+  assert.deepEqual((await readWith(stream, { filter: { tags: ['8299.31'] } })).counters, [8400]);
+  assert.ok(streams.indexMemoryBytes < LIMITS.indexTableBytes / 2);
 });
 
 test('the leader delays writes while the index is behind, but not forever', async () => {

@@ -1,0 +1,184 @@
+/** A purge removes every trace of erased events from the index, and nothing else. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { actorId, counter, LIMITS, seededRandom } from '../../../src/base/index.js';
+import { compileQuery, type NewEvent } from '../../../src/event/index.js';
+import { type CounterRange, isIn } from '../../../src/machine/stream/index.js';
+import { namespaceKeyIn } from '../../../src/stream/event-index/id-pages.js';
+import { KEY_KINDS } from '../../../src/stream/event-index/keys.js';
+import { rowsIn } from '../../../src/stream/event-index/point-lookup.js';
+import { FORMS, idsOf, type Posting, WHOLE_LOG } from '../../../src/stream/event-index/posting.js';
+import { isRunName, Run } from '../../../src/stream/event-index/run.js';
+import type { Stream } from '../../../src/stream/index.js';
+import { eventOfRow, eventToJson, packBody } from '../../../src/wire/index.js';
+import { trackPromise } from '../../support/fakes/group-parts.js';
+import type { MemoryIndexFiles } from '../../support/fakes/memory-index-files.js';
+import { TestCluster } from '../../support/fakes/test-cluster.js';
+import { scaled } from '../../support/scale.js';
+import { deposit, filled } from './filled-stream.js';
+import { RandomInputs } from './scan-model.js';
+
+const MARKER = 'SECRET';
+const ERASED = 150;
+const IDLE_MS = LIMITS.indexIdleMs + 3 * LIMITS.indexTickMs;
+
+function eventAt(at: number): NewEvent {
+  if (at + 1 !== ERASED) return deposit(at);
+  const metadata = new Map([[MARKER, MARKER]]);
+  return { namespace: `/accounts/${MARKER}`, type: MARKER, tags: [MARKER], metadata, data: Buffer.from(MARKER) };
+}
+
+/** A stream with several runs, of which the first holds the event with the marker. */
+async function withMarker() {
+  const parts = await filled(eventAt, 4096, 700);
+  await parts.cluster.advance(IDLE_MS);
+  const purge = { through: parts.stream.group.commitIndex + 1, counters: [[ERASED, ERASED]] as const };
+  return { purge, ...parts };
+}
+
+/** The names of the files that hold the marker, also in compressed blocks. */
+async function filesWithMarker({ files }: MemoryIndexFiles): Promise<string[]> {
+  const read = (name: string, at: number, bytes: number) => (files.get(name) ?? assert.fail()).content.subarray(at, at + bytes);
+  const found = new Set([...files].filter(([, { content }]) => content.includes(MARKER)).map(([name]) => name));
+  for (const name of [...files.keys()].filter(isRunName))
+    for await (const { bytes } of (await Run.open({ read }, name)).leaves()) if (bytes.includes(MARKER)) found.add(name);
+  return [...found];
+}
+
+async function finished<Result>(cluster: TestCluster, call: Promise<Result>): Promise<Result> {
+  let isDone = false;
+  void Promise.allSettled([call]).then(() => {
+    isDone = true;
+  });
+  await cluster.advanceUntil('the call ends', 5000, () => isDone);
+  return await call;
+}
+
+async function restarted(cluster: TestCluster, files: MemoryIndexFiles, purgedThrough = 0): Promise<Stream> {
+  cluster.crash(1, 'refused');
+  files.cutPower();
+  cluster.start(1);
+  Object.assign(cluster.stream(1).index['options'], { purgedThrough: () => purgedThrough });
+  await cluster.elect(1);
+  await cluster.stream(1).index.query(0, async () => undefined);
+  return cluster.stream(1);
+}
+
+test('a purge rewrites only the affected run, and deletes leftover files', async () => {
+  const { cluster, stream, files, purge } = await withMarker();
+  await stream.index.query(purge.through, async () => undefined);
+  const affected = await filesWithMarker(files);
+  const others = [...files.files].filter(([name]) => !affected.includes(name));
+  assert.ok(affected.length === 1 && others.length > 0, [...files.files.keys()].join());
+  const content = Buffer.from(MARKER);
+  for (const name of ['0-0.events', '0-9-0.run.tmp']) files.files.set(name, { content, synced: content });
+  await finished(cluster, stream.index.purge(purge));
+  files.cutPower();
+  assert.deepEqual(await filesWithMarker(files), []);
+  for (const [name, file] of others) assert.equal(files.files.get(name), file);
+  const written = files.changes.length;
+  await finished(cluster, stream.index.purge(purge));
+  assert.deepEqual(files.changes.slice(written), ['sync index']);
+});
+
+test('a purge that crashes at any step finishes when it is repeated', async () => {
+  for (let steps = 0, isDone = false; !isDone; steps++) {
+    const { cluster, stream, files, purge } = await withMarker();
+    files.changesMax = files.changes.length + steps;
+    const first = trackPromise(stream.index.purge(purge).then(() => true));
+    await cluster.advance(10);
+    isDone = first.value === true;
+    assert.ok(steps < 50, 'the purge does not finish');
+    const { index } = await restarted(cluster, files);
+    await finished(cluster, index.purge(purge));
+    assert.deepEqual(await filesWithMarker(files), [], `after ${steps} steps`);
+    const rows = await cluster.stream(1).load(compileQuery({ subtrees: ['/accounts/150'] }), { through: cluster.stream(1).group.commitIndex });
+    assert.equal(rows?.lastId?.counter, ERASED + 1);
+  }
+});
+
+test('a restart keeps the runs that a purge has reached, and deletes older ones that were put back', async () => {
+  const { cluster, stream, files, purge } = await withMarker();
+  const old = new Map(files.files);
+  await finished(cluster, stream.index.purge(purge));
+  const purged = [...files.files.keys()];
+  await restarted(cluster, files, purge.through);
+  assert.deepEqual(purged.filter((name) => !files.files.has(name)), []);
+  const [stale = assert.fail()] = [...old.keys()].filter((name) => !purged.includes(name));
+  files.files = old;
+  await cluster.stream(1).index['options'].stored.indexFolder.sync();
+  await restarted(cluster, files, purge.through);
+  assert.equal(files.files.has(stale), false);
+});
+
+test('a purge on a full disk is rejected, changes nothing, and succeeds later', async () => {
+  const { cluster, stream, files, purge } = await withMarker();
+  const before = [...files.files.keys()];
+  files.isFull = true;
+  await assert.rejects(finished(cluster, stream.index.purge(purge)), { code: 'NOT_READY', message: /no space left/ });
+  assert.deepEqual([...files.files.keys()], before);
+  files.isFull = false;
+  await finished(cluster, stream.index.purge(purge));
+  assert.deepEqual(await filesWithMarker(files), []);
+});
+
+test('a purge removes earlier aggregate snapshots, also from memory', async () => {
+  const { cluster, stream, files } = await filled(deposit, 64 * 1024, 100);
+  const [key, state] = [Uint8Array.of(1), Buffer.from(MARKER)];
+  const lastId = { counter: counter(1), actor: actorId(1) };
+  const snapshot = { key, state, lastId, firstCounter: lastId.counter, lastIndex: stream.group.commitIndex, account: 'a' };
+  await finished(cluster, stream.aggregateSnapshots.save(snapshot));
+  const find = () => finished(cluster, stream.aggregateSnapshots.find(key, stream.group.commitIndex));
+  assert.notEqual(await find(), undefined);
+  await finished(cluster, stream.index.purge({ through: stream.group.commitIndex + 1, counters: [] }));
+  assert.deepEqual([await find(), await filesWithMarker(files)], [undefined, []]);
+});
+
+/** What a posting stores about each of its events. */
+function factsOf(posting: Posting): [counter: number, fact: unknown][] {
+  if (posting.form === FORMS.rows) return rowsIn(posting).map((row) => [row.counter, eventToJson(eventOfRow(row))]);
+  if (posting.form !== FORMS.value) return [...idsOf(posting)];
+  const counters = Array.from({ length: posting.count }, (_, at) => posting.first + at);
+  const isPage = posting.key.charCodeAt(0) === KEY_KINDS.record;
+  return counters.flatMap((each) => (isPage && namespaceKeyIn(posting, each) ? [[each, namespaceKeyIn(posting, each)]] : []));
+}
+
+/** Lists the whole index, and checks the counts that listings rely on. */
+async function contentOf(stream: Stream, isKept: (counter: number) => boolean): Promise<string[] | undefined> {
+  return await stream.index.query(stream.group.commitIndex, async ({ parts }) => {
+    const lines: string[] = [];
+    for (const cursor of parts.map((part) => part.cursor())) {
+      for (let key = await cursor.seek('\0'); key !== undefined; key = await cursor.seek(`${key}\0`)) {
+        const facts: [number, unknown][] = [];
+        await cursor.visit(key, WHOLE_LOG, false, (posting) => facts.push(...factsOf(posting)) >= 0);
+        if (key.charCodeAt(0) !== KEY_KINDS.record) assert.equal((await cursor.summarize(key, WHOLE_LOG))?.count, facts.length);
+        for (const fact of facts) if (isKept(fact[0])) lines.push(JSON.stringify([key, ...fact]));
+      }
+    }
+    return lines.sort();
+  });
+}
+
+for (let seed = 1; seed <= scaled(2, 60); seed++) {
+  test(`a purge removes exactly the erased events from every key, with seed ${seed}`, async () => {
+    const draws = new RandomInputs(seededRandom(seed));
+    const cluster = new TestCluster({ founders: [1], cacheBytes: 1, segmentBytes: 16_384 });
+    await cluster.elect(1);
+    const stream = cluster.stream(1);
+    for (let record = 0; record < 16; record++) {
+      for (let batches = draws.pick([1, 3]); batches > 0; batches--)
+        trackPromise(stream.proposeFor(actorId(draws.pick([1, 2])), packBody(draws.batch(stream.state.nextCounter))));
+      await cluster.propagateCommit();
+    }
+    const counters: CounterRange[] = [];
+    for (let first = 1 + draws.below(5); first < stream.state.nextCounter; ) {
+      const last = first + draws.pick([0, 0, 0, 1, 40]);
+      counters.push([first, last]);
+      first = last + 2 + draws.below(30);
+    }
+    const expected = await contentOf(stream, (each) => !isIn(counters, each));
+    assert.ok(expected !== undefined && expected.length > 100);
+    await finished(cluster, stream.index.purge({ through: stream.group.commitIndex + 1, counters }));
+    assert.deepEqual(await contentOf(stream, () => true), expected);
+  });
+}
