@@ -3,7 +3,7 @@ import { LIMITS, type LogIndex, logIndex } from '../base/index.js';
 import { type HashedKey, keysIn, producerIdOf } from '../event/index.js';
 import type { KeyClaim, KeyUse } from '../machine/stream/index.js';
 import { digesting, openingBody, type PackedBody } from '../wire/index.js';
-import type { EventIndex } from './event-index/index.js';
+import { type EventIndex, recordWithKey } from './event-index/index.js';
 import { firstOf, retryIfOvertaken, type StreamGroup } from './stream-group.js';
 
 export interface KeyLookupOptions {
@@ -37,20 +37,27 @@ export class KeyLookup {
   }
 
   private search(hash: Uint8Array): Promise<KeyUse | undefined> {
-    const { group } = this.options;
+    const { group, index } = this.options;
     return retryIfOvertaken(group, async () => {
       const { keys } = group.state.machine;
       const recent = keys?.get(hash);
       const from = logIndex(firstOf(group).index + 1);
       if (keys === undefined || recent !== undefined || from > keys.forgottenIndex) return recent;
-      return await this.scan(hash, from, keys.forgottenIndex);
+      const to = keys.forgottenIndex;
+      // The scan starts at the record that the index has found, or else after those that it covers.
+      const start = await index.query(
+        to,
+        async ({ parts, tail }) => (await recordWithKey(parts, hash, { from, to })) ?? tail.index + 1,
+      );
+      return await this.scan(hash, logIndex(Math.max(from, start ?? 0)), to);
     });
   }
 
   private async scan(hash: Uint8Array, from: LogIndex, to: LogIndex): Promise<KeyUse | undefined> {
     const { group, turns } = this.options;
     for (let next = from; next <= to; ) {
-      for (const { kind, payload, index, term } of await group.read(next, to, LIMITS.readChunkBytes)) {
+      const maxBytes = next === from ? 1 : LIMITS.readChunkBytes;
+      for (const { kind, payload, index, term } of await group.read(next, to, maxBytes)) {
         const key = kind === 'events' && keysIn(payload).find((each) => Buffer.compare(each.hash, hash) === 0);
         if (key) return { index, term, ...key };
         next = logIndex(index + 1);

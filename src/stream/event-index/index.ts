@@ -11,6 +11,7 @@ export {
   type MergeJob,
   type Purge,
 } from './folder.js';
+export { recordWithKey } from './idempotency-keys.js';
 export { findIndexFault } from './index-check.js';
 export type { IndexTree } from './index-tree.js';
 export { loadRows } from './load.js';

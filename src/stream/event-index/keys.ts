@@ -80,6 +80,10 @@ export function keyAfter(key: string): string {
   return `${key}\0`;
 }
 
+export function hashKey(kind: KeyKind, hash: Uint8Array): string {
+  return String.fromCharCode(kind, ...hash);
+}
+
 export function counterKey(kind: KeyKind, counter: number): string {
   const high = Math.floor(counter / 2 ** 32);
   const low = counter >>> 0;

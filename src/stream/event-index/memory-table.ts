@@ -1,6 +1,7 @@
 import { assert, ByteSink, ByteSource, firstWhere, type Work } from '../../base/index.js';
 import { follows, type LogRecord, type LogTail, plainSizeOf, tailAfter } from '../../wire/index.js';
 import { compareKeyAt, keyAt, keyEnd, sortEntries } from './entries.js';
+import { addIdempotencyKeys } from './idempotency-keys.js';
 import {
   type IndexPart,
   type KeyCursor,
@@ -58,6 +59,7 @@ export class MemoryTable implements IndexPart, KeyCursor, PostingSink {
     assert(follows(this.tail, record), 'the index received a record out of order');
     if (record.kind === 'events' && record.eventCount > 0) yield* new RecordKeys(record, this).adding();
     addSnapshotKey(record, this);
+    addIdempotencyKeys(record, this);
     for (const key of scheduleKeysOf(record)) {
       // The key holds all the information, so the posting only names the record.
       writeRecordPosting(this.open(key), record.index);

@@ -1,7 +1,7 @@
 import { LIMITS } from '../../base/index.js';
 import { type AggregateSnapshot, decodeAggregateSnapshot } from '../../machine/stream/index.js';
 import type { LogRecord } from '../../wire/index.js';
-import { KEY_KINDS } from './keys.js';
+import { hashKey, KEY_KINDS } from './keys.js';
 import { firstPosting, type IndexPart, type PostingSink, type Span, writeRecordPosting } from './posting.js';
 
 /** Indexes a record if it is an aggregate snapshot. The posting's counter is that of the first event in the state. */
@@ -9,7 +9,7 @@ export function addSnapshotKey({ kind, index, payload }: LogRecord, sink: Postin
   if (kind !== 'aggregate-snapshot' && kind !== 'attributed-snapshot') return;
   const { key, firstCounter } = decodeAggregateSnapshot(payload);
   const copy = payload.byteLength > LIMITS.aggregateSnapshotCopyBytes ? undefined : payload;
-  writeRecordPosting(sink.open(indexKeyOf(key)), index, firstCounter, copy);
+  writeRecordPosting(sink.open(hashKey(KEY_KINDS.snapshot, key)), index, firstCounter, copy);
 }
 
 /**
@@ -22,7 +22,7 @@ export async function newestSnapshot(
   span: Span,
   firstCounter: number,
 ): Promise<AggregateSnapshot | number | undefined> {
-  const indexKey = indexKeyOf(key);
+  const indexKey = hashKey(KEY_KINDS.snapshot, key);
   for (const part of tree.parts.toReversed()) {
     const posting = await firstPosting(part.cursor(), indexKey, span, true);
     if (posting === undefined) continue;
@@ -37,8 +37,4 @@ export async function newestSnapshot(
 export async function hasSnapshots(part: IndexPart): Promise<boolean> {
   const first = await part.cursor().seek(String.fromCharCode(KEY_KINDS.snapshot));
   return first?.charCodeAt(0) === KEY_KINDS.snapshot;
-}
-
-function indexKeyOf(key: Uint8Array): string {
-  return String.fromCharCode(KEY_KINDS.snapshot, ...key);
 }

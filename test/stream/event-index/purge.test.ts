@@ -30,7 +30,7 @@ function eventAt(at: number): NewEvent {
 
 /** A stream with several runs, of which the first holds the event with the marker. */
 async function withMarker() {
-  const parts = await filled(eventAt, 4096, 700);
+  const parts = await filled(eventAt, 4096, 600);
   await parts.cluster.advance(IDLE_MS);
   const purge = { through: parts.stream.group.commitIndex + 1, counters: [[ERASED, ERASED]] as const };
   return { purge, ...parts };
@@ -38,10 +38,12 @@ async function withMarker() {
 
 /** The names of the files that hold the marker, also in compressed blocks. */
 async function filesWithMarker({ files }: MemoryIndexFiles): Promise<string[]> {
-  const read = (name: string, at: number, bytes: number) => (files.get(name) ?? assert.fail()).content.subarray(at, at + bytes);
+  const read = (name: string, at: number, bytes: number) =>
+    (files.get(name) ?? assert.fail()).content.subarray(at, at + bytes);
   const found = new Set([...files].filter(([, { content }]) => content.includes(MARKER)).map(([name]) => name));
   for (const name of [...files.keys()].filter(isRunName))
-    for await (const { bytes } of (await Run.open({ read }, name)).leaves()) if (bytes.includes(MARKER)) found.add(name);
+    for await (const { bytes } of (await Run.open({ read }, name)).leaves())
+      if (bytes.includes(MARKER)) found.add(name);
   return [...found];
 }
 
@@ -92,7 +94,9 @@ test('a purge that crashes at any step finishes when it is repeated', async () =
     const { index } = await restarted(cluster, files);
     await finished(cluster, index.purge(purge));
     assert.deepEqual(await filesWithMarker(files), [], `after ${steps} steps`);
-    const rows = await cluster.stream(1).load(compileQuery({ subtrees: ['/accounts/150'] }), { through: cluster.stream(1).group.commitIndex });
+    const rows = await cluster
+      .stream(1)
+      .load(compileQuery({ subtrees: ['/accounts/150'] }), { through: cluster.stream(1).group.commitIndex });
     assert.equal(rows?.lastId?.counter, ERASED + 1);
   }
 });
@@ -103,7 +107,10 @@ test('a restart keeps the runs that a purge has reached, and deletes older ones 
   await finished(cluster, stream.index.purge(purge));
   const purged = [...files.files.keys()];
   await restarted(cluster, files, purge.through);
-  assert.deepEqual(purged.filter((name) => !files.files.has(name)), []);
+  assert.deepEqual(
+    purged.filter((name) => !files.files.has(name)),
+    [],
+  );
   const [stale = assert.fail()] = [...old.keys()].filter((name) => !purged.includes(name));
   files.files = old;
   await cluster.stream(1).index['options'].stored.indexFolder.sync();
@@ -126,7 +133,14 @@ test('a purge removes earlier aggregate snapshots, also from memory', async () =
   const { cluster, stream, files } = await filled(deposit, 64 * 1024, 100);
   const [key, state] = [Uint8Array.of(1), Buffer.from(MARKER)];
   const lastId = { counter: counter(1), actor: actorId(1) };
-  const snapshot = { key, state, lastId, firstCounter: lastId.counter, lastIndex: stream.group.commitIndex, account: 'a' };
+  const snapshot = {
+    key,
+    state,
+    lastId,
+    firstCounter: lastId.counter,
+    lastIndex: stream.group.commitIndex,
+    account: 'a',
+  };
   await finished(cluster, stream.aggregateSnapshots.save(snapshot));
   const find = () => finished(cluster, stream.aggregateSnapshots.find(key, stream.group.commitIndex));
   assert.notEqual(await find(), undefined);
@@ -140,7 +154,9 @@ function factsOf(posting: Posting): [counter: number, fact: unknown][] {
   if (posting.form !== FORMS.value) return [...idsOf(posting)];
   const counters = Array.from({ length: posting.count }, (_, at) => posting.first + at);
   const isPage = posting.key.charCodeAt(0) === KEY_KINDS.record;
-  return counters.flatMap((each) => (isPage && namespaceKeyIn(posting, each) ? [[each, namespaceKeyIn(posting, each)]] : []));
+  return counters.flatMap((each) =>
+    isPage && namespaceKeyIn(posting, each) ? [[each, namespaceKeyIn(posting, each)]] : [],
+  );
 }
 
 /** Lists the whole index, and checks the counts that listings rely on. */
@@ -151,7 +167,8 @@ async function contentOf(stream: Stream, isKept: (counter: number) => boolean): 
       for (let key = await cursor.seek('\0'); key !== undefined; key = await cursor.seek(`${key}\0`)) {
         const facts: [number, unknown][] = [];
         await cursor.visit(key, WHOLE_LOG, false, (posting) => facts.push(...factsOf(posting)) >= 0);
-        if (key.charCodeAt(0) !== KEY_KINDS.record) assert.equal((await cursor.summarize(key, WHOLE_LOG))?.count, facts.length);
+        if (key.charCodeAt(0) !== KEY_KINDS.record)
+          assert.equal((await cursor.summarize(key, WHOLE_LOG))?.count, facts.length);
         for (const fact of facts) if (isKept(fact[0])) lines.push(JSON.stringify([key, ...fact]));
       }
     }

@@ -96,7 +96,10 @@ test('replaces the index of release 0.2.0, and scans the log until it can', asyn
     await cluster.advance(LIMITS.indexRetryMs + 2 * LIMITS.indexTickMs);
   }
   // That release would report a file with its own extension as corrupt.
-  assert.deepEqual([...files.files.keys()].filter((name) => !name.endsWith('.run')), []);
+  assert.deepEqual(
+    [...files.files.keys()].filter((name) => !name.endsWith('.run')),
+    [],
+  );
 });
 
 test('small merges continue while a large one is waiting', async (t) => {

@@ -1,0 +1,42 @@
+import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
+import { test } from 'node:test';
+import { LIMITS } from '../../../src/base/index.js';
+import { KEY_HASH_BYTES } from '../../../src/event/index.js';
+import { packBody } from '../../../src/wire/index.js';
+import { trackPromise } from '../../support/fakes/group-parts.js';
+import { deposit, filled } from './filled-stream.js';
+
+const hashOf = (key: number) => createHash('sha256').update(`${key}`).digest().subarray(0, KEY_HASH_BYTES);
+
+test('an old idempotency key costs one log read and an unused one none, also after its events are purged', async (t) => {
+  const { recentKeys } = LIMITS;
+  t.after(() => Object.assign(LIMITS, { recentKeys }));
+  Object.assign(LIMITS, { recentKeys: 16 });
+  const { cluster, stream, storage, files } = await filled(deposit, 4096, 0);
+  for (let first = 1; first <= 300; first += 10) {
+    for (let key = first; key < first + 10; key++)
+      trackPromise(stream.submit(packBody([deposit(key)]), { key: { hash: hashOf(key) } }));
+    await cluster.propagateCommit();
+  }
+  const find = async (key: number) => {
+    storage.readRequests = 0;
+    const { found } = await stream.keys.claim({ hash: hashOf(key) }, packBody([deposit(key)]));
+    return [found?.firstCounter, storage.readRequests];
+  };
+  const purge = trackPromise(stream.index.purge({ through: 1, counters: [[1, 200]] }).then(() => true));
+  await cluster.advanceUntil('the index is purged', 5000, () => purge.value === true);
+  assert.deepEqual(
+    [await find(1), await find(155), await find(270), await find(301)],
+    [
+      [1, 1],
+      [155, 1],
+      [270, 1],
+      [undefined, 0],
+    ],
+  );
+
+  await cluster.advance(LIMITS.indexIdleMs + 3 * LIMITS.indexTickMs);
+  for (const { content } of files.files.values()) content.fill(1, 512);
+  assert.equal((await find(155))[0], 155, 'the log answers if the index is corrupt');
+});
