@@ -69,6 +69,7 @@ export type {
 } from './projections/projection-options.js';
 export type { CatalogueCopy } from './read/catalogue-read.js';
 export { Event, EventIterator } from './read/event.js';
+export type { FilterOptions, QueryItem } from './read/filter-options.js';
 export type { LogOptions, LogPart, LogStart } from './read/log-read.js';
 export type { NamespaceSummary, NamespacesOptions } from './read/namespaces.js';
 export type { ReadOptions, ReadStarted } from './read/read-options.js';

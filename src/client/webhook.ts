@@ -251,8 +251,8 @@ function headersOf(headers: Readonly<Record<string, string>>): proto.WebhookHead
   throw invalidArgument('headers: every value must be a string');
 }
 
-function featuresOf({ headers, ids }: proto.WebhookSettings): object {
-  return { settings: { headers: Object.fromEntries(headers?.values ?? []), uniqueIds: ids === IDS.UNIQUE } };
+function featuresOf({ filter, headers, ids }: proto.WebhookSettings): object {
+  return { settings: { filter, headers: Object.fromEntries(headers?.values ?? []), uniqueIds: ids === IDS.UNIQUE } };
 }
 
 function numberOf<Word extends string>(name: string, word: Word | undefined, words: readonly Word[]): number {

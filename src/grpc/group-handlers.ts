@@ -13,6 +13,7 @@ import { backlogOf } from '../service/index.js';
 import type { ParkedEvent } from '../stream/index.js';
 import { eventToProto, filterToProto, type proto, rejectSeconds } from '../wire/index.js';
 import { batchFromProto } from './batch-mapping.js';
+import { decodesPackedTags, untaggedDeliveries } from './compat/untagged-events.js';
 import { deliveriesToProto, responseOf, settledToProto, settlementFromProto } from './consumer-mapping.js';
 
 /** Implements proto/flotilla/v1/group_service.proto. */
@@ -47,6 +48,7 @@ export function groupHandlers(groups: GroupUseCases): Handlers<typeof proto.Grou
     },
     consume: (stream, call) => {
       let isPacked = false;
+      const keepsTags = decodesPackedTags(call);
       return groups.consume(call.caller, {
         address: call.peer,
         receive: (onRequest) =>
@@ -58,7 +60,8 @@ export function groupHandlers(groups: GroupUseCases): Handlers<typeof proto.Grou
           // A handler that blocks its process cannot respond to pings, but its lease is still valid.
           if (answer.kind === 'joined') call.allowSilence?.(answer.group.settings.ackTimeoutMs);
           if (answer.kind === 'changed') call.allowSilence?.(answer.ackTimeoutMs);
-          return stream.send(consumeResponseToProto(answer, isPacked));
+          const response = consumeResponseToProto(answer, isPacked);
+          return stream.send(keepsTags ? response : untaggedDeliveries(response));
         },
       });
     },

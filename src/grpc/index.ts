@@ -7,6 +7,7 @@ import { accessHandlers } from './access-handlers.js';
 import { channelHandlers } from './channel-handlers.js';
 import { clusterHandlers } from './cluster-handlers.js';
 import { LegacyClients } from './compat/legacy-clients.js';
+import { refusingQueries } from './compat/untagged-events.js';
 import { aggregateHandlers, projectionHandlers } from './derived-handlers.js';
 import { diagnosticsHandlers } from './diagnostics-handlers.js';
 import { eventHandlers, produceHandler, readHandlers } from './event-handlers.js';
@@ -30,7 +31,7 @@ export function addClientServices(server: RpcServer, service: Service, foundedBy
   server.add(proto.ChannelServiceDefinition, channelHandlers(channels));
   server.add(proto.WebhookServiceDefinition, webhookHandlers(webhooks));
   server.add(proto.ScheduleServiceDefinition, scheduleHandlers(service.schedule));
-  server.add(proto.ProjectionServiceDefinition, projectionHandlers(service.projections));
+  server.add(proto.ProjectionServiceDefinition, refusingQueries(projectionHandlers(service.projections)));
   server.add(proto.AggregateServiceDefinition, aggregateHandlers(service.aggregates));
   server.add(...legacy.streams(streamHandlers(streams)));
   server.add(proto.NamespaceServiceDefinition, namespaceHandlers(streams));

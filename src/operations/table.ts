@@ -1,8 +1,15 @@
 import { namesGroups, type Permission, VERSION_4, VERSION_5 } from '../base/index.js';
+import { needsVersion5, type QueryTerms, hasTags } from '../event/index.js';
 import type { Operation, Requirement } from './operation.js';
 
 interface WebhookRequest {
   readonly settings: { readonly headers?: object | undefined; readonly uniqueIds?: boolean | undefined };
+}
+
+interface FilteredRequest {
+  readonly filter?: QueryTerms | undefined;
+  readonly settings?: { readonly filter?: QueryTerms | undefined } | undefined;
+  readonly snapshotKey?: string | undefined;
 }
 
 const PAUSING: Requirement = { version: VERSION_4, feature: 'pausing a consumer group' };
@@ -16,6 +23,17 @@ const GROWING_PROJECTION: Requirement = {
 const SNAPSHOTS: Requirement = { version: VERSION_4, feature: 'an aggregate snapshot' };
 const DISCARDING: Requirement = { version: VERSION_5, feature: 'discarding snapshots' };
 export const IDEMPOTENCY_KEYS: Requirement = { version: VERSION_5, feature: 'an idempotency key' };
+const QUERIES: Requirement = {
+  version: VERSION_5,
+  feature: 'a filter with tags, anyOf, subtrees or templates',
+  usedBy: ({ filter, settings, snapshotKey }: FilteredRequest) =>
+    needsVersion5(filter ?? settings?.filter ?? {}) || Boolean(snapshotKey && filter?.types?.length),
+};
+const TAGS: Requirement = {
+  version: VERSION_5,
+  feature: 'an event with tags',
+  usedBy: ({ body }: { readonly body?: { readonly body: Uint8Array } }) => body !== undefined && hasTags(body.body),
+};
 const LATEST: Requirement = {
   version: VERSION_4,
   feature: 'latest',
@@ -74,6 +92,7 @@ export const OPERATIONS = {
     scoped: true,
     runsOn: 'stream-leader',
     effect: 'write',
+    requires: [TAGS],
   },
   deliverToListeners: { relayName: 'events.hand', permission: 'peer', runsOn: 'node', effect: 'write' },
   openProducer: {
@@ -91,7 +110,7 @@ export const OPERATIONS = {
     scoped: true,
     runsOn: 'replica',
     effect: 'read',
-    requires: [LATEST],
+    requires: [QUERIES, LATEST],
   },
   /** A `read` whose request names a channel. */
   readChannel: { permission: 'consume', scoped: true, runsOn: 'replica', effect: 'read' },
@@ -176,6 +195,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
+    requires: [QUERIES],
     audit: true,
   },
   getGroup: {
@@ -207,6 +227,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
+    requires: [QUERIES],
     audit: true,
   },
   resetGroup: {
@@ -321,6 +342,7 @@ export const OPERATIONS = {
     permission: 'manage',
     runsOn: 'stream-leader',
     effect: 'idempotent',
+    requires: [QUERIES],
     audit: true,
   },
   getChannel: {
@@ -354,7 +376,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [WEBHOOK_HEADERS, UNIQUE_IDS],
+    requires: [QUERIES, WEBHOOK_HEADERS, UNIQUE_IDS],
     audit: true,
   },
   getWebhook: {
@@ -380,7 +402,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
-    requires: [WEBHOOK_HEADERS, UNIQUE_IDS],
+    requires: [QUERIES, WEBHOOK_HEADERS, UNIQUE_IDS],
     audit: true,
   },
   pauseWebhook: {
@@ -453,7 +475,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
-    requires: [GROWING_PROJECTION, PROJECTIONS],
+    requires: [QUERIES, GROWING_PROJECTION, PROJECTIONS],
   },
   updateProjection: {
     rpc: 'ProjectionService/UpdateProjection',
@@ -493,7 +515,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [PROJECTIONS],
+    requires: [QUERIES, PROJECTIONS],
     audit: true,
   },
   skipProjectionEvent: {
@@ -537,7 +559,7 @@ export const OPERATIONS = {
     scoped: true,
     runsOn: 'stream-leader',
     effect: 'write',
-    requires: [SNAPSHOTS],
+    requires: [QUERIES, SNAPSHOTS],
   },
   discardSnapshots: {
     rpc: 'AggregateService/DiscardSnapshots',

@@ -214,8 +214,6 @@ export class Stream {
         'PERMISSION_DENIED',
         `only producer "${writer}" may write to this stream, and only durable events`,
       );
-    const missing = this.missingFeature(body);
-    if (missing !== undefined) await requireFeature(this.options, missing, this.startedMs, this.options.clock.nowMs());
     const check = (): Promise<CheckedBatch> => this.checks.check(body, false);
     const isChecked = !this.validationQueue.isEmpty || this.checks.areNeededFor(body);
     const { refusal } = isChecked ? await this.validationQueue.run(body.body.byteLength, check) : {};

@@ -11,6 +11,7 @@ export * from './batch/packed-body.js';
 export * from './batch/payload.js';
 export * from './batch/record.js';
 export { packState, unpackState } from './batch/structured-state.js';
+export { withoutTags } from './batch/without-tags.js';
 export * from './filter/filter.js';
 export * from './filter/outdated-terms.js';
 export { parseAbsoluteTime, parsePointInTime } from './filter/point-in-time.js';

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError } from '../../src/base/index.js';
-import { compileConditions, compileNamespaces } from '../../src/event/index.js';
+import { compileNamespaces } from '../../src/event/index.js';
 import { OPERATIONS, type Operation } from '../../src/operations/index.js';
-import { requireWithin } from '../../src/service/auth/authorize.js';
+import { conditionsWithin } from '../../src/service/auth/query-scope.js';
 import { authorize, type Caller, type Service, unrestricted } from '../../src/service/index.js';
 import { isUntouchable, stubService } from '../support/fakes/untouchable.js';
 
@@ -85,7 +85,7 @@ test('a condition may only cover namespaces that the caller can append to', () =
   const isAllowed = (granted: string, asked: string): boolean => {
     const scope = { ...compileNamespaces({ globs: [granted] }), globs: [granted] };
     try {
-      requireWithin(scope, [], compileConditions([{ globs: [asked] }]));
+      conditionsWithin([{ globs: [asked] }], scope);
       return true;
     } catch (error) {
       assert.equal((error as FlotillaError).code, 'PERMISSION_DENIED');

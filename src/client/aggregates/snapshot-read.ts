@@ -1,4 +1,4 @@
-import { parseEventId } from '../../event/index.js';
+import { needsVersion5, parseEventId } from '../../event/index.js';
 import type { proto } from '../../wire/index.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import type { Event } from '../read/event.js';
@@ -14,6 +14,7 @@ export class SnapshotRead<State> extends EventRead {
     address: '',
     incarnation: '',
     globs: [],
+    filter: undefined,
     firstCounter: 0,
     lastId: '',
     snapshotGeneration: 0,
@@ -36,7 +37,9 @@ export class SnapshotRead<State> extends EventRead {
 
   override request(): proto.ReadRequest {
     const request = super.request();
-    this.coverage.globs = request.filter?.globs ?? [];
+    const { filter } = request;
+    this.coverage.globs = filter?.globs ?? [];
+    this.coverage.filter = filter && (needsVersion5(filter) || filter.types.length > 0) ? filter : undefined;
     // A resumed read keeps its original end, and another node's snapshot might be newer than that.
     return this.coverage.incarnation === '' ? { ...request, snapshotKey: this.snapshots.key } : request;
   }

@@ -84,7 +84,7 @@ export class Snapshots<State> {
     const { context, key } = this;
     const saves = SAVES.get(context) ?? { running: new Set<string>(), pausedUntilMs: 0 };
     SAVES.set(context, saves);
-    const id = [key, ...coverage.globs].join('\0');
+    const id = JSON.stringify([key, coverage.filter ?? coverage.globs]);
     const isBusy = saves.running.has(id) || saves.running.size >= LIMITS.aggregateSnapshotSaves;
     const bytes = isBusy || performance.now() < saves.pausedUntilMs ? undefined : this.encode(state);
     if (bytes === undefined) return;

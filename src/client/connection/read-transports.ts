@@ -1,4 +1,5 @@
-import { FlotillaError, LIMITS } from '../../base/index.js';
+import { FlotillaError, LIMITS, VERSION_5 } from '../../base/index.js';
+import { OPERATIONS, type Requirement, requirementOf } from '../../operations/index.js';
 import {
   isUnknownMethod,
   type MethodNames,
@@ -7,6 +8,7 @@ import {
   type RpcService,
 } from '../../rpc/index.js';
 import { decodeMessage, proto } from '../../wire/index.js';
+import { callNode, unsupported } from './call-with-retry.js';
 import { connected } from './connected.js';
 import type { Lane } from './connection-pool.js';
 import { refreshMembersDuring } from './member-discovery.js';
@@ -33,6 +35,38 @@ export interface Responses<Response> {
 
 /** Reads events over the node's shared stream, or with a plain call if the node is too old to have one. */
 export function eventResponses(attempt: ReadAttempt, request: proto.ReadRequest): Responses<proto.ReadResponse> {
+  const needed = attempt.context.pool.activeVersion < VERSION_5 ? requirementOf(OPERATIONS.read, request) : undefined;
+  if (needed?.version !== VERSION_5) return openEvents(attempt, request);
+  let opened: Responses<proto.ReadResponse> | undefined;
+  return {
+    async next() {
+      if (opened === undefined) await requireSupport(attempt, needed);
+      opened ??= openEvents(attempt, request);
+      return await opened.next();
+    },
+    close: () => opened?.close(),
+  };
+}
+
+/** An older node would ignore the new terms of a filter and return too many events. A newer one checks its cluster. */
+async function requireSupport(
+  { context, address, beginTimeoutMs, signals }: ReadAttempt,
+  needed: Requirement,
+): Promise<void> {
+  const { pool } = context;
+  const { signal, release } = linkSignals(signals);
+  try {
+    const call = { timeoutMs: beginTimeoutMs, signal };
+    const listed = await callNode(context, address, proto.ClusterServiceDefinition, 'listMembers', {}, call);
+    pool.activeVersion = Math.max(pool.activeVersion, listed.activeVersion);
+    if (listed.highestVersion < needed.version)
+      throw new FlotillaError('UPGRADE_NEEDED', `${address} ${unsupported(needed)}`);
+  } finally {
+    release();
+  }
+}
+
+function openEvents(attempt: ReadAttempt, request: proto.ReadRequest): Responses<proto.ReadResponse> {
   const { context, address, connectTimeoutMs, beginTimeoutMs: timeoutMs } = attempt;
   const lane = laneOf(request);
   const openPlain = (): Responses<proto.ReadResponse> =>
@@ -78,8 +112,15 @@ function laneOf({ tail, limit, last, filter }: proto.ReadRequest): Lane {
   if (tail) return 'bulk';
   const count = limit || last;
   if (count > 0) return count <= SMALL_READ_EVENTS ? 'reads' : 'bulk';
-  const globs = filter?.globs ?? [];
-  return globs.length > 0 && globs.every((glob) => STARTS_WITH_NAME.test(glob)) ? 'reads' : 'bulk';
+  if (filter === undefined) return 'bulk';
+  return isNarrow(filter) || (filter.anyOf.length > 0 && filter.anyOf.every(isNarrow)) ? 'reads' : 'bulk';
+}
+
+function isNarrow({ globs, subtrees, templates, tags }: proto.QueryItem): boolean {
+  if (tags.length > 0) return true;
+  return (
+    templates.length === 0 && globs.length + subtrees.length > 0 && globs.every((glob) => STARTS_WITH_NAME.test(glob))
+  );
 }
 
 /**

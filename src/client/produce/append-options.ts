@@ -108,6 +108,7 @@ function queryOf(expectNone: unknown): ConditionTerms {
   const isOne = typeof expectNone === 'string' || (typeof expectNone === 'object' && !Array.isArray(expectNone));
   const entries: unknown = isOne ? [expectNone] : expectNone;
   if (!Array.isArray(entries)) throw invalidArgument('expectNone: must be a glob, a query item or an array of them');
+  if (entries.length === 0) throw invalidArgument('expectNone: at least one glob or query item is required');
   if (entries.every((entry) => typeof entry === 'string')) return { globs: textsFrom(entries, 'expectNone') };
   const anyOf = Array.from(entries, (entry: unknown, at) =>
     typeof entry === 'string' ? { globs: [entry] } : queryItemFrom(entry, `expectNone[${at}]`),

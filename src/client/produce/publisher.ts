@@ -1,7 +1,7 @@
 import { SerialQueue } from '../../async/index.js';
-import { FlotillaError, LIMITS } from '../../base/index.js';
+import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
 import type { NewEvent } from '../../event/index.js';
-import { packBody, proto } from '../../wire/index.js';
+import { packBody, proto, upgradeErrorFor } from '../../wire/index.js';
 import { probeNode, withRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
@@ -66,7 +66,7 @@ export class Publisher {
         return (await connection.unaryOf(EVENT, 'publish', request, { timeoutMs, signal })).nodes;
       } catch (error) {
         context.pool.dropIfBroken(connection);
-        throw error;
+        throw upgradeErrorFor(toFlotillaError(error)) ?? error;
       }
     });
   }

@@ -5,6 +5,7 @@ import { type LegacyRelease, legacyReleaseOf, sendsOptionalZeros } from './clien
 import { trackingPresence, wasSent } from './field-presence.js';
 import { withLegacyBatches } from './legacy-batches.js';
 import { withLegacyCheckpoint } from './legacy-checkpoint.js';
+import { decodesPackedTags, withUntaggedBatches } from './untagged-events.js';
 
 type Backups = typeof proto.BackupServiceDefinition;
 type Events = typeof proto.EventServiceDefinition;
@@ -20,7 +21,7 @@ const LIMIT_FIELDS = [
   ['maxAgeMs', 3],
 ] as const;
 
-/** Wraps gRPC handlers to translate the requests and responses of 0.1.0 clients. Other calls are unchanged. */
+/** Wraps gRPC handlers to translate the requests and responses of earlier releases' clients. Other calls are unchanged. */
 export class LegacyClients {
   private readonly foundedByA8c31cb: () => boolean;
 
@@ -32,7 +33,8 @@ export class LegacyClients {
   events(handlers: Handlers<Events>): Adapted<Events> {
     const read: Handlers<Events>['read'] = (request, stream, call) => {
       const isEpoch = request.untilMs === 0 && this.isExplicit(request, UNTIL_MS, call);
-      const responses = this.releaseOf(call) === undefined ? stream : withLegacyBatches(stream);
+      const known = this.releaseOf(call) === undefined ? stream : withLegacyBatches(stream);
+      const responses = decodesPackedTags(call) ? known : withUntaggedBatches(known);
       return handlers.read(isEpoch ? { ...request, untilMs: 1 } : request, responses, call);
     };
     return [trackingPresence(proto.EventServiceDefinition, 'read'), { ...handlers, read }];

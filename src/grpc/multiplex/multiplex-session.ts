@@ -3,6 +3,7 @@ import { SerialQueue } from '../../async/index.js';
 import { type Caller, FlotillaError, LIMITS } from '../../base/index.js';
 import type { CallContext, Handlers, NestedCalls, ResponseStream } from '../../rpc/index.js';
 import { encodeMessage, failureToProto, proto } from '../../wire/index.js';
+import { decodesPackedTags, withUntaggedBatches } from '../compat/untagged-events.js';
 import { checkCommandCount, checkNewCallId } from './commands.js';
 import { CreditedCall } from './credited-call.js';
 import { MultiplexProduceSession, type ProduceHandler } from './multiplex-produce-session.js';
@@ -34,10 +35,19 @@ export function multiplexHandlers(
   handlers: ReadHandlers,
   produce: ProduceHandler,
 ): Handlers<typeof proto.MultiplexServiceDefinition> {
+  const untagged: ReadHandlers = {
+    ...handlers,
+    read: (request, stream, call) => handlers.read(request, withUntaggedBatches(stream), call),
+  };
   return {
-    multiplex: (stream, { caller }, nested) =>
+    multiplex: (stream, call, nested) =>
       new Promise((resolve, reject) => {
-        const session = new MultiplexSession(handlers, caller, nested(), reject);
+        const session = new MultiplexSession(
+          decodesPackedTags(call) ? handlers : untagged,
+          call.caller,
+          nested(),
+          reject,
+        );
         stream
           .receive(({ commands }) => session.execute(commands))
           .finally(() => session.close())

@@ -8,7 +8,6 @@ import {
   UNAUTHENTICATED_CALLER,
 } from '../../base/index.js';
 import {
-  type AppendCondition,
   compileGlob,
   compileNamespaces,
   DEFAULT_STREAM,
@@ -174,24 +173,13 @@ function denied({ principal }: Caller, action: Action, stream: string | undefine
   return new FlotillaError('PERMISSION_DENIED', `${principal} lacks the ${action} permission${where}${hint}`);
 }
 
-/** Throws PERMISSION_DENIED unless an append's namespaces and conditions are within the caller's scope. */
-export function requireWithin(
-  scope: Scope,
-  namespaces: readonly string[],
-  conditions: readonly AppendCondition[],
-): void {
+/** Throws PERMISSION_DENIED unless an append's namespaces are within the caller's scope. */
+export function requireWithin(scope: Scope, namespaces: readonly string[]): void {
   const foreign = namespaces.find((namespace) => !scope.matches(namespace));
   if (foreign !== undefined)
     throw new FlotillaError(
       'PERMISSION_DENIED',
       `events: the caller may not append to ${JSON.stringify(foreign)}, only to ${scope.globs.join(', ')}`,
-    );
-  // A failed condition reports the conflicting event, which would leak events outside the caller's scope.
-  const at = conditions.findIndex(({ terms }) => !terms.globs.every((glob) => isCoveredBy(scope, glob)));
-  if (at !== -1)
-    throw new FlotillaError(
-      'PERMISSION_DENIED',
-      `conditions[${at}].globs: the caller may only use namespaces under ${scope.globs.join(', ')}`,
     );
 }
 
@@ -203,11 +191,12 @@ export function isCoveredBy(scope: Scope, glob: string): boolean {
 }
 
 /** Whether `by` matches everything that `glob` matches. Conservative: may return false for a glob that is covered. */
-function isCovered(glob: string, by: string): boolean {
+export function isCovered(glob: string, by: string): boolean {
   if (glob === by) return true;
   const path = by.slice(0, -ALL_BELOW.length + 1);
   if (!by.endsWith(ALL_BELOW) || path !== literalGlob(path) || !glob.startsWith(path)) return false;
   // A trailing globstar excludes names with a leading dot, and system namespaces unless the path is itself one.
-  const hasMore = compileGlob(glob).everything || LEADING_DOT.test(glob.slice(path.length - 1));
+  const hasMore =
+    (glob.includes('**') && compileGlob(glob).everything) || LEADING_DOT.test(glob.slice(path.length - 1));
   return !hasMore && isSystemNamespace(glob) === isSystemNamespace(path);
 }

@@ -50,8 +50,8 @@ async function save(
   { stream, caller, scope: readable, view }: StreamContext,
   request: NewSnapshot,
 ): Promise<SaveOutcome> {
-  const { globs, firstCounter, state, snapshotGeneration: generation } = request;
-  compileFilter({ globs });
+  const { globs, filter = { globs }, firstCounter, state, snapshotGeneration: generation } = request;
+  compileFilter(filter);
   const { key, maySave, isTrusted } = snapshotAccess(stream, request, caller, readable, view);
   if (!maySave)
     throw new FlotillaError(

@@ -1,10 +1,11 @@
 import { FlotillaError } from '../../base/index.js';
-import { checkProjectionName, compileGlob } from '../../event/index.js';
+import { checkProjectionName } from '../../event/index.js';
 import type { Projection, StoredFilter } from '../../machine/stream/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { FilterTerms } from '../../wire/index.js';
 import type { Scope } from '../auth/authorize.js';
-import { selectsWithin } from '../groups/group-scope.js';
+import { narrowedToScope, selectsWithin } from '../auth/query-scope.js';
+
 import { storedFilter } from '../read/stored-filter.js';
 
 /** A restricted caller sees only the projections whose filters lie within its namespaces. */
@@ -23,8 +24,7 @@ export function findProjection(stream: Stream, name: string, ...scopes: (Scope |
 /** Validates a filter. If it selects all namespaces, it is narrowed to those of the caller. */
 export function permittedFilter(terms: FilterTerms, scope: Scope | undefined): StoredFilter {
   const asked = storedFilter(terms);
-  const isEverything = asked.globs.every((glob) => compileGlob(glob).everything);
-  const filter = scope !== undefined && isEverything ? storedFilter({ ...terms, globs: scope.globs }) : asked;
+  const filter = scope === undefined ? asked : storedFilter(narrowedToScope(asked, scope));
   requireWhole(filter, scope);
   return filter;
 }

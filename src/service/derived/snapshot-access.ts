@@ -1,16 +1,22 @@
 import { createHash } from 'node:crypto';
 import { type Caller, invalidArgument, LIMITS } from '../../base/index.js';
+import { isEmptyItem, needsVersion5 } from '../../event/index.js';
 import type { AggregateSnapshot } from '../../machine/stream/index.js';
 import type { Stream } from '../../stream/index.js';
+import type { FilterTerms } from '../../wire/index.js';
 import { isValidAccount } from '../auth/account-ref.js';
-import { isCoveredBy, isPermitted, namespacesFor, type Scope, uncounted } from '../auth/authorize.js';
+import { isPermitted, namespacesFor, type Scope, uncounted } from '../auth/authorize.js';
+import { asksWithin } from '../auth/query-scope.js';
 import { requireCluster, type VersionView } from '../cluster/members.js';
+import { queryIdentityOf } from '../read/stored-filter.js';
 
 /** Identifies a snapshot in a client's request. */
 export interface SnapshotName {
   readonly stream: string;
   readonly snapshotKey: string;
   readonly globs: readonly string[];
+  /** Replaces `globs`. */
+  readonly filter?: FilterTerms | undefined;
 }
 
 export interface SnapshotAccess {
@@ -31,14 +37,18 @@ export function snapshotAccess(
   readable: Scope | undefined,
   view: VersionView,
 ): SnapshotAccess {
-  const { snapshotKey, globs } = name;
+  const { snapshotKey, filter = { globs: name.globs } } = name;
+  const { globs = [], types = [], anyOf = [] } = filter;
   if (snapshotKey === '' || snapshotKey.length > LIMITS.aggregateSnapshotKeyLength)
     throw invalidArgument(`snapshot_key: must have 1 to ${LIMITS.aggregateSnapshotKeyLength} characters`);
-  if (globs.length === 0) throw invalidArgument('globs: a snapshot requires at least one glob');
-  const identity = JSON.stringify([stream.group.incarnation, snapshotKey, globs, readable?.globs.toSorted()]);
+  if (anyOf.length === 0 && isEmptyItem(filter))
+    throw invalidArgument('globs: a snapshot requires at least one glob, or types, tags or anyOf');
+  // Snapshots that 0.2.0 saved are identified by their globs.
+  const events = needsVersion5(filter) || types.length > 0 ? queryIdentityOf(filter) : globs;
+  const identity = JSON.stringify([stream.group.incarnation, snapshotKey, events, readable?.globs.toSorted()]);
   return {
     key: createHash('sha256').update(identity).digest(),
-    maySave: !hasWriter(stream) && mayAppendToAll(caller, name),
+    maySave: !hasWriter(stream) && mayAppendToAll(caller, name.stream, filter),
     isTrusted: ({ account }) =>
       !hasWriter(stream) && (account === undefined || isValidAccount(account, requireCluster(view()).state)),
   };
@@ -50,12 +60,13 @@ function hasWriter(stream: Stream): boolean {
 }
 
 /** A snapshot determines the state that other clients load, so saving one requires permission to append its events. */
-function mayAppendToAll(caller: Caller, { stream, globs }: SnapshotName): boolean {
+function mayAppendToAll(caller: Caller, stream: string, filter: FilterTerms): boolean {
   if (!isPermitted(caller, 'append', stream)) return false;
   const scope = namespacesFor(uncounted(caller), 'append', stream);
   if (scope === undefined) return true;
   // Every load also looks for names with a leading dot in the aggregate's subtree, which no wildcard grants.
-  return globs.every((glob) => isCoveredBy(scope, glob.replace(DOTTED_DESCENDANTS, '/**')));
+  const globs = filter.globs?.map((glob) => glob.replace(DOTTED_DESCENDANTS, '/**'));
+  return asksWithin({ ...filter, globs }, scope);
 }
 
 const DOTTED_DESCENDANTS = /\/\*\*\/\.\*(\/\*\*)?$/;

@@ -1,10 +1,11 @@
 /** A caller restricted to some namespaces sees only the consumer groups whose filters lie within them. */
+
 import { type Caller, FlotillaError } from '../../base/index.js';
-import { compileGlob } from '../../event/index.js';
 import type { ConsumerGroup } from '../../machine/stream/index.js';
 import { type Stream, unknownGroup } from '../../stream/index.js';
 import type { FilterTerms } from '../../wire/index.js';
-import { actionOf, isCoveredBy, isPermitted, namespacesFor, type Scope, uncounted } from '../auth/authorize.js';
+import { actionOf, isPermitted, namespacesFor, type Scope, uncounted } from '../auth/authorize.js';
+import { narrowedToScope, selectsWithin } from '../auth/query-scope.js';
 import type { StreamContext } from '../routing/dispatcher.js';
 import { groupOf } from './group-info.js';
 
@@ -51,16 +52,11 @@ export function requireAccess(stream: Stream, name: string, access: GroupAccess)
  */
 export function filterWithin(filter: FilterTerms, scope: Scope | undefined): FilterTerms {
   if (scope === undefined) return filter;
-  const isEverything = (filter.globs ?? []).every((glob) => compileGlob(glob).everything);
-  const narrowed = isEverything ? { ...filter, globs: scope.globs } : filter;
+  const narrowed = narrowedToScope(filter, scope);
   if (selectsWithin(narrowed, scope)) return narrowed;
   throw new FlotillaError(
     'PERMISSION_DENIED',
     `settings.filter: the caller may create consumer groups only for ${scope.globs.join(', ')}, ` +
       'and without ignore_case',
   );
-}
-
-export function selectsWithin({ globs = [], ignoreCase = false }: FilterTerms, scope: Scope): boolean {
-  return !ignoreCase && globs.length > 0 && globs.every((glob) => isCoveredBy(scope, glob));
 }

@@ -1,24 +1,12 @@
 import { type Caller, counter, FlotillaError, invalidArgument, LIMITS, VERSION_5 } from '../../base/index.js';
-import {
-  type ConditionTerms,
-  checkNewEvent,
-  compileConditions,
-  type EventId,
-  type EventLimits,
-  type HashedKey,
-  hasSchedules,
-  isCompressed,
-  type NewEvent,
-  NO_PRODUCER,
-  type ProducerStamp,
-  plainLengthOf,
-} from '../../event/index.js';
+import { type AppendCondition, type ConditionTerms, checkNewEvent, compileConditions, type EventId, type EventLimits, type HashedKey, hasSchedules, isCompressed, type NewEvent, NO_PRODUCER, type ProducerStamp, plainLengthOf, conditionNeedsVersion5, hasTags } from '../../event/index.js';
 import type { Proposed } from '../../machine/index.js';
 import { isFirstOfUnnamed } from '../../machine/stream/index.js';
 import type { Stream, SubmittedBatch } from '../../stream/index.js';
 import type { Metrics } from '../../telemetry/index.js';
 import { checkPackedBody, namespacesIn, type PackedBody, packBody } from '../../wire/index.js';
-import { namespacesFor, requireWithin } from '../auth/authorize.js';
+import { namespacesFor, requireWithin, type Scope } from '../auth/authorize.js';
+import { conditionsWithin } from '../auth/query-scope.js';
 import { requireIncarnation } from '../streams/streams.js';
 import { AppendWindow } from './append-window.js';
 import { hashOfKey } from './hashed-key.js';
@@ -128,6 +116,19 @@ function eventsIn(content: BatchContent): number {
   }
 }
 
+/** Compiles an append's conditions, and checks that they and its events are within the caller's scope. */
+function permittedConditions(
+  given: readonly ConditionTerms[],
+  { body }: PackedBody,
+  scope: Scope | undefined,
+): AppendCondition[] {
+  const conditions = compileConditions(given);
+  if (scope === undefined) return conditions;
+  requireWithin(scope, namespacesIn(body));
+  const permitted = conditionsWithin(given, scope);
+  return permitted.every((terms, at) => terms === given[at]) ? conditions : compileConditions(permitted);
+}
+
 /** A batch that has been proposed. */
 export interface PendingAppend {
   readonly body: PackedBody;
@@ -203,8 +204,7 @@ export class AppendAdmission {
     const { content, stamp = NO_PRODUCER, incarnation = '', firstSentAfterMs = Number.NEGATIVE_INFINITY } = batch;
     requireIncarnation(stream, incarnation, 'producer.incarnation');
     const body = checkBatch(content, this.limits);
-    const conditions = compileConditions(batch.conditions ?? []);
-    if (scope !== undefined) requireWithin(scope, namespacesIn(body.body), conditions);
+    const conditions = permittedConditions(batch.conditions ?? [], body, scope);
     const key = keyOf(caller, batch, stream);
     // If the batch was forwarded, the receiving node has already set `bornAfter`.
     if (!isFirstOfUnnamed(stamp) || stamp.bornAfter !== undefined) return { stamp, key, body, conditions };
@@ -237,19 +237,17 @@ export class AppendAdmission {
         'MESSAGE_TOO_LARGE',
         `events: ${byteLength} bytes exceed the limit of ${LIMITS.publishedBytes} per call; send fewer at once`,
       );
-    if (scope !== undefined) requireWithin(scope, namespacesIn(body.body), []);
+    if (scope !== undefined) requireWithin(scope, namespacesIn(body.body));
     return body;
   }
 
   /** Validates and encodes a batch for relaying to another node. */
   toRelayed({ content, firstSentAfterMs, ...batch }: NewBatch): RelayedBatch {
-    // An older node would ignore the key.
-    if (batch.idempotencyKey !== undefined && !this.storesKeys)
-      throw new FlotillaError(
-        'UPGRADE_NEEDED',
-        `an idempotency key requires cluster version ${VERSION_5}; upgrade and start every member`,
-      );
     const packed = checkBatch(content, this.limits);
+    // An older node would ignore a key or part of a query.
+    const feature = this.storesKeys ? undefined : version5FeatureOf(batch, packed);
+    if (feature !== undefined)
+      throw new FlotillaError('UPGRADE_NEEDED', `${feature} requires cluster version ${VERSION_5}; upgrade and start every member`);
     const firstSentMsAgo = firstSentAfterMs && performance.now() - firstSentAfterMs;
     return { ...batch, content: { kind: 'packed', packed }, firstSentMsAgo };
   }
@@ -342,4 +340,10 @@ export function receiptOf(stream: Stream, place: Proposed, count: number, deadLe
     deadLetters,
     replicas: stream.group.members.replicasAtCommit(index),
   };
+}
+
+function version5FeatureOf(batch: Omit<NewBatch, 'content'>, { body }: PackedBody): string | undefined {
+  if (batch.idempotencyKey !== undefined) return 'an idempotency key';
+  if (hasTags(body)) return 'an event with tags';
+  return batch.conditions?.some(conditionNeedsVersion5) ? 'a condition with a query' : undefined;
 }

@@ -163,17 +163,21 @@ function checkCombination(request: ReadRequest): void {
     [fromNow && latest, 'latest: cannot be combined with from_now, which skips all stored events'],
     [nonDurable && !tail, 'non_durable: requires tail'],
     [fromNow && last !== 0, 'last: cannot be combined with from_now'],
-    [Boolean(request.snapshotKey) && isPartial(request), 'snapshot_key: can only be combined with globs'],
+    [
+      Boolean(request.snapshotKey) && isPartial(request),
+      'snapshot_key: can only be combined with globs, types, tags and any_of',
+    ],
   ];
   const met = contradictions.find(([holds]) => holds);
   if (met !== undefined) throw invalidArgument(met[1]);
 }
 
-/** Whether a read returns anything other than all stored events of its globs, in order. */
+/** Whether a read returns anything other than all stored events of its query, in order. */
 function isPartial(request: ReadRequest): boolean {
   const { startAfter, startAt, endBefore, endAt, sinceMs, untilMs, limit, last, latest, backwards, tail } = request;
   const options = [startAfter, startAt, endBefore, endAt, sinceMs, untilMs, limit, last, latest, backwards, tail];
-  return options.some(Boolean) || hasTerms({ ...request.filter, globs: [] });
+  const { exclude, where, ignoreCase } = request.filter ?? {};
+  return options.some(Boolean) || hasTerms({ exclude, where, ignoreCase });
 }
 
 function hasTerms(terms: FilterTerms): boolean {

@@ -35,14 +35,18 @@ function storedItem({ globs, subtrees, templates, types, tags }: QueryItem): Que
 
 /** Whether two filters have the same terms, in any order. */
 export function isSameFilter(one: StoredFilter, other: StoredFilter): boolean {
-  return one === other || keyOf(one) === keyOf(other);
+  return one === other || queryIdentityOf(one) === queryIdentityOf(other);
 }
 
-function keyOf(filter: StoredFilter): string {
-  const listsOf = ({ globs, subtrees, templates, types, tags }: QueryItem): string =>
-    JSON.stringify([globs, subtrees, templates, types, tags].map((terms = []) => terms.toSorted()));
-  const { exclude, where, ignoreCase, anyOf = [] } = filter;
-  return JSON.stringify([listsOf(filter), anyOf.map(listsOf).sort(), exclude.toSorted(), where.toSorted(), ignoreCase]);
+/** Returns the same text for filters that differ only in the order of their terms and items. */
+export function queryIdentityOf(terms: FilterTerms): string {
+  const { exclude = [], where = [], anyOf = [], ignoreCase = false } = terms;
+  const others = [exclude, where, anyOf.map(itemIdentityOf)].map((texts) => texts.toSorted());
+  return JSON.stringify([itemIdentityOf(terms), ignoreCase, others]);
+}
+
+function itemIdentityOf({ globs, subtrees, templates, types, tags }: QueryItem): string {
+  return JSON.stringify([globs, subtrees, templates, types, tags].map((texts) => [...new Set(texts)].sort()));
 }
 
 const NO_NAMESPACES = { globs: [], subtrees: [], templates: [] };

@@ -197,7 +197,7 @@ export class EventUseCases {
         ? undefined
         : snapshotAccess(
             stream,
-            { stream: request.stream, snapshotKey, globs: request.filter?.globs ?? [] },
+            { stream: request.stream, snapshotKey, globs: [], filter: request.filter },
             caller,
             scope,
             this.options.view,

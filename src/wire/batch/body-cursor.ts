@@ -18,6 +18,11 @@ export class BodyCursor {
     this.bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   }
 
+  /** The offset of the next value. */
+  get position(): number {
+    return this.at;
+  }
+
   /** Skips the next value if it is nil, and returns whether it was. */
   skipNil(): boolean {
     if (this.bytes[this.at] !== NIL) return false;

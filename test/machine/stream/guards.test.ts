@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, finish, type LogIndex, logIndex, term } from '../../../src/base/index.js';
-import { compileConditions, type LastEvent } from '../../../src/event/index.js';
+import { compileConditions, isEmptyItem, type LastEvent, matchesQuery } from '../../../src/event/index.js';
 import {
   appendCommand,
   ConsumerGroups,
@@ -22,10 +22,21 @@ interface Appended {
   readonly events: readonly Omit<LastEvent, 'position'>[];
 }
 
+const TAGS = ['p', 'q', 'r'];
+
 const anyEvent = fc.record({
   namespace: fc.constantFrom('/a', '/a/b', '/a/b/c', '/b', '/$sys', '/x[1]'),
   type: fc.constantFrom('', 'made', 'sold'),
+  tags: fc.option(fc.subarray(TAGS, { minLength: 1 }), { nil: undefined, freq: 2 }),
 });
+const anyItem = fc
+  .record({
+    globs: fc.subarray(['/a', '/a/*', '/$sys'], { maxLength: 1 }),
+    subtrees: fc.subarray(['/a/b', '/b'], { maxLength: 1 }),
+    types: fc.subarray(['made', 'sold']),
+    tags: fc.subarray(TAGS, { maxLength: 2 }),
+  })
+  .filter((item) => !isEmptyItem(item));
 const anyCondition = fc.record({
   globs: fc.array(fc.constantFrom('/a', '/a/**', '/a/*', '/**/*', '/b', '/x[[]1]', '/$sys'), {
     minLength: 1,
@@ -33,6 +44,8 @@ const anyCondition = fc.record({
   }),
   exclude: fc.array(fc.constantFrom('/a/b', '/b'), { maxLength: 1 }),
   types: fc.array(fc.constantFrom('made', 'sold'), { maxLength: 2 }),
+  anyOf: fc.array(anyItem, { maxLength: 3 }),
+  hasGlobs: fc.boolean(),
   /** Selects the condition's `after` event by its distance from the end of the log. */
   afterFromEnd: fc.option(fc.nat({ max: 12 }), { nil: undefined }),
 });
@@ -45,12 +58,13 @@ const anyStep = fc.record({
   isLarge: fc.boolean(),
 });
 
-/** The last event of each namespace and type. */
+/** The last event of each namespace and type, and all events with tags. */
 function lastOf(events: Appended['events']): LastEvent[] {
   return events
     .map((event, position) => ({ ...event, position }))
     .filter(
-      ({ namespace, type }, at) =>
+      ({ namespace, type, tags }, at) =>
+        tags !== undefined ||
         !events.slice(at + 1).some((later) => later.namespace === namespace && later.type === type),
     );
 }
@@ -75,19 +89,17 @@ test('appends only if no event violates a condition, and never rejects because o
           admission.applied(index);
         }
         const conditions = compileConditions(
-          step.conditions.map(({ afterFromEnd, ...terms }) => {
+          step.conditions.map(({ afterFromEnd, hasGlobs, ...terms }) => {
+            if (!hasGlobs && terms.anyOf.length > 0) terms.globs = [];
             const after = afterFromEnd === undefined ? 0 : nextCounter - 1 - afterFromEnd;
             return { ...terms, after: after < 1 ? undefined : { counter: counter(after), actor: ACTOR } };
           }),
         );
         const breaking = (from: number, to: number): number[] =>
           log.slice(from, to).flatMap(({ first, events }) =>
-            events.flatMap(({ namespace, type }, position) => {
+            events.flatMap((event, position) => {
               const isBreaking = conditions.some(
-                ({ namespaces, types, afterCounter }) =>
-                  first + position > afterCounter &&
-                  namespaces.matches(namespace) &&
-                  (types.length === 0 || types.includes(type)),
+                (condition) => first + position > condition.afterCounter && matchesQuery(condition, event),
               );
               return isBreaking ? [first + position] : [];
             }),

@@ -6,6 +6,7 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { Filter } from "./event_service.js";
 
 export interface SaveSnapshotRequest {
   stream: string;
@@ -16,6 +17,7 @@ export interface SaveSnapshotRequest {
   lastId: string;
   state: Uint8Array;
   snapshotGeneration: number;
+  filter: Filter | undefined;
 }
 
 export interface SaveSnapshotResponse {
@@ -39,6 +41,7 @@ function createBaseSaveSnapshotRequest(): SaveSnapshotRequest {
     lastId: "",
     state: new Uint8Array(0),
     snapshotGeneration: 0,
+    filter: undefined,
   };
 }
 
@@ -67,6 +70,9 @@ export const SaveSnapshotRequest: MessageFns<SaveSnapshotRequest> = {
     }
     if (message.snapshotGeneration !== 0) {
       writer.uint32(64).int64(message.snapshotGeneration);
+    }
+    if (message.filter !== undefined) {
+      Filter.encode(message.filter, writer.uint32(74).fork()).join();
     }
     return writer;
   },
@@ -146,6 +152,14 @@ export const SaveSnapshotRequest: MessageFns<SaveSnapshotRequest> = {
             }
 
             message.snapshotGeneration = longToNumber(reader.int64());
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.filter = Filter.decode(reader, reader.uint32());
             continue;
           }
         }

@@ -1,0 +1,80 @@
+/** Decides which filters and conditions a caller may use if it is restricted to some namespaces. */
+import { FlotillaError } from '../../base/index.js';
+import {
+  type ConditionTerms,
+  compileGlob,
+  isLiteralGlob,
+  isSystemNamespace,
+  literalGlob,
+  type NamespaceSelectors,
+  type QueryTerms,
+  selectsNamespaces,
+} from '../../event/index.js';
+import type { FilterTerms } from '../../wire/index.js';
+import { isCovered, isCoveredBy, type Scope } from './authorize.js';
+
+/** Whether the filter can select only events within the scope. */
+export function selectsWithin(terms: QueryTerms, scope: Scope): boolean {
+  return !terms.ignoreCase && isConfined(terms, (selectors) => areWithin(selectors, scope));
+}
+
+/** Like {@link selectsWithin}, except that a subtree may include names with a leading dot, which no wildcard grants. */
+export function asksWithin(terms: QueryTerms, scope: Scope): boolean {
+  return !terms.ignoreCase && isConfined(terms, (selectors) => areWithin(withSubtreeGlobs(selectors), scope));
+}
+
+/**
+ * Narrows a filter that will be stored to the caller's scope, where it does not name namespaces itself. The result must
+ * still pass {@link selectsWithin}.
+ */
+export function narrowedToScope(terms: FilterTerms, scope: Scope): FilterTerms {
+  if (selectsWithin(terms, scope)) return terms;
+  const { globs = [], subtrees = [], templates = [], anyOf = [] } = terms;
+  if (subtrees.length > 0) return { ...terms, ...withSubtreeGlobs(terms) };
+  const isEverything = templates.length === 0 && globs.every((glob) => compileGlob(glob).everything);
+  const exceeds = anyOf.some((item) => selectsNamespaces(item) && !areWithin(withSubtreeGlobs(item), scope));
+  return isEverything && !exceeds ? { ...terms, globs: scope.globs } : terms;
+}
+
+/**
+ * Throws PERMISSION_DENIED unless every item names namespaces within the scope, because a failed condition reports the
+ * conflicting event. Returns the conditions with their subtrees restricted to the scope.
+ */
+export function conditionsWithin(conditions: readonly ConditionTerms[], scope: Scope): ConditionTerms[] {
+  return conditions.map((terms, at) => {
+    if (selectsWithin(terms, scope)) return terms;
+    if (asksWithin(terms, scope)) return { ...terms, within: scope.globs };
+    const needed = terms.globs.length === 0 ? ', and each item needs a glob' : '';
+    throw new FlotillaError(
+      'PERMISSION_DENIED',
+      `conditions[${at}].globs: the caller may only use namespaces under ${scope.globs.join(', ')}${needed}`,
+    );
+  });
+}
+
+/** The terms outside `anyOf` apply to every item, so either they or all items must pass the test. */
+function isConfined(terms: QueryTerms, test: (selectors: NamespaceSelectors) => boolean): boolean {
+  const { anyOf = [] } = terms;
+  return test(terms) || (anyOf.length > 0 && anyOf.every(test));
+}
+
+function areWithin(selectors: NamespaceSelectors, scope: Scope): boolean {
+  const { globs = [], subtrees = [], templates = [] } = selectors;
+  // Unlike `isCoveredBy`, this compiles nothing, because there may be hundreds of templates.
+  const isTemplateWithin = (template: string): boolean =>
+    isLiteralGlob(template) ? scope.matches(template) : scope.globs.some((granted) => isCovered(template, granted));
+  const isSubtreeWithin = (root: string): boolean =>
+    !isSystemNamespace(root) && scope.globs.some((granted) => compileGlob(granted).everything);
+  return (
+    selectsNamespaces(selectors) &&
+    globs.every((glob) => isCoveredBy(scope, glob)) &&
+    templates.every(isTemplateWithin) &&
+    subtrees.every(isSubtreeWithin)
+  );
+}
+
+/** Replaces each subtree with the globs that match its names without a leading dot. */
+function withSubtreeGlobs({ globs = [], subtrees = [], templates }: NamespaceSelectors): NamespaceSelectors {
+  const below = subtrees.map(literalGlob).flatMap((root) => [root, `${root}/**`]);
+  return { globs: [...globs, ...below], subtrees: [], templates };
+}
