@@ -83,7 +83,7 @@ function checkStream(command: Command, name: string): void {
 
 function checkNewFilter(settings: Settings): void {
   if (FILTER_OPTIONS.filter((name) => settings.isGiven(name)).join() === 'ignore-case')
-    settings.reject('ignore-case', 'replaces the whole filter; repeat its -n, --exclude, --type and --where');
+    settings.reject('ignore-case', 'replaces the whole filter; repeat its -n, --exclude, --type, --tag and --where');
 }
 
 function warnIfIgnored(command: Command, option: string, name: string): void {

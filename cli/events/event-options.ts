@@ -1,3 +1,4 @@
+import { tagsOf } from '../io/filter-options.js';
 import { isUtf8 } from 'node:buffer';
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
@@ -12,7 +13,7 @@ import { pipedInput } from '../io/piped-input.js';
 import { openInput } from './lines.js';
 
 /** The fields that flags set on every event. */
-export interface EventFields extends Pick<EventInput, 'type' | 'contentType' | 'deliverAt' | 'delayMs'> {
+export interface EventFields extends Pick<EventInput, 'type' | 'tags' | 'contentType' | 'deliverAt' | 'delayMs'> {
   readonly metadata: ReadonlyMap<string, string> | undefined;
 }
 
@@ -22,6 +23,7 @@ export function addEventOptions(command: Command): Command {
     .option('-d, --data <text>', 'event data; repeat for more events (default: one empty event)', collect)
     .option('-f, --file <file>', 'append a whole file as one event, or - for stdin; repeatable', collect)
     .option('--type <type>', 'event type')
+    .option('--tag <tag>', 'tag, such as course:c1; repeatable', collect)
     .option('--content-type <type>', 'MIME type of the data')
     .option('--metadata <key=value>', 'metadata entry; repeatable', collect)
     .option('--deliver-at <time>', 'deliver to consumer groups and webhooks at this time (UTC unless it has a zone)')
@@ -42,6 +44,7 @@ export function fieldsOf(settings: Settings): EventFields {
     settings.reject('content-type', `${JSON.stringify(contentType)} is not a MIME type, such as application/json`);
   return {
     type: settings.text('type'),
+    tags: tagsOf(settings, 'tag'),
     contentType,
     metadata: metadata.size === 0 ? undefined : metadata,
     ...scheduleOf(settings),

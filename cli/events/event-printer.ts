@@ -20,7 +20,9 @@ export function printerFor({ json, verbose }: EventStyle, output: Output): Print
     const time = verbose ? `Timestamp: ${event.timestamp.toISOString()}\n` : '';
     const due = verbose && event.deliverAt ? `DeliverAt: ${event.deliverAt.toISOString()}\n` : '';
     const namespace = output.isTerminal ? escapeControls(event.namespace) : event.namespace;
-    const head = `\nEventId: ${event.durable ? event.id : 'none'}${parent}\nNamespace: ${namespace}\n${time}${due}`;
+    const tags = event.tags.length === 0 ? '' : `Tags: ${event.tags.join(', ')}\n`;
+    const extras = `${output.isTerminal ? escapeControls(tags) : tags}${time}${due}`;
+    const head = `\nEventId: ${event.durable ? event.id : 'none'}${parent}\nNamespace: ${namespace}\n${extras}`;
     if (data.byteLength === 0) return output.write(head);
     if (output.isTerminal) return output.write(`${head}${escapeControls(event.text())}\n`);
     // Write the raw bytes, so that data that is not UTF-8 is preserved.

@@ -2,14 +2,7 @@ import type { Readable } from 'node:stream';
 import type { Command } from 'commander';
 import { actorId, type Counter, counter, finish, firstWhere, LIMITS } from '../../src/base/index.js';
 import type { EventInput, FlotillaClient } from '../../src/client/index.js';
-import {
-  checkNamespace,
-  checkNewEvent,
-  type EventId,
-  formatEventId,
-  isSystemNamespace,
-  type NewEvent,
-} from '../../src/event/index.js';
+import { checkNamespace, checkNewEvent, type EventId, formatEventId, isSystemNamespace, type NewEvent, queryItemsFrom } from '../../src/event/index.js';
 import { compileFilter, type ExportedEvent, exportedEventFromJson, type Filter } from '../../src/wire/index.js';
 import { addFilterOptions, filterOf } from '../io/filter-options.js';
 import { clientCommand, openClient, Settings } from '../io/options.js';
@@ -42,10 +35,10 @@ export function importCommand(): Command {
     .option('--json', 'print the result as JSON');
   return command.action(async (path: string | undefined) => {
     const settings = new Settings(command);
-    const { glob: globs, type: types, ...terms } = await filterOf(settings);
+    const { glob: globs, type: types, anyOf, ...terms } = await filterOf(settings);
     const job = {
       source: await openInput(path === '-' ? undefined : path),
-      filter: compileFilter({ globs, types, ...terms }),
+      filter: compileFilter({ globs, types, anyOf: anyOf && queryItemsFrom(anyOf, 'anyOf'), ...terms }),
       json: settings.flag('json'),
       systemPrefix: settings.checkedText('system-prefix', (text) => checkNamespace(text, 'prefix')),
       keepParents: settings.flag('keep-parents'),
@@ -202,9 +195,9 @@ function isSelected({ namespaces, condition }: Filter, { event, timestamp }: Exp
   if (condition === undefined) return true;
   // A placeholder, because filter conditions never use the id.
   const id = { counter: counter(1), actor: actorId(1) };
-  const { namespace, parentId, type, contentType, metadata, data } = event;
+  const { namespace, parentId, type, contentType, metadata, tags, data } = event;
   const timestampMs = Date.parse(String(timestamp));
-  return finish(condition({ id, timestampMs, namespace, parentId, type, contentType, metadata, data }));
+  return finish(condition({ id, timestampMs, namespace, parentId, type, contentType, metadata, tags, data }));
 }
 
 const DUMP_HEADER = /^\{"stream":"[\w.-]+","incarnation":"[0-9a-f]{32}"\}\s*$/;

@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
 import { LIMITS } from '../../src/base/index.js';
 import type { AppendOptions, EventInput, FlotillaClient, Receipt } from '../../src/client/index.js';
-import { checkNamespace, compileNamespaces, formatEventId, parseEventId } from '../../src/event/index.js';
-import { newEventFromJson } from '../../src/wire/index.js';
+import { checkNamespace, compileNamespaces, formatEventId, parseEventId, compileQuery } from '../../src/event/index.js';
+import { newEventFromJson, queryItemsFromJson } from '../../src/wire/index.js';
 import { collect } from '../command-word.js';
-import { warnOfList } from '../io/filter-options.js';
+import { warnOfList, itemOptionsOf, tagsOf } from '../io/filter-options.js';
 import { clientCommand, openClient, Settings } from '../io/options.js';
 import { EXIT, note, Output } from '../io/output.js';
 import { untilInterrupted } from '../server/stop-requests.js';
@@ -26,6 +26,7 @@ Examples:
   $ flotilla produce -n /food/breakfast/eggs -d "I made some eggs"
   $ flotilla -H node1,node2 -p 3000 produce -n /orders -d first -d second
   $ flotilla produce -n /users/ann -d "Ann signed up" --if-none /users/ann
+  $ flotilla produce -n /seats/1 --tag seat:12A --if-none-tag seat:12A
   $ flotilla produce -n /orders/7 --type paid --metadata source=web --file order.json
   $ flotilla produce -n /reminders/ann -d "Your trial ends" --delay 13d
   $ git log --format=%s | flotilla produce -n /git/commits --stdin`;
@@ -34,13 +35,15 @@ Examples:
 export function produceCommand(): Command {
   const command = addEventOptions(clientCommand('produce', 'append events', HELP))
     .option('--if-none <glob>', 'append only if no existing event matches this glob; repeatable', collect)
-    .option('--after <id>', 'apply --if-none only to events after this id')
+    .option('--if-none-tag <tag>', 'append only if no existing event has this tag; repeatable', collect)
+    .option('--if-none-of <json>', 'append only if no existing event matches this query (see consume --any-of)')
+    .option('--after <id>', 'apply the --if-none options only to events after this id')
     .option('--non-durable', 'send to current subscribers without storing (see consume --non-durable)')
     .option('-P, --parent <id>', 'id of the event that caused these (25 digits, or COUNTER.ACTOR)')
     .option('--stdin', 'append one event per line of stdin')
     .option(
       '--ndjson',
-      'read JSON lines from stdin, with the keys namespace, data or dataBase64, parentId, type, contentType, ' +
+      'read JSON lines from stdin, with the keys namespace, data or dataBase64, parentId, type, tags, contentType, ' +
         'metadata, and deliverAt or delayMs',
     )
     .option('--json', 'print one JSON object per event instead of the ids and the summary');
@@ -97,23 +100,26 @@ async function jobOf(settings: Settings): Promise<ProduceJob> {
   const fields = fieldsOf(settings);
   const conditions = conditionsOf(settings, source);
   const nonDurable = settings.flag('non-durable');
-  if (nonDurable && conditions.expectNone !== undefined)
-    settings.reject('if-none', 'cannot be combined with --non-durable');
   const data = source === 'arguments' ? await dataOf(settings) : [];
   return { source, namespace, parentId, data, fields, json: settings.flag('json'), conditions, nonDurable };
 }
 
 function conditionsOf(settings: Settings, source: ProduceJob['source']): AppendOptions {
-  const globs = settings.list('if-none');
+  const given = ['if-none', 'if-none-tag', 'if-none-of'].find((name) => settings.isGiven(name));
   const after = settings.checkedText('after', (text) => parseEventId(text, 'after'));
-  if (globs === undefined) {
-    if (after !== undefined) settings.reject('after', 'requires --if-none');
+  if (given === undefined) {
+    if (after !== undefined) settings.reject('after', 'requires --if-none, --if-none-tag or --if-none-of');
     return {};
   }
-  if (source !== 'arguments') settings.reject('if-none', 'cannot be combined with --stdin or --ndjson');
+  if (source !== 'arguments') settings.reject(given, 'cannot be combined with --stdin or --ndjson');
+  if (settings.flag('non-durable')) settings.reject(given, 'cannot be combined with --non-durable');
+  const globs = settings.list('if-none') ?? [];
   settings.checked('if-none', () => compileNamespaces({ globs }));
   for (const glob of globs) warnOfList(glob);
-  return { expectNone: globs, after };
+  const tagged = (tagsOf(settings, 'if-none-tag') ?? []).map((tag) => ({ tags: [tag] }));
+  const items = settings.parsed('if-none-of', (text) => queryItemsFromJson(text, 'anyOf')) ?? [];
+  settings.checked('if-none-of', () => compileQuery({ anyOf: items }));
+  return { expectNone: [...globs, ...tagged, ...items.map(itemOptionsOf)], after };
 }
 
 class ProduceRun {
@@ -234,6 +240,7 @@ function eventOf(line: Uint8Array, field: string, { namespace, fields }: Produce
     deliverAt,
     delayMs,
     type: event.type ?? fields.type,
+    tags: fields.tags ? [...fields.tags, ...(event.tags ?? [])] : event.tags,
     metadata,
     parentId: parentId === undefined ? undefined : formatEventId(parentId),
   };

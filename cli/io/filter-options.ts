@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
-import type { ChannelInfo } from '../../src/client/index.js';
+import type { ChannelInfo, FilterOptions, QueryItem as ItemOptions } from '../../src/client/index.js';
+import { checkTags, type QueryItem } from '../../src/event/index.js';
 import { collect } from '../command-word.js';
 import type { Settings } from './options.js';
 import { warn } from './output.js';
@@ -14,30 +15,56 @@ export function addFilterOptions(command: Command): Command {
     )
     .option('--exclude <glob>', 'exclude matching namespaces; repeatable', collect)
     .option('--type <type>', 'include events of this type; repeatable', collect)
+    .option('--tag <tag>', 'require this tag; repeatable', collect)
+    .option('--any-of <json>', 'require a match of one item, such as \'[{"tags":["a"]},{"glob":"/b/*"}]\'')
     .option('--where <term>', 'require a condition, such as "data.total >= 100"; repeatable', collect)
     .option('--ignore-case', 'match namespaces case-insensitively');
+}
+
+/** The filter options that were given. */
+export interface FilterFlags extends Pick<FilterOptions, 'tags' | 'anyOf' | 'ignoreCase'> {
+  readonly glob: readonly string[] | undefined;
+  readonly exclude: readonly string[] | undefined;
+  readonly type: readonly string[] | undefined;
+  readonly where: readonly string[] | undefined;
 }
 
 /** Parses the filter options. Exits with a usage error if they are invalid. */
 export async function filterOf(
   settings: Settings,
   { isStored = false } = {},
-): Promise<{ readonly [Key in keyof FilterTexts]: FilterTexts[Key] | undefined }> {
+): Promise<FilterFlags> {
   // Imported lazily, like the client, because loading it is slow.
-  const { checkFilterToStore, compileFilter } = await import('../../src/wire/index.js');
+  const { checkFilterToStore, compileFilter, queryItemsFromJson } = await import('../../src/wire/index.js');
   const [globs, exclude] = [settings.list('namespace'), settings.list('exclude')];
   const [types, where] = [settings.list('type'), settings.list('where')];
   const ignoreCase = settings.isGiven('ignore-case') ? settings.flag('ignore-case') : undefined;
   settings.checked('namespace', () => compileFilter({ globs }));
   settings.checked('exclude', () => compileFilter({ exclude }));
+  const tags = tagsOf(settings, 'tag');
+  const items = settings.parsed('any-of', (text) => queryItemsFromJson(text, 'anyOf'));
+  settings.checked('any-of', () => compileFilter({ anyOf: items, tags }));
   const check = isStored ? checkFilterToStore : compileFilter;
   settings.checked('where', () => check({ globs, exclude, types, where, ignoreCase }));
   for (const text of [...(globs ?? []), ...(exclude ?? [])]) warnOfList(text);
   for (const type of types ?? [])
     if (/[,*|]/.test(type)) warn(`--type ${type} is one exact type; repeat the flag for several`);
-  if (settings.isFlagGiven('ignore-case') && globs === undefined && exclude === undefined)
+  if (settings.isFlagGiven('ignore-case') && (globs ?? exclude ?? items) === undefined)
     warn('--ignore-case applies only to the -n and --exclude given with it; in --where, use ilike');
-  return { glob: globs, exclude, type: types, where, ignoreCase };
+  return { glob: globs, exclude, type: types, where, ignoreCase, tags, anyOf: items?.map(itemOptionsOf) };
+}
+
+/** Reads a repeatable option whose values are tags. */
+export function tagsOf(settings: Settings, name: string): readonly string[] | undefined {
+  const tags = settings.list(name);
+  settings.checked(name, () => checkTags(tags ?? [], 'tags'));
+  for (const tag of tags ?? []) if (tag.includes(',')) warn(`--${name} ${tag} is one tag; repeat the flag for several`);
+  return tags;
+}
+
+/** Converts a parsed item to the form that the client takes. */
+export function itemOptionsOf({ globs, subtrees, ...item }: QueryItem): ItemOptions {
+  return { glob: globs, subtree: subtrees, ...item };
 }
 
 /** Commas and braces are ordinary characters in a glob, so a list would match nothing. */
@@ -45,7 +72,7 @@ export function warnOfList(glob: string): void {
   if (/,\s*\/|\{.*,.*\}/.test(glob)) warn(`${glob} is one glob with a literal comma; repeat the flag for several`);
 }
 
-export const FILTER_OPTIONS = ['namespace', 'exclude', 'type', 'where', 'ignore-case'] as const;
+export const FILTER_OPTIONS = ['namespace', 'exclude', 'type', 'tag', 'any-of', 'where', 'ignore-case'] as const;
 
 /** Rejects filter options next to --channel, which has its own filter. */
 export function rejectFilterOptions(settings: Settings): void {
@@ -54,16 +81,22 @@ export function rejectFilterOptions(settings: Settings): void {
 }
 
 /** The filter fields of channels and consumer groups. */
-type FilterTexts = Pick<ChannelInfo, 'glob' | 'exclude' | 'type' | 'where' | 'ignoreCase'>;
+type FilterTexts = Omit<ChannelInfo, 'name'>;
 
 /** Formats a filter as command-line options. */
-export function termsOf({ glob, exclude, type, where, ignoreCase }: FilterTexts): string[] {
+export function termsOf(filter: FilterTexts): string[] {
+  const { glob, subtree = [], templates = [], exclude, type, tags = [], anyOf, where, ignoreCase } = filter;
   const given = (option: string, values: readonly string[]): string[] =>
     values.map((value) => `${option} ${quoted(value)}`);
   const terms = [
     ...given('-n', glob),
+    // Only the APIs can set these two.
+    ...given('subtree', subtree),
+    ...given('template', templates),
     ...given('--exclude', exclude),
     ...given('--type', type),
+    ...given('--tag', tags),
+    ...given('--any-of', anyOf === undefined ? [] : [JSON.stringify(anyOf)]),
     ...given('--where', where),
     ...(ignoreCase ? ['--ignore-case'] : []),
   ];

@@ -33,6 +33,7 @@ export {
 } from './json/event-json.js';
 export { decodeHeader, decodePercent } from './json/header-text.js';
 export { elementTexts, repeatedKey, valueText } from './json/json-keys.js';
+export { queryItemsFromJson } from './json/query-json.js';
 export { scheduleFrom } from './json/schedule-input.js';
 export { jsonSyntaxProblem } from './json/syntax-problem.js';
 export * from './peer/node-key.js';

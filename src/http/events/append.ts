@@ -1,3 +1,4 @@
+import { ANY_OF, SUBTREES, TAGS } from '../openapi/query-schemas.js';
 import type { IncomingHttpHeaders } from 'node:http';
 import { type ErrorCode, FlotillaError, invalidArgument, LIMITS, messageOf } from '../../base/index.js';
 import {
@@ -30,9 +31,11 @@ export const CONDITION = {
     globs: { type: 'array', items: { type: 'string' } },
     exclude: { type: 'array', items: { type: 'string' } },
     types: { type: 'array', items: { type: 'string' } },
+    tags: TAGS,
+    anyOf: ANY_OF,
+    subtrees: SUBTREES,
     after: { type: 'string', description: 'check only events after this one' },
   },
-  required: ['globs'],
 } as const satisfies Schema;
 
 export interface AppendQuery {
@@ -77,7 +80,7 @@ export function contentOf(sent: readonly SentEvent[]): {
   return { content: { kind: 'events', events: sent.map(({ event }) => event) }, isDurable };
 }
 
-/** The memory overhead of a parsed event and of each metadata pair, often ten times the size of their JSON. */
+/** The memory overhead of a parsed event and of each metadata pair or tag, often ten times the size of their JSON. */
 const EVENT_BYTES = 400;
 const PAIR_BYTES = 80;
 
@@ -93,7 +96,7 @@ async function eventsIn({ headers, body }: Request): Promise<SentEvent[]> {
       );
     const sent = eventIn(text, type);
     events.push(sent);
-    return body.memory.hold(EVENT_BYTES + PAIR_BYTES * (sent.event.metadata?.size ?? 0));
+    return body.memory.hold(EVENT_BYTES + PAIR_BYTES * ((sent.event.metadata?.size ?? 0) + (sent.event.tags?.length ?? 0)));
   };
   await body.eachText(type, take, LIMITS.httpBatchBytes);
   return events;
@@ -123,7 +126,8 @@ export function conditionsIn(headers: IncomingHttpHeaders): ConditionTerms[] {
   const repeated = repeatedKey(list);
   if (repeated !== undefined) throw invalidArgument(`append-condition: duplicate key ${excerpt(repeated)}`);
   return checkValue({ type: 'array', items: CONDITION } as const, values, 'append-condition').map(
-    ({ after, ...terms }, at) => ({
+    ({ globs = [], after, ...terms }, at) => ({
+      globs,
       ...terms,
       after: after === undefined ? undefined : parseEventId(after, `append-condition[${at}].after`),
     }),

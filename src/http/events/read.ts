@@ -1,8 +1,8 @@
 import { invalidArgument, LIMITS, messageOf } from '../../base/index.js';
-import { type Event, type EventId, formatEventId } from '../../event/index.js';
+import { type Event, type EventId, formatEventId, type QueryItem } from '../../event/index.js';
 import type { EventUseCases, ReadRequest, ReadSink } from '../../service/index.js';
 import type { ListenerDelivery } from '../../stream/index.js';
-import { eventsToText, nonDurableToJson, parsePointInTime } from '../../wire/index.js';
+import { eventsToText, nonDurableToJson, parsePointInTime, queryItemsFromJson } from '../../wire/index.js';
 import type { QueryOf } from '../openapi/schema.js';
 import { JsonList, prefixed, type Request, type RouteResponse, type Send } from '../routes/route.js';
 import { preferred } from '../server/headers.js';
@@ -21,6 +21,8 @@ export const READ_QUERY = {
   exclude: { ...TEXTS, description: 'exclude matching namespaces' },
   ignoreCase: { type: 'boolean', description: 'match namespaces case-insensitively' },
   type: { ...TEXTS, description: 'include events with any of these types' },
+  tag: { ...TEXTS, description: 'include events with all of these tags' },
+  anyOf: { type: 'string', description: 'a query as JSON, such as [{"tags":["a"]},{"globs":["/b"],"types":["c"]}]' },
   where: { ...TEXTS, description: 'conditions that must all hold, such as data.total >= 100' },
   channel: { type: 'string', description: 'use a saved filter instead of the filter parameters' },
   startAfter: { type: 'string', description: 'start after this event' },
@@ -90,12 +92,16 @@ export function read(events: EventUseCases, request: Request, query: ReadQuery):
   return { status: 200, contentType: NDJSON_TYPE, body };
 }
 
-export function readOf({ stream = '' }: Request['names'], query: ReadQuery): ReadRequest {
+/** In a URL, `anyOf` is JSON text. */
+type ReadParameters = Omit<ReadQuery, 'anyOf'> & { readonly anyOf?: string | readonly QueryItem[] };
+
+export function readOf({ stream = '' }: Request['names'], query: ReadParameters): ReadRequest {
+  const anyOf = typeof query.anyOf === 'string' ? queryItemsFromJson(query.anyOf, 'anyOf') : query.anyOf;
   const { glob: globs = [], exclude, ignoreCase, type: types, where, since, until, channel = '' } = query;
   const { startAfter = '', endBefore = '', backwards = false, last = 0, fromNow = false, limit = 0 } = query;
   return {
     stream,
-    filter: { globs, exclude, ignoreCase, types, where },
+    filter: { globs, exclude, ignoreCase, types, where, ...(query.tag && { tags: query.tag }), ...(anyOf && { anyOf }) },
     channel,
     incarnation: query.incarnation ?? '',
     startAfter,

@@ -7,6 +7,7 @@ const ID = { type: 'string', description: '25 digits, or COUNTER.ACTOR such as 1
 const NEW_EVENT_KEYS = {
   namespace: { type: 'string', description: 'such as /orders/7' },
   type: TEXT,
+  tags: { type: 'array', items: TEXT, description: 'a set of up to 32 tags, such as course:c1' },
   contentType: TEXT,
   parentId: { ...ID, description: 'the event that caused this one' },
   metadata: { type: 'object', additionalProperties: TEXT },
@@ -56,6 +57,7 @@ export const CLOUD_EVENT: Schema = {
     dataschema: TEXT,
     data: { description: 'any JSON value, or a string if datacontenttype is not JSON' },
     data_base64: TEXT,
+    flotillatags: { type: 'string', description: 'tags, separated by commas' },
   },
   additionalProperties: { description: 'an extension: a string, a number or a boolean' },
   required: ['specversion', 'id', 'source', 'type'],

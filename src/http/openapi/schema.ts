@@ -19,6 +19,8 @@ export interface Schema {
   readonly required?: readonly string[];
   /** The schema of all other keys. If absent, other keys are rejected. */
   readonly additionalProperties?: Schema;
+  /** Validates and converts a value in place of the other keywords, which then only document it. */
+  readonly parse?: (value: unknown, field: string) => unknown;
 }
 
 interface TypeOf {
@@ -58,6 +60,7 @@ export function checkValue<S extends Schema>(schema: S, value: unknown, field: s
  * recursion depth is limited by the schema, however deeply the value is nested.
  */
 function check(schema: Schema, value: unknown, field: string): unknown {
+  if (schema.parse !== undefined) return schema.parse(value, field);
   const types = schema.type === undefined ? [] : [schema.type].flat();
   if (types.length > 0 && !types.some((type) => isOf(type, value)))
     throw invalidArgument(`${field}: must be ${types.map((type) => NOUNS[type]).join(' or ')}`);

@@ -29,7 +29,8 @@ const APPEND_HEADERS = {
   'Append-Condition': {
     type: 'string',
     description:
-      'reject the append if a matching event exists; UTF-8 JSON such as {"globs":["/users/ann"]}; repeatable',
+      'reject the append if a matching event exists; UTF-8 JSON such as {"globs":["/users/ann"]} or ' +
+      '{"anyOf":[{"tags":["course:c1"]}],"after":"12.1"}; repeatable',
   },
 } as const;
 

@@ -1,3 +1,4 @@
+import { ANY_OF, SUBTREES, TAGS, TEMPLATES } from '../openapi/query-schemas.js';
 import { GROUP_ORDERS, GROUP_SETTING_NAMES, invalidArgument, LIMITS, mapSettings } from '../../base/index.js';
 import { formatEventId, parseEventId } from '../../event/index.js';
 import { backlogOf, type GroupInfo, type GroupStart, type Service } from '../../service/index.js';
@@ -17,7 +18,7 @@ const COUNT = { type: 'integer', minimum: 1 } as const;
 export const FILTER = {
   type: 'object',
   description: 'docs/reference/filters.md',
-  properties: { globs: TEXTS, exclude: TEXTS, types: TEXTS, where: TEXTS, ignoreCase: { type: 'boolean' } },
+  properties: { globs: TEXTS, exclude: TEXTS, types: TEXTS, tags: TAGS, anyOf: ANY_OF, subtrees: SUBTREES, templates: TEMPLATES, where: TEXTS, ignoreCase: { type: 'boolean' } },
 } as const satisfies Schema;
 
 const NEW_CHANNEL = {

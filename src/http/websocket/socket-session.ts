@@ -1,3 +1,4 @@
+import { ANY_OF, TAGS } from '../openapi/query-schemas.js';
 import {
   type Caller,
   type ErrorCode,
@@ -24,7 +25,7 @@ const MESSAGES = {
   authenticate: { type: 'object', properties: { op: TEXT, credential: TEXT }, required: ['credential'] },
   subscribe: {
     type: 'object',
-    properties: { ...READ_QUERY, op: TEXT, id: TEXT, group: TEXT, credit: COUNT },
+    properties: { ...READ_QUERY, tag: TAGS, tags: TAGS, anyOf: ANY_OF, op: TEXT, id: TEXT, group: TEXT, credit: COUNT },
     required: ['id'],
   },
   unsubscribe: { type: 'object', properties: { op: TEXT, id: TEXT }, required: ['id'] },
@@ -159,9 +160,11 @@ export class SocketSession {
     const options = { id, service, caller, socket, onGap: query.onGap };
     if (group !== undefined && Object.keys(query).length > 0)
       throw invalidArgument(`${Object.keys(query)[0]}: a group has its own filter and position`);
+    const { tag = [], tags = [] } = query;
+    const read = { ...query, tag: [...tag, ...tags] };
     const subscription =
       group === undefined
-        ? new TailSubscription({ ...options, credit: credit ?? Number.POSITIVE_INFINITY }, readOf({ stream }, query))
+        ? new TailSubscription({ ...options, credit: credit ?? Number.POSITIVE_INFINITY }, readOf({ stream }, read))
         : new GroupSubscription({ ...options, credit: credit ?? GROUP_CREDIT }, { stream, group, address });
     const ending = new AbortController();
     this.subscriptions.set(id, { of: subscription, ending });

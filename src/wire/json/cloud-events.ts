@@ -1,5 +1,5 @@
 import { invalidArgument } from '../../base/index.js';
-import { excerpt, type NewEvent, parseEventId, type Schedule } from '../../event/index.js';
+import { excerpt, type NewEvent, parseEventId, type Schedule, checkTags } from '../../event/index.js';
 import { isJsonType } from '../batch/payload.js';
 import { bytesOfBase64, bytesOfText, type EventJson, parseRecord } from './event-json.js';
 import { decodeHeader, decodePercent, unquote } from './header-text.js';
@@ -19,8 +19,8 @@ const HEADER_PREFIX = 'ce-';
 
 const ATTRIBUTE = /^[a-z0-9]+$/;
 const OWN_ATTRIBUTES = ['specversion', 'id', 'source', 'type', 'subject', 'time', 'datacontenttype', 'dataschema'];
-/** Flotilla's extensions: the event's id in its stream, and the id of its parent event. */
-const EXTENSIONS = ['flotillaid', 'parentid'];
+/** Flotilla's extensions: the event's id in its stream, the id of its parent event, and its tags. */
+const EXTENSIONS = ['flotillaid', 'parentid', 'flotillatags'];
 const RESERVED: ReadonlySet<string> = new Set([...OWN_ATTRIBUTES, ...EXTENSIONS, 'data']);
 const TIME = /^\d{4}-\d\d-\d\d[Tt]\d\d:\d\d:\d\d(\.\d+)?([Zz]|[+-]\d\d:\d\d)$/;
 
@@ -145,8 +145,17 @@ function eventOf(
     parentId: parentId === undefined ? undefined : parseEventId(parentId, place('parentid')),
     metadata,
     data,
+    ...tagsOf(attributes.get('flotillatags'), place('flotillatags')),
     ...scheduleOf(attributes, place),
   };
+}
+
+/** An attribute cannot be a list, so tags are separated by commas. In a tag, a comma is `%2C` and a `%` is `%25`. */
+function tagsOf(text: string | undefined, field: string): Pick<NewEvent, 'tags'> {
+  if (text === undefined || text === '') return {};
+  const tags = text.split(',').map((tag) => tag.replace(/%2[C5]/gi, decodeURIComponent));
+  checkTags(tags, field);
+  return { tags };
 }
 
 /** These extensions also stay in the metadata, so that readers get them back as they were written. */
@@ -187,6 +196,7 @@ export function cloudEventToJson(event: EventJson, source: string): string {
     time: metadata['ce-time'] ?? (wasCloudEvent ? undefined : timestamp),
     dataschema: metadata['ce-dataschema'],
     flotillaid: id,
+    flotillatags: event.tags?.map((tag) => tag.replace(/[,%]/g, encodeURIComponent)).join(','),
     parentid: parentId !== undefined && has('short-parent') ? shortId(parentId) : parentId,
     datacontenttype: has('implied-json') && contentType === 'application/json' ? undefined : contentType,
   };
