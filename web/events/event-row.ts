@@ -9,11 +9,12 @@ export interface EventRow {
   readonly timestamp: string;
   readonly namespace: string;
   readonly type?: string;
+  readonly tags?: readonly string[];
   readonly preview: string;
 }
 
-export function rowOf({ id, timestamp, namespace, type, data = '', dataBase64 }: StoredEvent): EventRow {
-  return { id, timestamp, namespace, type, preview: dataBase64 ? describeBinary(dataBase64) : shorten(data) };
+export function rowOf({ id, timestamp, namespace, type, tags, data = '', dataBase64 }: StoredEvent): EventRow {
+  return { id, timestamp, namespace, type, tags, preview: dataBase64 ? describeBinary(dataBase64) : shorten(data) };
 }
 
 function describeBinary(base64: string): string {

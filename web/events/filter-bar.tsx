@@ -6,10 +6,14 @@ import { TextField } from '../ui/fields.js';
 import { Values } from '../ui/form.js';
 import { filterIn, isFiltered, NEWEST } from './read.js';
 
+/** A rare field appears only if the URL has its parameter. */
 const FIELDS = [
   { name: 'glob', label: 'Namespace glob', placeholder: '/orders/**' },
-  { name: 'exclude', label: 'Exclude' },
+  { name: 'exclude', label: 'Exclude', isRare: true },
   { name: 'type', label: 'Type', placeholder: 'Any' },
+  { name: 'tag', label: 'Tag', placeholder: 'Any' },
+  { name: 'anyOf', label: 'Query', isRare: true },
+  { name: 'channel', label: 'Channel', isRare: true },
   { name: 'where', label: 'Field condition', placeholder: 'data.total >= 100' },
   { name: 'since', label: 'Since', placeholder: '15m or a date' },
   { name: 'until', label: 'Until', placeholder: 'Now' },
@@ -18,7 +22,7 @@ const FIELDS = [
 export function FilterBar({ isLive }: { isLive: boolean }): VNode {
   const { segments, query } = useRoute();
   const filter = filterIn(query);
-  const fields = FIELDS.filter(({ name }) => (name === 'exclude' ? query.has(name) : name !== 'until' || !isLive));
+  const fields = FIELDS.filter(({ name, isRare }) => (isRare ? query.has(name) : name !== 'until' || !isLive));
   const form = useRef<HTMLFormElement>(null);
   // biome-ignore lint/correctness/useExhaustiveDependencies: the fields follow the URL whenever its filter changes
   useLayoutEffect(() => form.current?.reset(), [JSON.stringify(filter)]);
@@ -33,7 +37,7 @@ export function FilterBar({ isLive }: { isLive: boolean }): VNode {
         navigate(withQuery({ ...NEWEST, ...Object.fromEntries(fields.map(({ name }) => [name, values.all(name)])) }));
       }}
     >
-      {fields.flatMap((field) =>
+      {fields.flatMap(({ isRare: _, ...field }) =>
         // A URL can repeat a parameter. Each value gets an input.
         (query.has(field.name) ? query.getAll(field.name) : ['']).map((value, index) => (
           <TextField key={`${field.name}-${index}`} {...field} defaultValue={value} />

@@ -17,9 +17,11 @@ function eventOf(values: Values): Omit<StoredEvent, 'id' | 'timestamp'> & { dela
   const contentType = data === '' ? undefined : values.text('contentType');
   // Validate, but send the original text: parsing rounds large numbers.
   if (contentType === 'application/json') values.json('data');
+  const tags = values.lines('tags');
   return {
     namespace: values.text('namespace'),
     type: values.optional('type'),
+    tags: tags.length === 0 ? undefined : tags,
     parentId: values.optional('parentId'),
     delayMs: values.number('delayMs') || undefined,
     metadata: values.pairs('metadata'),
@@ -70,7 +72,10 @@ export function ProduceButton({ stream }: { stream: string }): VNode {
         <TextField label="Parent id" name="parentId" placeholder="Optional" />
         <NumberField label="Delay" name="delayMs" units={TIME_UNITS} defaultUnit="min" placeholder="None" />
       </div>
+      <div class="field-row">
+        <TextArea label="Tags" name="tags" placeholder="customer:7" hint="One tag per line." />
       <TextArea label="Metadata" name="metadata" placeholder="source: console" hint="One name: value pair per line." />
+      </div>
     </FormButton>
   );
 }

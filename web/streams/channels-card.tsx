@@ -21,8 +21,12 @@ export function ChannelsCard({ stream, mayManage }: { stream: string; mayManage:
       listAll(async (query) => (await dataOf(api.GET(CHANNELS, { params: { path, query }, signal }))).channels),
     SLOW_POLL_MS,
   );
-  const eventsOf = ({ globs: glob, types: type, exclude, where, ignoreCase }: Filter): string =>
-    href(['streams', stream, 'events'], { glob, type, exclude, where, ignoreCase: ignoreCase ? 'true' : '' });
+  const eventsOf = (channel: string, filter: Filter): string => {
+    const { globs: glob, types: type, tags: tag = [], anyOf, exclude, where, ignoreCase } = filter;
+    const terms = { glob, type, tag, anyOf: anyOf ? JSON.stringify(anyOf) : '', exclude, where, ignoreCase: ignoreCase ? 'true' : '' };
+    // A read has no parameters for subtrees and templates.
+    return href(['streams', stream, 'events'], (filter.subtrees ?? filter.templates) ? { channel } : terms);
+  };
   return (
     <Card title="Channels" actions={mayManage && <CreateChannel stream={stream} />}>
       <Loaded query={channels}>
@@ -32,7 +36,7 @@ export function ChannelsCard({ stream, mayManage }: { stream: string; mayManage:
             rowKey={({ name }) => name}
             empty={<Empty title="No channels">A channel is a saved filter that consumers read by name.</Empty>}
             columns={[
-              { title: 'Name', class: 'lead', cell: ({ name, filter }) => <a href={eventsOf(filter)}>{name}</a> },
+              { title: 'Name', class: 'lead', cell: ({ name, filter }) => <a href={eventsOf(name, filter)}>{name}</a> },
               { title: 'Filter', class: 'fill', cell: ({ filter }) => <FilterSummary filter={filter} /> },
               mayManage && {
                 title: 'Actions',

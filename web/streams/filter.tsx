@@ -3,12 +3,19 @@ import type { Filter } from '../api/types.js';
 import { TextArea } from '../ui/fields.js';
 import type { Values } from '../ui/form.js';
 
+const LISTED_TEMPLATES = 8;
+
 /** The stored filter of a channel, consumer group or webhook. */
-export function FilterSummary({ filter: { globs, exclude, types, where, ignoreCase } }: { filter: Filter }): VNode {
+export function FilterSummary({ filter }: { filter: Filter }): VNode {
+  const { globs, subtrees = [], templates = [], exclude, types, tags = [], anyOf = [], where, ignoreCase } = filter;
   const terms = [
     ...globs.filter((glob) => glob !== '/**/*' || globs.length > 1),
+    ...subtrees.map((root) => `${root} and below`),
+    ...(templates.length > LISTED_TEMPLATES ? [`${templates.length} templates`] : templates),
     ...exclude.map((glob) => `not ${glob}`),
     ...types.map((type) => `type ${type}`),
+    ...tags.map((tag) => `tag ${tag}`),
+    ...(anyOf.length === 0 ? [] : [`any of ${JSON.stringify(anyOf)}`]),
     ...where,
     ...(ignoreCase ? ['ignore case'] : []),
   ];
@@ -28,18 +35,20 @@ export function FilterFields(): VNode {
       <div class="field-row">
         <TextArea label="Namespace globs" name="globs" placeholder="/orders/**" />
         <TextArea label="Types" name="types" placeholder="paid" />
+        <TextArea label="Tags" name="tags" placeholder="customer:7" />
       </div>
       <TextArea
         label="Field conditions"
         name="where"
         rows={1}
         placeholder="data.total >= 100"
-        hint="Enter one glob, type or condition per line. An empty filter selects all events."
+        hint="Enter one glob, type, tag or condition per line. An empty filter selects all events."
       />
     </>
   );
 }
 
 export function filterOf(values: Values): Partial<Filter> {
-  return { globs: values.lines('globs'), types: values.lines('types'), where: values.lines('where') };
+  const tags = values.lines('tags');
+  return { globs: values.lines('globs'), types: values.lines('types'), tags: tags.length === 0 ? undefined : tags, where: values.lines('where') };
 }
