@@ -1,4 +1,3 @@
-import { tagsOf } from '../io/filter-options.js';
 import { isUtf8 } from 'node:buffer';
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
@@ -7,6 +6,7 @@ import type { EventInput } from '../../src/client/index.js';
 import type { Schedule } from '../../src/event/index.js';
 import { decodeText, hasByteOrderMark, isJsonType, parseAbsoluteTime, scheduleFrom } from '../../src/wire/index.js';
 import { collect } from '../command-word.js';
+import { tagsOf } from '../io/filter-options.js';
 import { durationOrZeroOf, type Settings } from '../io/options.js';
 import { warn } from '../io/output.js';
 import { pipedInput } from '../io/piped-input.js';

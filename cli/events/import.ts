@@ -2,7 +2,15 @@ import type { Readable } from 'node:stream';
 import type { Command } from 'commander';
 import { actorId, type Counter, counter, finish, firstWhere, LIMITS } from '../../src/base/index.js';
 import type { EventInput, FlotillaClient } from '../../src/client/index.js';
-import { checkNamespace, checkNewEvent, type EventId, formatEventId, isSystemNamespace, type NewEvent, queryItemsFrom } from '../../src/event/index.js';
+import {
+  checkNamespace,
+  checkNewEvent,
+  type EventId,
+  formatEventId,
+  isSystemNamespace,
+  type NewEvent,
+  queryItemsFrom,
+} from '../../src/event/index.js';
 import { compileFilter, type ExportedEvent, exportedEventFromJson, type Filter } from '../../src/wire/index.js';
 import { addFilterOptions, filterOf } from '../io/filter-options.js';
 import { clientCommand, openClient, Settings } from '../io/options.js';

@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
 import { LIMITS } from '../../src/base/index.js';
 import type { AppendOptions, EventInput, FlotillaClient, Receipt } from '../../src/client/index.js';
-import { checkNamespace, compileNamespaces, formatEventId, parseEventId, compileQuery } from '../../src/event/index.js';
+import { checkNamespace, compileNamespaces, compileQuery, formatEventId, parseEventId } from '../../src/event/index.js';
 import { newEventFromJson, queryItemsFromJson } from '../../src/wire/index.js';
 import { collect } from '../command-word.js';
-import { warnOfList, itemOptionsOf, tagsOf } from '../io/filter-options.js';
+import { itemOptionsOf, tagsOf, warnOfList } from '../io/filter-options.js';
 import { clientCommand, openClient, Settings } from '../io/options.js';
 import { EXIT, note, Output } from '../io/output.js';
 import { untilInterrupted } from '../server/stop-requests.js';

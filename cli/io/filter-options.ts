@@ -30,10 +30,7 @@ export interface FilterFlags extends Pick<FilterOptions, 'tags' | 'anyOf' | 'ign
 }
 
 /** Parses the filter options. Exits with a usage error if they are invalid. */
-export async function filterOf(
-  settings: Settings,
-  { isStored = false } = {},
-): Promise<FilterFlags> {
+export async function filterOf(settings: Settings, { isStored = false } = {}): Promise<FilterFlags> {
   // Imported lazily, like the client, because loading it is slow.
   const { checkFilterToStore, compileFilter, queryItemsFromJson } = await import('../../src/wire/index.js');
   const [globs, exclude] = [settings.list('namespace'), settings.list('exclude')];

@@ -1,5 +1,5 @@
 import { namesGroups, type Permission, VERSION_4, VERSION_5 } from '../base/index.js';
-import { needsVersion5, type QueryTerms, hasTags } from '../event/index.js';
+import { hasTags, needsVersion5, type QueryTerms } from '../event/index.js';
 import type { Operation, Requirement } from './operation.js';
 
 interface WebhookRequest {

@@ -10,7 +10,7 @@ import { Loaded } from '../ui/feedback.js';
 import { shortId } from '../ui/format.js';
 import { Card, Facts } from '../ui/layout.js';
 import { CausationTree } from './causation-tree.js';
-import { EventLink, TypeBadge, TagLink } from './event-table.js';
+import { EventLink, TagLink, TypeBadge } from './event-table.js';
 import { Payload } from './payload.js';
 
 /** Shows the event named by the `event` parameter, on any page of a stream. */
@@ -61,7 +61,13 @@ function Summary({ stream, event }: { stream: string; event: StoredEvent }): VNo
         facts={{
           Namespace: <code>{event.namespace}</code>,
           Type: event.type && <TypeBadge type={event.type} />,
-          Tags: event.tags && <span class="chips">{event.tags.map((tag) => <TagLink key={tag} tag={tag} />)}</span>,
+          Tags: event.tags && (
+            <span class="chips">
+              {event.tags.map((tag) => (
+                <TagLink key={tag} tag={tag} />
+              ))}
+            </span>
+          ),
           Appended: event.timestamp,
           'Deliver at': event.deliverAt,
           Id: <code>{event.id}</code>,

@@ -1,5 +1,5 @@
 import type { VNode } from 'preact';
-import { withQuery, href, useRoute } from '../state/route.js';
+import { href, useRoute, withQuery } from '../state/route.js';
 import { shortId } from '../ui/format.js';
 import { Time } from '../ui/layout.js';
 import { type Column, Table } from '../ui/table.js';
@@ -8,7 +8,18 @@ import type { EventRow } from './event-row.js';
 export const CONTENT_COLUMNS: readonly Column<EventRow>[] = [
   { title: 'Namespace', cell: ({ namespace }) => <span class="clip">{namespace}</span> },
   { title: 'Type', cell: ({ type }) => type && <TypeBadge type={type} /> },
-  { title: 'Data', class: 'fill', cell: ({ tags, preview }) => (<span class="clip mono muted">{tags?.map((tag) => <TagLink key={tag} tag={tag} />)}{preview}</span>) },
+  {
+    title: 'Data',
+    class: 'fill',
+    cell: ({ tags, preview }) => (
+      <span class="clip mono muted">
+        {tags?.map((tag) => (
+          <TagLink key={tag} tag={tag} />
+        ))}
+        {preview}
+      </span>
+    ),
+  },
 ];
 
 const COLUMNS: readonly Column<EventRow>[] = [
@@ -34,7 +45,11 @@ export function EventLink({ id }: { id: string }): VNode {
 export function TagLink({ tag }: { tag: string }): VNode {
   const [, stream = ''] = useRoute().segments;
   return (
-    <a class="badge neutral tag" href={href(['streams', stream, 'events'], { tag })} title={`Events with the tag ${tag}`}>
+    <a
+      class="badge neutral tag"
+      href={href(['streams', stream, 'events'], { tag })}
+      title={`Events with the tag ${tag}`}
+    >
       {tag}
     </a>
   );

@@ -74,7 +74,12 @@ export function ProduceButton({ stream }: { stream: string }): VNode {
       </div>
       <div class="field-row">
         <TextArea label="Tags" name="tags" placeholder="customer:7" hint="One tag per line." />
-      <TextArea label="Metadata" name="metadata" placeholder="source: console" hint="One name: value pair per line." />
+        <TextArea
+          label="Metadata"
+          name="metadata"
+          placeholder="source: console"
+          hint="One name: value pair per line."
+        />
       </div>
     </FormButton>
   );

@@ -744,6 +744,8 @@ export interface operations {
                 exclude?: string[];
                 ignoreCase?: boolean;
                 type?: string[];
+                tag?: string[];
+                anyOf?: string;
                 where?: string[];
                 channel?: string;
                 startAfter?: string;
@@ -788,6 +790,7 @@ export interface operations {
                             deliverAt?: string;
                             namespace: string;
                             type?: string;
+                            tags?: string[];
                             contentType?: string;
                             parentId?: string;
                             metadata?: {
@@ -806,6 +809,7 @@ export interface operations {
                         deliverAt?: string;
                         namespace: string;
                         type?: string;
+                        tags?: string[];
                         contentType?: string;
                         parentId?: string;
                         metadata?: {
@@ -826,6 +830,7 @@ export interface operations {
                         dataschema?: string;
                         data?: unknown;
                         data_base64?: string;
+                        flotillatags?: string;
                     } & {
                         [key: string]: unknown;
                     })[];
@@ -854,6 +859,7 @@ export interface operations {
                 "application/json": {
                     namespace: string;
                     type?: string;
+                    tags?: string[];
                     contentType?: string;
                     parentId?: string;
                     metadata?: {
@@ -867,6 +873,7 @@ export interface operations {
                 } | {
                     namespace: string;
                     type?: string;
+                    tags?: string[];
                     contentType?: string;
                     parentId?: string;
                     metadata?: {
@@ -890,6 +897,7 @@ export interface operations {
                     dataschema?: string;
                     data?: unknown;
                     data_base64?: string;
+                    flotillatags?: string;
                 } & {
                     [key: string]: unknown;
                 };
@@ -904,6 +912,7 @@ export interface operations {
                     dataschema?: string;
                     data?: unknown;
                     data_base64?: string;
+                    flotillatags?: string;
                 } & {
                     [key: string]: unknown;
                 })[];
@@ -985,6 +994,7 @@ export interface operations {
                         deliverAt?: string;
                         namespace: string;
                         type?: string;
+                        tags?: string[];
                         contentType?: string;
                         parentId?: string;
                         metadata?: {
@@ -1376,6 +1386,16 @@ export interface operations {
                                 types: string[];
                                 where: string[];
                                 ignoreCase: boolean;
+                                tags?: string[];
+                                anyOf?: {
+                                    globs?: string[];
+                                    types?: string[];
+                                    tags?: string[];
+                                    subtrees?: string[];
+                                    templates?: string[];
+                                }[];
+                                subtrees?: string[];
+                                templates?: string[];
                             };
                             madeAt: number;
                         }[];
@@ -1403,6 +1423,16 @@ export interface operations {
                         globs?: string[];
                         exclude?: string[];
                         types?: string[];
+                        tags?: string[];
+                        anyOf?: {
+                            globs?: string[];
+                            types?: string[];
+                            tags?: string[];
+                            subtrees?: string[];
+                            templates?: string[];
+                        }[];
+                        subtrees?: string[];
+                        templates?: string[];
                         where?: string[];
                         ignoreCase?: boolean;
                     };
@@ -1430,6 +1460,16 @@ export interface operations {
                             types: string[];
                             where: string[];
                             ignoreCase: boolean;
+                            tags?: string[];
+                            anyOf?: {
+                                globs?: string[];
+                                types?: string[];
+                                tags?: string[];
+                                subtrees?: string[];
+                                templates?: string[];
+                            }[];
+                            subtrees?: string[];
+                            templates?: string[];
                         };
                         madeAt: number;
                     };
@@ -1468,6 +1508,16 @@ export interface operations {
                             types: string[];
                             where: string[];
                             ignoreCase: boolean;
+                            tags?: string[];
+                            anyOf?: {
+                                globs?: string[];
+                                types?: string[];
+                                tags?: string[];
+                                subtrees?: string[];
+                                templates?: string[];
+                            }[];
+                            subtrees?: string[];
+                            templates?: string[];
                         };
                         madeAt: number;
                     };
@@ -1539,6 +1589,16 @@ export interface operations {
                                     types: string[];
                                     where: string[];
                                     ignoreCase: boolean;
+                                    tags?: string[];
+                                    anyOf?: {
+                                        globs?: string[];
+                                        types?: string[];
+                                        tags?: string[];
+                                        subtrees?: string[];
+                                        templates?: string[];
+                                    }[];
+                                    subtrees?: string[];
+                                    templates?: string[];
                                 };
                                 order: "namespace" | "all" | "none";
                                 maxDeliveries: number;
@@ -1590,6 +1650,16 @@ export interface operations {
                             globs?: string[];
                             exclude?: string[];
                             types?: string[];
+                            tags?: string[];
+                            anyOf?: {
+                                globs?: string[];
+                                types?: string[];
+                                tags?: string[];
+                                subtrees?: string[];
+                                templates?: string[];
+                            }[];
+                            subtrees?: string[];
+                            templates?: string[];
                             where?: string[];
                             ignoreCase?: boolean;
                         };
@@ -1629,6 +1699,16 @@ export interface operations {
                                 types: string[];
                                 where: string[];
                                 ignoreCase: boolean;
+                                tags?: string[];
+                                anyOf?: {
+                                    globs?: string[];
+                                    types?: string[];
+                                    tags?: string[];
+                                    subtrees?: string[];
+                                    templates?: string[];
+                                }[];
+                                subtrees?: string[];
+                                templates?: string[];
                             };
                             order: "namespace" | "all" | "none";
                             maxDeliveries: number;
@@ -1691,6 +1771,16 @@ export interface operations {
                                 types: string[];
                                 where: string[];
                                 ignoreCase: boolean;
+                                tags?: string[];
+                                anyOf?: {
+                                    globs?: string[];
+                                    types?: string[];
+                                    tags?: string[];
+                                    subtrees?: string[];
+                                    templates?: string[];
+                                }[];
+                                subtrees?: string[];
+                                templates?: string[];
                             };
                             order: "namespace" | "all" | "none";
                             maxDeliveries: number;
@@ -1768,6 +1858,16 @@ export interface operations {
                         globs?: string[];
                         exclude?: string[];
                         types?: string[];
+                        tags?: string[];
+                        anyOf?: {
+                            globs?: string[];
+                            types?: string[];
+                            tags?: string[];
+                            subtrees?: string[];
+                            templates?: string[];
+                        }[];
+                        subtrees?: string[];
+                        templates?: string[];
                         where?: string[];
                         ignoreCase?: boolean;
                     };
@@ -1803,6 +1903,16 @@ export interface operations {
                                 types: string[];
                                 where: string[];
                                 ignoreCase: boolean;
+                                tags?: string[];
+                                anyOf?: {
+                                    globs?: string[];
+                                    types?: string[];
+                                    tags?: string[];
+                                    subtrees?: string[];
+                                    templates?: string[];
+                                }[];
+                                subtrees?: string[];
+                                templates?: string[];
                             };
                             order: "namespace" | "all" | "none";
                             maxDeliveries: number;
@@ -1875,6 +1985,16 @@ export interface operations {
                                 types: string[];
                                 where: string[];
                                 ignoreCase: boolean;
+                                tags?: string[];
+                                anyOf?: {
+                                    globs?: string[];
+                                    types?: string[];
+                                    tags?: string[];
+                                    subtrees?: string[];
+                                    templates?: string[];
+                                }[];
+                                subtrees?: string[];
+                                templates?: string[];
                             };
                             order: "namespace" | "all" | "none";
                             maxDeliveries: number;
@@ -1938,6 +2058,16 @@ export interface operations {
                                 types: string[];
                                 where: string[];
                                 ignoreCase: boolean;
+                                tags?: string[];
+                                anyOf?: {
+                                    globs?: string[];
+                                    types?: string[];
+                                    tags?: string[];
+                                    subtrees?: string[];
+                                    templates?: string[];
+                                }[];
+                                subtrees?: string[];
+                                templates?: string[];
                             };
                             order: "namespace" | "all" | "none";
                             maxDeliveries: number;
@@ -2001,6 +2131,16 @@ export interface operations {
                                 types: string[];
                                 where: string[];
                                 ignoreCase: boolean;
+                                tags?: string[];
+                                anyOf?: {
+                                    globs?: string[];
+                                    types?: string[];
+                                    tags?: string[];
+                                    subtrees?: string[];
+                                    templates?: string[];
+                                }[];
+                                subtrees?: string[];
+                                templates?: string[];
                             };
                             order: "namespace" | "all" | "none";
                             maxDeliveries: number;
@@ -2073,6 +2213,7 @@ export interface operations {
                                 deliverAt?: string;
                                 namespace: string;
                                 type?: string;
+                                tags?: string[];
                                 contentType?: string;
                                 parentId?: string;
                                 metadata?: {
@@ -2169,6 +2310,7 @@ export interface operations {
                                 deliverAt?: string;
                                 namespace: string;
                                 type?: string;
+                                tags?: string[];
                                 contentType?: string;
                                 parentId?: string;
                                 metadata?: {
@@ -2303,6 +2445,16 @@ export interface operations {
                                 types: string[];
                                 where: string[];
                                 ignoreCase: boolean;
+                                tags?: string[];
+                                anyOf?: {
+                                    globs?: string[];
+                                    types?: string[];
+                                    tags?: string[];
+                                    subtrees?: string[];
+                                    templates?: string[];
+                                }[];
+                                subtrees?: string[];
+                                templates?: string[];
                             };
                             order: "namespace" | "all" | "none";
                             maxDeliveries: number;
@@ -2345,6 +2497,16 @@ export interface operations {
                             globs?: string[];
                             exclude?: string[];
                             types?: string[];
+                            tags?: string[];
+                            anyOf?: {
+                                globs?: string[];
+                                types?: string[];
+                                tags?: string[];
+                                subtrees?: string[];
+                                templates?: string[];
+                            }[];
+                            subtrees?: string[];
+                            templates?: string[];
                             where?: string[];
                             ignoreCase?: boolean;
                         };
@@ -2399,6 +2561,16 @@ export interface operations {
                             types: string[];
                             where: string[];
                             ignoreCase: boolean;
+                            tags?: string[];
+                            anyOf?: {
+                                globs?: string[];
+                                types?: string[];
+                                tags?: string[];
+                                subtrees?: string[];
+                                templates?: string[];
+                            }[];
+                            subtrees?: string[];
+                            templates?: string[];
                         };
                         order: "namespace" | "all" | "none";
                         maxDeliveries: number;
@@ -2460,6 +2632,16 @@ export interface operations {
                             types: string[];
                             where: string[];
                             ignoreCase: boolean;
+                            tags?: string[];
+                            anyOf?: {
+                                globs?: string[];
+                                types?: string[];
+                                tags?: string[];
+                                subtrees?: string[];
+                                templates?: string[];
+                            }[];
+                            subtrees?: string[];
+                            templates?: string[];
                         };
                         order: "namespace" | "all" | "none";
                         maxDeliveries: number;
@@ -2528,6 +2710,16 @@ export interface operations {
                         globs?: string[];
                         exclude?: string[];
                         types?: string[];
+                        tags?: string[];
+                        anyOf?: {
+                            globs?: string[];
+                            types?: string[];
+                            tags?: string[];
+                            subtrees?: string[];
+                            templates?: string[];
+                        }[];
+                        subtrees?: string[];
+                        templates?: string[];
                         where?: string[];
                         ignoreCase?: boolean;
                     };
@@ -2577,6 +2769,16 @@ export interface operations {
                             types: string[];
                             where: string[];
                             ignoreCase: boolean;
+                            tags?: string[];
+                            anyOf?: {
+                                globs?: string[];
+                                types?: string[];
+                                tags?: string[];
+                                subtrees?: string[];
+                                templates?: string[];
+                            }[];
+                            subtrees?: string[];
+                            templates?: string[];
                         };
                         order: "namespace" | "all" | "none";
                         maxDeliveries: number;
@@ -2678,6 +2880,16 @@ export interface operations {
                             types: string[];
                             where: string[];
                             ignoreCase: boolean;
+                            tags?: string[];
+                            anyOf?: {
+                                globs?: string[];
+                                types?: string[];
+                                tags?: string[];
+                                subtrees?: string[];
+                                templates?: string[];
+                            }[];
+                            subtrees?: string[];
+                            templates?: string[];
                         };
                         order: "namespace" | "all" | "none";
                         maxDeliveries: number;
@@ -2739,6 +2951,16 @@ export interface operations {
                             types: string[];
                             where: string[];
                             ignoreCase: boolean;
+                            tags?: string[];
+                            anyOf?: {
+                                globs?: string[];
+                                types?: string[];
+                                tags?: string[];
+                                subtrees?: string[];
+                                templates?: string[];
+                            }[];
+                            subtrees?: string[];
+                            templates?: string[];
                         };
                         order: "namespace" | "all" | "none";
                         maxDeliveries: number;
@@ -2845,6 +3067,16 @@ export interface operations {
                             types: string[];
                             where: string[];
                             ignoreCase: boolean;
+                            tags?: string[];
+                            anyOf?: {
+                                globs?: string[];
+                                types?: string[];
+                                tags?: string[];
+                                subtrees?: string[];
+                                templates?: string[];
+                            }[];
+                            subtrees?: string[];
+                            templates?: string[];
                         };
                         order: "namespace" | "all" | "none";
                         maxDeliveries: number;
@@ -2899,6 +3131,7 @@ export interface operations {
                             deliverAt?: string;
                             namespace: string;
                             type?: string;
+                            tags?: string[];
                             contentType?: string;
                             parentId?: string;
                             metadata?: {

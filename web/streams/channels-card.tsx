@@ -23,7 +23,15 @@ export function ChannelsCard({ stream, mayManage }: { stream: string; mayManage:
   );
   const eventsOf = (channel: string, filter: Filter): string => {
     const { globs: glob, types: type, tags: tag = [], anyOf, exclude, where, ignoreCase } = filter;
-    const terms = { glob, type, tag, anyOf: anyOf ? JSON.stringify(anyOf) : '', exclude, where, ignoreCase: ignoreCase ? 'true' : '' };
+    const terms = {
+      glob,
+      type,
+      tag,
+      anyOf: anyOf ? JSON.stringify(anyOf) : '',
+      exclude,
+      where,
+      ignoreCase: ignoreCase ? 'true' : '',
+    };
     // A read has no parameters for subtrees and templates.
     return href(['streams', stream, 'events'], (filter.subtrees ?? filter.templates) ? { channel } : terms);
   };

@@ -50,5 +50,10 @@ export function FilterFields(): VNode {
 
 export function filterOf(values: Values): Partial<Filter> {
   const tags = values.lines('tags');
-  return { globs: values.lines('globs'), types: values.lines('types'), tags: tags.length === 0 ? undefined : tags, where: values.lines('where') };
+  return {
+    globs: values.lines('globs'),
+    types: values.lines('types'),
+    tags: tags.length === 0 ? undefined : tags,
+    where: values.lines('where'),
+  };
 }

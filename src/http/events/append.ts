@@ -1,4 +1,3 @@
-import { ANY_OF, SUBTREES, TAGS } from '../openapi/query-schemas.js';
 import type { IncomingHttpHeaders } from 'node:http';
 import { type ErrorCode, FlotillaError, invalidArgument, LIMITS, messageOf } from '../../base/index.js';
 import {
@@ -19,6 +18,7 @@ import {
   type Receipt,
 } from '../../service/index.js';
 import { decodeHeader, isCloudEvent, newEventFromHeaders, repeatedKey, type SentEvent } from '../../wire/index.js';
+import { ANY_OF, SUBTREES, TAGS } from '../openapi/query-schemas.js';
 import { checkValue, type Schema } from '../openapi/schema.js';
 import { json, type Request, type RouteResponse } from '../routes/route.js';
 import { appendEach } from './append-each.js';
@@ -96,7 +96,9 @@ async function eventsIn({ headers, body }: Request): Promise<SentEvent[]> {
       );
     const sent = eventIn(text, type);
     events.push(sent);
-    return body.memory.hold(EVENT_BYTES + PAIR_BYTES * ((sent.event.metadata?.size ?? 0) + (sent.event.tags?.length ?? 0)));
+    return body.memory.hold(
+      EVENT_BYTES + PAIR_BYTES * ((sent.event.metadata?.size ?? 0) + (sent.event.tags?.length ?? 0)),
+    );
   };
   await body.eachText(type, take, LIMITS.httpBatchBytes);
   return events;

@@ -101,7 +101,15 @@ export function readOf({ stream = '' }: Request['names'], query: ReadParameters)
   const { startAfter = '', endBefore = '', backwards = false, last = 0, fromNow = false, limit = 0 } = query;
   return {
     stream,
-    filter: { globs, exclude, ignoreCase, types, where, ...(query.tag && { tags: query.tag }), ...(anyOf && { anyOf }) },
+    filter: {
+      globs,
+      exclude,
+      ignoreCase,
+      types,
+      where,
+      ...(query.tag && { tags: query.tag }),
+      ...(anyOf && { anyOf }),
+    },
     channel,
     incarnation: query.incarnation ?? '',
     startAfter,

@@ -1,8 +1,9 @@
 /** Response schemas for the OpenAPI document. test/cluster/api/http-properties.test.ts checks a node against them. */
-import { ANY_OF, SUBTREES, TAGS, TEMPLATES } from './query-schemas.js';
+
 import { ACTIONS, GROUP_ORDERS, GROUP_SETTING_NAMES, mapSettings, SHARED_SETTING_NAMES } from '../../base/index.js';
 import { UNDELIVERABLE, WEBHOOK_FORMATS } from '../../machine/stream/index.js';
 import { EVENT } from './event-json-schema.js';
+import { ANY_OF, SUBTREES, TAGS, TEMPLATES } from './query-schemas.js';
 import type { Schema } from './schema.js';
 
 type Keys = Readonly<Record<string, Schema>>;
@@ -25,7 +26,10 @@ const INCARNATION = text('changes when the stream is recreated, restored or reco
 const SECRET = text('returned only once');
 const NEXT = text('path of the next page; absent on the last page');
 const ORDER: Schema = { type: 'string', enum: GROUP_ORDERS };
-const FILTER = object({ globs: TEXTS, exclude: TEXTS, types: TEXTS, where: TEXTS, ignoreCase: FLAG }, { tags: TAGS, anyOf: ANY_OF, subtrees: SUBTREES, templates: TEMPLATES });
+const FILTER = object(
+  { globs: TEXTS, exclude: TEXTS, types: TEXTS, where: TEXTS, ignoreCase: FLAG },
+  { tags: TAGS, anyOf: ANY_OF, subtrees: SUBTREES, templates: TEMPLATES },
+);
 
 export const page = (name: string, item: Schema): Schema => object({ [name]: listOf(item) }, { next: NEXT });
 

@@ -1,4 +1,3 @@
-import { ANY_OF, SUBTREES, TAGS, TEMPLATES } from '../openapi/query-schemas.js';
 import { GROUP_ORDERS, GROUP_SETTING_NAMES, invalidArgument, LIMITS, mapSettings } from '../../base/index.js';
 import { formatEventId, parseEventId } from '../../event/index.js';
 import { backlogOf, type GroupInfo, type GroupStart, type Service } from '../../service/index.js';
@@ -6,6 +5,7 @@ import type { ParkedEvent } from '../../stream/index.js';
 import { eventToJson } from '../../wire/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
 import { timeOf } from '../events/read.js';
+import { ANY_OF, SUBTREES, TAGS, TEMPLATES } from '../openapi/query-schemas.js';
 import * as answers from '../openapi/response-schemas.js';
 import type { QueryOf, Schema, ValueOf } from '../openapi/schema.js';
 import { ANSWERS, deliveryToJson, settlementOf } from './deliveries.js';
@@ -18,7 +18,17 @@ const COUNT = { type: 'integer', minimum: 1 } as const;
 export const FILTER = {
   type: 'object',
   description: 'docs/reference/filters.md',
-  properties: { globs: TEXTS, exclude: TEXTS, types: TEXTS, tags: TAGS, anyOf: ANY_OF, subtrees: SUBTREES, templates: TEMPLATES, where: TEXTS, ignoreCase: { type: 'boolean' } },
+  properties: {
+    globs: TEXTS,
+    exclude: TEXTS,
+    types: TEXTS,
+    tags: TAGS,
+    anyOf: ANY_OF,
+    subtrees: SUBTREES,
+    templates: TEMPLATES,
+    where: TEXTS,
+    ignoreCase: { type: 'boolean' },
+  },
 } as const satisfies Schema;
 
 const NEW_CHANNEL = {

@@ -1,4 +1,3 @@
-import { ANY_OF, TAGS } from '../openapi/query-schemas.js';
 import {
   type Caller,
   type ErrorCode,
@@ -11,6 +10,7 @@ import type { Service } from '../../service/index.js';
 import { elementTexts, parseRecord, sentEventFromJson, valueText } from '../../wire/index.js';
 import { contentOf, receiptToJson } from '../events/append.js';
 import { READ_QUERY, readOf } from '../events/read.js';
+import { ANY_OF, TAGS } from '../openapi/query-schemas.js';
 import { checkValue, type Schema, type ValueOf } from '../openapi/schema.js';
 import { ANSWERS, settlementOf } from '../routes/deliveries.js';
 import { isReportable } from '../server/problem.js';

@@ -1,5 +1,21 @@
 import { type Caller, counter, FlotillaError, invalidArgument, LIMITS, VERSION_5 } from '../../base/index.js';
-import { type AppendCondition, type ConditionTerms, checkNewEvent, compileConditions, type EventId, type EventLimits, type HashedKey, hasSchedules, isCompressed, type NewEvent, NO_PRODUCER, type ProducerStamp, plainLengthOf, conditionNeedsVersion5, hasTags } from '../../event/index.js';
+import {
+  type AppendCondition,
+  type ConditionTerms,
+  checkNewEvent,
+  compileConditions,
+  conditionNeedsVersion5,
+  type EventId,
+  type EventLimits,
+  type HashedKey,
+  hasSchedules,
+  hasTags,
+  isCompressed,
+  type NewEvent,
+  NO_PRODUCER,
+  type ProducerStamp,
+  plainLengthOf,
+} from '../../event/index.js';
 import type { Proposed } from '../../machine/index.js';
 import { isFirstOfUnnamed } from '../../machine/stream/index.js';
 import type { Stream, SubmittedBatch } from '../../stream/index.js';
@@ -247,7 +263,10 @@ export class AppendAdmission {
     // An older node would ignore a key or part of a query.
     const feature = this.storesKeys ? undefined : version5FeatureOf(batch, packed);
     if (feature !== undefined)
-      throw new FlotillaError('UPGRADE_NEEDED', `${feature} requires cluster version ${VERSION_5}; upgrade and start every member`);
+      throw new FlotillaError(
+        'UPGRADE_NEEDED',
+        `${feature} requires cluster version ${VERSION_5}; upgrade and start every member`,
+      );
     const firstSentMsAgo = firstSentAfterMs && performance.now() - firstSentAfterMs;
     return { ...batch, content: { kind: 'packed', packed }, firstSentMsAgo };
   }

@@ -1,5 +1,5 @@
 import { invalidArgument } from '../../base/index.js';
-import { excerpt, type NewEvent, parseEventId, type Schedule, checkTags } from '../../event/index.js';
+import { checkTags, excerpt, type NewEvent, parseEventId, type Schedule } from '../../event/index.js';
 import { isJsonType } from '../batch/payload.js';
 import { bytesOfBase64, bytesOfText, type EventJson, parseRecord } from './event-json.js';
 import { decodeHeader, decodePercent, unquote } from './header-text.js';

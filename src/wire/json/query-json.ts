@@ -9,7 +9,9 @@ export function queryItemsFromJson(text: string, field: string): QueryItem[] {
   try {
     value = JSON.parse(text);
   } catch (cause) {
-    throw invalidArgument(`${field}: expected JSON such as [{"tags":["a"]}]: ${jsonSyntaxProblem(text, cause)}`, { cause });
+    throw invalidArgument(`${field}: expected JSON such as [{"tags":["a"]}]: ${jsonSyntaxProblem(text, cause)}`, {
+      cause,
+    });
   }
   const repeated = repeatedKey(text);
   if (repeated !== undefined) throw invalidArgument(`${field}: duplicate key ${excerpt(repeated)}`);
