@@ -54,7 +54,7 @@ export function withAliases(command: Command): Command {
   if (command.options.some(({ long }) => long === '--yes-lose-events')) addDryRun(command);
   for (const child of command.commands) {
     for (const verb of VERBS[child.name()] ?? []) if (findSubcommand(command, verb) === undefined) child.alias(verb);
-    if (child === findSubcommand(command, 'delete') || child.name() === 'reset')
+    if (child === findSubcommand(command, 'delete') || ['reset', 'rebuild', 'seek', 'skip'].includes(child.name()))
       addAlias(child, '-y, --yes', 'accepted for consistency; this command does not ask for confirmation');
     withAliases(child);
   }

@@ -32,6 +32,7 @@ const DEFINITIONS: Readonly<Record<string, () => Promise<Command>>> = {
   channel: async () => (await import('./streams/channel.js')).channelCommand(),
   group: async () => (await import('./groups/group.js')).groupCommand(),
   webhook: async () => (await import('./groups/webhook.js')).webhookCommand(),
+  projection: async () => (await import('./streams/projection.js')).projectionCommand(),
   scheduled: async () => (await import('./groups/scheduled.js')).scheduledCommand(),
   stream: async () => (await import('./streams/stream.js')).streamCommand(),
   keygen: async () => (await import('./auth/keygen.js')).keygenCommand(),

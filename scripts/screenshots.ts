@@ -55,6 +55,9 @@ try {
   await tab.go('#/streams/shop/events?live=true');
   await tab.button('Expand /orders/').click();
   await capture(tab, 'events');
+  if (all)
+    for (const name of ['', 'revenue', 'search-index'])
+      await capture(tab, name ? `projection-${name}` : 'projections', `streams/shop/projections/${name}`);
   stop.abort();
   await traffic;
   if (all) {

@@ -6,7 +6,8 @@ import { EXIT, printResult, withProgress } from '../io/output.js';
 const TIMEOUT_MS = 12_000;
 
 const HELP = `Checks quorums, links, advertised addresses, versions, clocks, fsync latency, disk
-space, file descriptors, certificates, quarantined data, consumer groups and webhooks.
+space, file descriptors, certificates, quarantined data, consumer groups, webhooks and
+projections.
 One running node is enough. Exits with code 1 on a failure, and 0 if there are only
 warnings. Run a suggested system command on the machine of the node that it is about.
 
@@ -16,7 +17,7 @@ Examples:
 
 export function doctorCommand(): Command {
   const command = clientCommand('doctor', 'check the health of a cluster and suggest what to do', HELP)
-    .option('--stalled-after <duration>', 'how long an event may wait for a consumer group (default: 1m)')
+    .option('--stalled-after <duration>', 'how long an event may wait for a consumer group or projection (default: 1m)')
     .option('--json', 'print a JSON object');
   return command.action(async () => {
     const settings = new Settings(command);

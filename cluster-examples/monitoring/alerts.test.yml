@@ -293,6 +293,36 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: flotilla_projection_state{job="flotilla",instance="a",stream="orders",projection="totals",state="running"}
+        values: 1x40 0x40
+      - series: flotilla_projection_state{job="flotilla",instance="a",stream="orders",projection="totals",state="failing"}
+        values: 0x40 1x40
+    alert_rule_test:
+      - { alertname: FlotillaProjectionFailing, eval_time: 40m, exp_alerts: [] }
+      - alertname: FlotillaProjectionFailing
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: flotilla, stream: orders, projection: totals }
+            exp_annotations:
+              summary: Projection totals of stream orders cannot continue.
+              runbook_url: docs/operations/runbook.md#projection-failing
+
+  - interval: 1m
+    input_series:
+      - series: flotilla_projection_stalled_seconds{job="flotilla",instance="a",stream="orders",projection="totals"}
+        values: 0x40 1000+60x40
+    alert_rule_test:
+      - { alertname: FlotillaProjectionStalled, eval_time: 40m, exp_alerts: [] }
+      - alertname: FlotillaProjectionStalled
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, stream: orders, projection: totals }
+            exp_annotations:
+              summary: Projection totals of stream orders has made no progress for 15 minutes.
+              runbook_url: docs/operations/runbook.md#projection-stalled
+
+  - interval: 1m
+    input_series:
       - series: flotilla_log_lines_dropped_total{job="flotilla",instance="a"}
         values: 0x40 1+1x40
     alert_rule_test:

@@ -166,6 +166,22 @@ groups:
           summary: Retention on node {{ $labels.instance }} deleted scheduled events before they were due.
           runbook_url: docs/operations/runbook.md#scheduled-events-deleted
 
+      - alert: FlotillaProjectionFailing
+        expr: max without (instance, pod, state) (flotilla_projection_state{state=~"failing|events-missing|mismatched"}) == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: Projection {{ $labels.projection }} of stream {{ $labels.stream }} cannot continue.
+          runbook_url: docs/operations/runbook.md#projection-failing
+
+      - alert: FlotillaProjectionStalled
+        expr: max without (instance, pod) (flotilla_projection_stalled_seconds) > 900
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Projection {{ $labels.projection }} of stream {{ $labels.stream }} has made no progress for 15 minutes.
+          runbook_url: docs/operations/runbook.md#projection-stalled
+
       - alert: FlotillaLogLinesDropped
         expr: increase(flotilla_log_lines_dropped_total[10m]) > 0
         labels: { severity: warning }

@@ -1,6 +1,6 @@
 /** Sample data and traffic for the screenshots. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { FlotillaClient } from '../../src/client/index.js';
+import type { Event, FlotillaClient, ProjectionHandler } from '../../src/client/index.js';
 import { Receiver } from '../../test/support/clients/receiver.js';
 
 type Connect = (stream: string) => FlotillaClient;
@@ -78,6 +78,18 @@ export async function runShop(connect: Connect, signal: AbortSignal): Promise<vo
         },
         { signal, concurrency: 1 },
       );
+  const project = (name: string, handler: ProjectionHandler<Event>, batchSize?: number): Promise<void> =>
+    connect('shop')
+      .projection(name, { glob: '/orders/**' })
+      .run(handler, { signal, batchSize, onError: () => undefined });
+  const projections = [
+    project('order-history', () => undefined),
+    project('search-index', () => sleep(1500), 1),
+    project('revenue', (events) => {
+      if (events.some(({ namespace }) => namespace.endsWith('/1021')))
+        throw new Error('insert or update on table "revenue" violates foreign key constraint "revenue_customer_fkey"');
+    }),
+  ];
   const produce = async (): Promise<void> => {
     for (let tick = 0; !signal.aborted; tick++) {
       const batch = (size: number, period: number) =>
@@ -96,5 +108,11 @@ export async function runShop(connect: Connect, signal: AbortSignal): Promise<vo
   const read = async (): Promise<void> => {
     for await (const _ of clicks.tail({ signal }));
   };
-  await Promise.all([bill(), bill(), produce(), read().catch((error) => signal.aborted || Promise.reject(error))]);
+  await Promise.all([
+    ...projections,
+    bill(),
+    bill(),
+    produce(),
+    read().catch((error) => signal.aborted || Promise.reject(error)),
+  ]);
 }

@@ -9,7 +9,7 @@ import { optionsCheck } from './option-check.js';
 const PROBE_TIMEOUT_MS = 4000;
 
 export interface DiagnoseOptions extends CallOptions {
-  /** How long an event may wait before its consumer group counts as stalled. Default: 60,000. */
+  /** How long an event may wait before its consumer group or projection counts as stalled. Default: 60,000. */
   readonly stalledAfterMs?: number | undefined;
 }
 

@@ -148,7 +148,7 @@ export function collectMemberMetrics(
     const measured = oldestStreams(replication, measuredStreams);
     mirrorStreams(replication, metrics, measured);
     mirrorDeprecated(replication, space, metrics);
-    return mirrorConsumerGroups(measured, metrics);
+    return Promise.all([mirrorConsumerGroups(measured, metrics), mirrorProjections(measured, metrics)]);
   });
 }
 
@@ -261,6 +261,27 @@ export function mirrorBudgets(metrics: Metrics, budgets: Readonly<Record<BudgetN
       metrics.budgetLimit.set(name, budgets[name].limit);
     }
   });
+}
+
+/** Refreshes the metrics of the projections of the streams that this node leads. */
+async function mirrorProjections(
+  streams: ReadonlyMap<string, Stream>,
+  { projections: metrics }: Metrics,
+): Promise<void> {
+  const led = [...streams].filter(([, { group }]) => group.role === 'leader');
+  const checks = led.flatMap(([stream, { state, projectionMonitor }]) =>
+    state.projections.map(async (projection) => ({
+      labels: { stream, projection: projection.name },
+      health: await projectionMonitor.healthOf(projection),
+    })),
+  );
+  const projections = await Promise.all(checks);
+  for (const metric of Object.values(metrics)) metric.reset();
+  for (const { labels, health } of projections) {
+    metrics.lag.set(labels, health.lag);
+    metrics.stalled.set(labels, health.stalledMs / 1000);
+    metrics.state.set(labels, health.state);
+  }
 }
 
 /** Refreshes the metrics of the consumer groups of the streams that this node leads. */

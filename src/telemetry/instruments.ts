@@ -50,6 +50,17 @@ export function instrumentsOf(registry: Registry) {
     gaugeByGroup: (name: string, help: string) => new Gauge({ name, help, registers, labelNames: ['stream', 'group'] }),
     counterByGroup: (name: string, help: string) =>
       new Counter({ name, help, registers, labelNames: ['stream', 'group'] }),
+    gaugeByProjection: (name: string, help: string) =>
+      new Gauge({ name, help, registers, labelNames: ['stream', 'projection'] }),
+    ...enumGaugesOf(registers),
+    /** `buckets` holds ascending upper bounds in the metric's unit. */
+    histogram: (name: string, help: string, buckets: readonly number[]) =>
+      new Histogram({ name, help, registers, buckets: [...buckets] }),
+  };
+}
+
+function enumGaugesOf(registers: Registry[]) {
+  return {
     /** An enum gauge: 1 for the current state and 0 for the others. */
     state: <State extends string>(name: string, help: string, label: string, states: readonly State[]) => {
       const gauge = new Gauge({ name, help, registers, labelNames: [label] });
@@ -60,17 +71,18 @@ export function instrumentsOf(registry: Registry) {
         },
       };
     },
-    stateByPeer: <State extends string>(name: string, help: string, states: readonly State[]) => {
-      const gauge = new Gauge({ name, help, registers, labelNames: ['peer', 'state'] });
-      return {
-        set: ({ peer }: { readonly peer: number }, current: State) => {
-          for (const state of states) gauge.set({ peer, state }, state === current ? 1 : 0);
-        },
-        reset: () => gauge.reset(),
+    /** An enum gauge for each value of other labels. `reset` removes stale series. */
+    stateBy: <Label extends string, State extends string>(
+      name: string,
+      help: string,
+      labels: readonly Label[],
+      states: readonly State[],
+    ) => {
+      const gauge = new Gauge<string>({ name, help, registers, labelNames: [...labels, 'state'] });
+      const set = (values: Readonly<Record<Label, string | number>>, current: State): void => {
+        for (const state of states) gauge.set({ ...values, state }, state === current ? 1 : 0);
       };
+      return { set, reset: () => gauge.reset() };
     },
-    /** `buckets` holds ascending upper bounds in the metric's unit. */
-    histogram: (name: string, help: string, buckets: readonly number[]) =>
-      new Histogram({ name, help, registers, buckets: [...buckets] }),
   };
 }

@@ -1,5 +1,5 @@
 import { collectDefaultMetrics, Registry } from 'prom-client';
-import { ACTIONS, BUDGET_NAMES, ERRORS, type ErrorCode, isErrorCode } from '../base/index.js';
+import { ACTIONS, BUDGET_NAMES, ERRORS, type ErrorCode, isErrorCode, PROJECTION_STATES } from '../base/index.js';
 import type { DiskPressure, Message } from '../raft/index.js';
 import type { LinkState } from '../raft-group/index.js';
 import { deprecatedMetrics } from './compat/deprecated-metrics.js';
@@ -62,6 +62,7 @@ export function createMetrics({ ownsProcess = true } = {}) {
     ...peerMetrics(instruments),
     ...budgetMetrics(instruments),
     consumerGroups: consumerGroupMetrics(instruments),
+    projections: projectionMetrics(instruments),
     threads: threadMetrics(instruments),
     ...processGauges,
     ...deprecatedMetrics(instruments),
@@ -258,15 +259,35 @@ function consumerGroupMetrics({ gaugeByGroup, counterByGroup }: Instruments) {
   };
 }
 
-function peerMetrics({ counter, counterBy, gaugeByPeer, stateByPeer }: Instruments) {
+function projectionMetrics({ gaugeByProjection, stateBy }: Instruments) {
+  return {
+    lag: gaugeByProjection(
+      'flotilla_projection_lag_events',
+      "Leader only: events from the projection's first unhandled one on.",
+    ),
+    stalled: gaugeByProjection(
+      'flotilla_projection_stalled_seconds',
+      "Leader only: time that an event has waited while the projection's checkpoint did not move.",
+    ),
+    state: stateBy(
+      'flotilla_projection_state',
+      "Leader only: 1 for the projection's state, 0 for the others.",
+      ['stream', 'projection'],
+      PROJECTION_STATES,
+    ),
+  };
+}
+
+function peerMetrics({ counter, counterBy, gaugeByPeer, stateBy }: Instruments) {
   return {
     clockSkew: gaugeByPeer(
       'flotilla_clock_skew_seconds',
       "Offset of the peer's clock from this node's; positive if the peer is ahead.",
     ),
-    peerLinks: stateByPeer(
+    peerLinks: stateBy(
       'flotilla_peer_link_state',
       '1 for the state of the link to the peer, 0 for the others.',
+      ['peer'],
       LINK_STATES,
     ),
     messagesSent: counterBy(

@@ -27,6 +27,8 @@ const COMMANDS = [
   'webhook list',
   'scheduled list',
   'group list',
+  'projection list',
+  'projection rebuild a',
   'produce -n /a',
   'produce -n /a --stdin',
   'import',

@@ -46,6 +46,10 @@ const INVALID_COMMANDS: readonly (readonly [line: string, message: RegExp, env?:
     ['consume -g workers --last 5', /^error: option '--last <number>': a consumer group tracks its own position/],
     ['consume --channel orders -n /a', /^error: option '-n, --namespace <glob>': cannot be combined with --channel/],
     ['consume --channel orders -g a', /^error: option '--channel <name>': cannot be combined with a consumer group/],
+    ['projection show a/b', /^error: argument <name>: name: "a\/b" is not a name/],
+    ['projection seek a soon', /^error: argument <id>: /],
+    ['projection skip a soon', /^error: argument <id>: /],
+    ['projection rebuild a --history some', /^error: option '--history <history>': /],
     ['channel create a/b', /^error: argument <name>: name: "a\/b" is not a channel name/],
     ['consume -g a/b', /^error: option '-g, --group <name>': group: "a\/b" is not a group name/],
     [

@@ -58,6 +58,9 @@ function giveSeries(metrics: Metrics): void {
     gauge.set({ stream: 'a' }, 1);
   for (const gauge of [metrics.matchIndex, metrics.replicationLag]) gauge.set({ stream: 'a', peer: 2 }, 1);
   metrics.scheduledEvents.set({ stream: 'default' }, 0);
+  const projection = { stream: 'a', projection: 'totals' };
+  for (const gauge of [metrics.projections.lag, metrics.projections.stalled]) gauge.set(projection, 1);
+  metrics.projections.state.set(projection, 'running');
   const { redelivered, skipped, ...gauges } = metrics.consumerGroups;
   for (const gauge of Object.values(gauges)) gauge.set({ stream: 'a', group: 'billing' }, 1);
   for (const counter of [redelivered, skipped]) counter.inc({ stream: 'a', group: 'billing' });
@@ -105,7 +108,7 @@ describe('metrics', () => {
       assert.deepEqual(documented().toSorted(), expected.toSorted());
     }));
 
-  it('labels are limited to enumerations, peers, streams and consumer groups', () =>
+  it('labels are limited to enumerations, peers, streams, consumer groups and projections', () =>
     withMetrics(async (metrics) => {
       giveSeries(metrics);
       const labels = new Set(
@@ -120,6 +123,7 @@ describe('metrics', () => {
         'group',
         'le',
         'peer',
+        'projection',
         'role',
         'state',
         'stream',

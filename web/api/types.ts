@@ -19,11 +19,12 @@ export type StoredEvent = Get<'/v1/streams/{stream}/events/{id}'>;
 export type TracedEvent = Get<'/v1/streams/{stream}/events/{id}/trace'>['events'][number];
 export type NamespaceChild = Get<'/v1/streams/{stream}/namespaces/children'>['children'][number];
 export type Group = Get<'/v1/streams/{stream}/groups/{name}'>;
+export type Projection = Get<'/v1/streams/{stream}/projections/{name}'>;
 export type Webhook = Get<'/v1/streams/{stream}/webhooks/{name}'>;
 export type Attempt = Get<'/v1/streams/{stream}/webhooks/{name}/deliveries'>['deliveries'][number];
 export type ReadQuery = NonNullable<paths['/v1/streams/{stream}/events']['get']['parameters']['query']>;
 
-/** Identifies a consumer group, a webhook or a channel. */
+/** Identifies a consumer group, a webhook, a projection or a channel. */
 export interface Named {
   readonly stream: string;
   readonly name: string;

@@ -400,6 +400,86 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/streams/{stream}/projections": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: operations["listProjections"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/streams/{stream}/projections/{name}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: operations["getProjection"];
+        put?: never;
+        post?: never;
+        delete: operations["deleteProjection"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/streams/{stream}/projections/{name}/rebuild": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post: operations["rebuildProjection"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/streams/{stream}/projections/{name}/seek": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post: operations["seekProjection"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/streams/{stream}/projections/{name}/skip": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post: operations["skipProjectionEvent"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/streams/{stream}/scheduled": {
         parameters: {
             query?: never;
@@ -3093,6 +3173,324 @@ export interface operations {
                         skipped: number;
                         secret: string;
                         createdBy?: string;
+                    };
+                };
+            };
+            default: components["responses"]["Failure"];
+        };
+    };
+    listProjections: {
+        parameters: {
+            query?: {
+                limit?: number;
+                after?: string;
+            };
+            header?: never;
+            path: {
+                stream: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            400: components["responses"]["InvalidArgument"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["PermissionDenied"];
+            404: components["responses"]["NotFound"];
+            429: components["responses"]["TooManyRequests"];
+            "2XX": {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": {
+                        projections: {
+                            name: string;
+                            state: "mismatched" | "events-missing" | "failing" | "not-started" | "stopped" | "rebuilding" | "running";
+                            lag: number;
+                            stalledMs: number;
+                            skipped: string[];
+                            filter: {
+                                globs: string[];
+                                exclude: string[];
+                                types: string[];
+                                where: string[];
+                                ignoreCase: boolean;
+                                tags?: string[];
+                                anyOf?: {
+                                    globs?: string[];
+                                    types?: string[];
+                                    tags?: string[];
+                                    subtrees?: string[];
+                                    templates?: string[];
+                                }[];
+                                subtrees?: string[];
+                                templates?: string[];
+                            };
+                            checkpoint?: string;
+                            instance?: string;
+                            failure?: {
+                                since: string;
+                                last: string;
+                                attempts: number;
+                                message?: string;
+                                eventId?: string;
+                            };
+                            rebuild?: {
+                                done: number;
+                                total: number;
+                            };
+                            batch?: {
+                                firstId: string;
+                                events: number;
+                                runningMs: number;
+                            };
+                            missedEvent?: string;
+                        }[];
+                        next?: string;
+                    };
+                };
+            };
+            default: components["responses"]["Failure"];
+        };
+    };
+    getProjection: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                stream: string;
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            400: components["responses"]["InvalidArgument"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["PermissionDenied"];
+            404: components["responses"]["NotFound"];
+            429: components["responses"]["TooManyRequests"];
+            "2XX": {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": {
+                        name: string;
+                        state: "mismatched" | "events-missing" | "failing" | "not-started" | "stopped" | "rebuilding" | "running";
+                        lag: number;
+                        stalledMs: number;
+                        skipped: string[];
+                        filter: {
+                            globs: string[];
+                            exclude: string[];
+                            types: string[];
+                            where: string[];
+                            ignoreCase: boolean;
+                            tags?: string[];
+                            anyOf?: {
+                                globs?: string[];
+                                types?: string[];
+                                tags?: string[];
+                                subtrees?: string[];
+                                templates?: string[];
+                            }[];
+                            subtrees?: string[];
+                            templates?: string[];
+                        };
+                        checkpoint?: string;
+                        instance?: string;
+                        failure?: {
+                            since: string;
+                            last: string;
+                            attempts: number;
+                            message?: string;
+                            eventId?: string;
+                        };
+                        rebuild?: {
+                            done: number;
+                            total: number;
+                        };
+                        batch?: {
+                            firstId: string;
+                            events: number;
+                            runningMs: number;
+                        };
+                        missedEvent?: string;
+                    };
+                };
+            };
+            default: components["responses"]["Failure"];
+        };
+    };
+    deleteProjection: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                stream: string;
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            400: components["responses"]["InvalidArgument"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["PermissionDenied"];
+            404: components["responses"]["NotFound"];
+            409: components["responses"]["Conflict"];
+            429: components["responses"]["TooManyRequests"];
+            "2XX": {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": Record<string, never>;
+                };
+            };
+            default: components["responses"]["Failure"];
+        };
+    };
+    rebuildProjection: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                stream: string;
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": {
+                    history?: "complete" | "partial";
+                    filter?: {
+                        globs?: string[];
+                        exclude?: string[];
+                        types?: string[];
+                        tags?: string[];
+                        anyOf?: {
+                            globs?: string[];
+                            types?: string[];
+                            tags?: string[];
+                            subtrees?: string[];
+                            templates?: string[];
+                        }[];
+                        subtrees?: string[];
+                        templates?: string[];
+                        where?: string[];
+                        ignoreCase?: boolean;
+                    };
+                };
+            };
+        };
+        responses: {
+            400: components["responses"]["InvalidArgument"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["PermissionDenied"];
+            404: components["responses"]["NotFound"];
+            409: components["responses"]["Conflict"];
+            413: components["responses"]["TooLarge"];
+            429: components["responses"]["TooManyRequests"];
+            "2XX": {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": Record<string, never>;
+                };
+            };
+            default: components["responses"]["Failure"];
+        };
+    };
+    seekProjection: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                stream: string;
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": {
+                    startAfter: string;
+                    filter?: {
+                        globs?: string[];
+                        exclude?: string[];
+                        types?: string[];
+                        tags?: string[];
+                        anyOf?: {
+                            globs?: string[];
+                            types?: string[];
+                            tags?: string[];
+                            subtrees?: string[];
+                            templates?: string[];
+                        }[];
+                        subtrees?: string[];
+                        templates?: string[];
+                        where?: string[];
+                        ignoreCase?: boolean;
+                    };
+                };
+            };
+        };
+        responses: {
+            400: components["responses"]["InvalidArgument"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["PermissionDenied"];
+            404: components["responses"]["NotFound"];
+            409: components["responses"]["Conflict"];
+            413: components["responses"]["TooLarge"];
+            429: components["responses"]["TooManyRequests"];
+            "2XX": {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": Record<string, never>;
+                };
+            };
+            default: components["responses"]["Failure"];
+        };
+    };
+    skipProjectionEvent: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                stream: string;
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": {
+                    eventId?: string;
+                };
+            };
+        };
+        responses: {
+            400: components["responses"]["InvalidArgument"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["PermissionDenied"];
+            404: components["responses"]["NotFound"];
+            409: components["responses"]["Conflict"];
+            413: components["responses"]["TooLarge"];
+            429: components["responses"]["TooManyRequests"];
+            "2XX": {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": {
+                        eventId: string;
                     };
                 };
             };

@@ -9,6 +9,8 @@ import { GroupPage } from '../groups/group-page.js';
 import { GroupsPage } from '../groups/groups-page.js';
 import type { Cluster } from '../overview/cluster.js';
 import { OverviewPage } from '../overview/overview-page.js';
+import { ProjectionPage } from '../projections/projection-page.js';
+import { ProjectionsPage } from '../projections/projections-page.js';
 import type { Query } from '../state/query.js';
 import { useRoute } from '../state/route.js';
 import { SettingsPage } from '../streams/settings-page.js';
@@ -39,6 +41,8 @@ export function CurrentPage({ cluster, streams }: Props): VNode {
       return <ScheduledPage stream={stream} />;
     case 'groups':
       return name ? <GroupPage path={{ stream, name }} /> : <GroupsPage stream={stream} />;
+    case 'projections':
+      return name ? <ProjectionPage path={{ stream, name }} /> : <ProjectionsPage stream={stream} />;
     case 'webhooks':
       return name ? <WebhookPage path={{ stream, name }} /> : <WebhooksPage stream={stream} />;
     case 'settings':

@@ -88,6 +88,7 @@ function StreamItems({ listed }: { listed: readonly string[] }): VNode {
       {(rights.some('read', stream) || rights.some('append', stream)) && item('events', 'events', 'Events')}
       {rights.some('read', stream) && item('scheduled', 'clock', 'Scheduled')}
       {rights.group('read', stream) && item('groups', 'groups', 'Consumer groups')}
+      {rights.some('read', stream) && item('projections', 'table', 'Projections')}
       {rights.all('manage', stream) && item('webhooks', 'webhooks', 'Webhooks')}
       {rights.all('read', stream) && item('settings', 'settings', 'Settings')}
     </>

@@ -6,6 +6,7 @@ const PATHS = {
   events: 'M9 6h12M9 12h12M9 18h12M3.5 6h1M3.5 12h1M3.5 18h1',
   groups: 'M3 12h18M8 12c4 0 2-7 7-7h6M8 12c4 0 2 7 7 7h6',
   webhooks: 'M21 3 3 10l8 3 3 8zM21 3 11 13',
+  table: 'M3 5h18v14H3zM3 10h18M9 10v9',
   clock: 'M12 3a9 9 0 1 0 0 18 9 9 0 0 0 0-18M12 7v5l3 2',
   settings: 'M3 7h10M17 7h4M3 17h4M11 17h10M17 4v6M7 14v6',
   lock: 'M5 11h14v10H5zM8 11V7a4 4 0 0 1 8 0v4',

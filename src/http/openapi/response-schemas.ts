@@ -1,6 +1,12 @@
 /** Response schemas for the OpenAPI document. test/cluster/api/http-properties.test.ts checks a node against them. */
-
-import { ACTIONS, GROUP_ORDERS, GROUP_SETTING_NAMES, mapSettings, SHARED_SETTING_NAMES } from '../../base/index.js';
+import {
+  ACTIONS,
+  GROUP_ORDERS,
+  GROUP_SETTING_NAMES,
+  mapSettings,
+  PROJECTION_STATES,
+  SHARED_SETTING_NAMES,
+} from '../../base/index.js';
 import { UNDELIVERABLE, WEBHOOK_FORMATS } from '../../machine/stream/index.js';
 import { EVENT } from './event-json-schema.js';
 import { ANY_OF, SUBTREES, TAGS, TEMPLATES } from './query-schemas.js';
@@ -180,6 +186,32 @@ export const ATTEMPT = object({
   answer: text('first KiB of the response body'),
 });
 export const ATTEMPTS = object({ deliveries: listOf(ATTEMPT) });
+
+// Projections
+
+export const PROJECTION = object(
+  {
+    name: TEXT,
+    state: { ...text('see docs/guides/projections.md'), enum: PROJECTION_STATES },
+    lag: count('events from the first unhandled one on, matching or not'),
+    stalledMs: count('time that an unhandled event has waited while the checkpoint did not move'),
+    skipped: listOf(text('id of an event that was skipped on request')),
+    filter: FILTER,
+  },
+  {
+    checkpoint: text('every matching event up to this id has been handled'),
+    instance: text('the active instance'),
+    failure: object(
+      { since: TIME, last: TIME, attempts: count('failures in a row that the current leader has seen') },
+      { message: text('absent after a change of leader'), eventId: text('set once retries have found the event') },
+    ),
+    rebuild: object({ done: COUNT, total: COUNT }),
+    batch: object({ firstId: ID, events: COUNT, runningMs: COUNT }),
+    missedEvent: text('first event that the filter came to match after the checkpoint had passed it'),
+  },
+);
+export const PROJECTIONS = page('projections', PROJECTION);
+export const SKIPPED_EVENT = object({ eventId: ID });
 
 // Access and the cluster
 

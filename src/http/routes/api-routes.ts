@@ -10,6 +10,7 @@ import { eventRoutes } from './event-routes.js';
 import { channelRoutes, groupRoutes } from './group-routes.js';
 import { identityRoutes } from './identity-routes.js';
 import { namespaceTreeRoutes } from './namespace-tree-routes.js';
+import { projectionRoutes } from './projection-routes.js';
 import { json, type Route } from './route.js';
 import { scheduleRoutes } from './schedule-routes.js';
 import { snapshotRoutes } from './snapshot-routes.js';
@@ -24,6 +25,7 @@ const ROUTES = [
   channelRoutes,
   groupRoutes,
   webhookRoutes,
+  projectionRoutes,
   scheduleRoutes,
   snapshotRoutes,
   keyRoutes,

@@ -16,7 +16,7 @@ const FINDING: Schema = {
 };
 
 export function diagnosticsRoutes({ diagnostics }: Service): Route[] {
-  const description = 'how long an event may wait for a consumer group (default: 60000)';
+  const description = 'how long an event may wait for a consumer group or projection (default: 60000)';
   return [
     apiRoute(
       'GET',

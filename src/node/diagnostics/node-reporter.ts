@@ -6,6 +6,7 @@ import type { ClusterMember } from '../cluster-member.js';
 import type { NodeParts } from '../node-parts.js';
 import { VERSION } from '../version.js';
 import { checkConsumers } from './consumer-checks.js';
+import { checkProjections } from './projection-checks.js';
 import { checkCertificate, checkDescriptors, checkSpace, checkSync } from './resource-checks.js';
 
 type ReportedParts = Pick<NodeParts, 'config' | 'directory' | 'space' | 'security' | 'versions'>;
@@ -103,7 +104,8 @@ async function checkStreams(member: ClusterMember | undefined, stalledAfterMs: n
   const { cluster, streams } = member.replication;
   const checks = cluster.state.streams.flatMap(({ name, group }) => {
     const stream = streams.get(group);
-    return stream?.group.role === 'leader' ? checkConsumers(name, stream, stalledAfterMs) : [];
+    if (stream?.group.role !== 'leader') return [];
+    return [checkConsumers(name, stream, stalledAfterMs), checkProjections(name, stream, stalledAfterMs)];
   });
   return (await Promise.all(checks)).flat();
 }

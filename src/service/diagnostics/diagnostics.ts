@@ -16,7 +16,7 @@ export interface NodeReports {
 }
 
 export interface DiagnosticsRequest {
-  /** How long an event may wait before its consumer group counts as stalled. Absent or 0 means one minute. */
+  /** How long an event may wait before its consumer group or projection counts as stalled. Default: one minute. */
   readonly stalledAfterMs?: number | undefined;
 }
 

@@ -1,0 +1,61 @@
+import type { VNode } from 'preact';
+import { api } from '../api/client.js';
+import type { Named } from '../api/types.js';
+import { href, navigate } from '../state/route.js';
+import { FormButton } from '../ui/dialog.js';
+import { Checkbox, TextField } from '../ui/fields.js';
+import type { Values } from '../ui/form.js';
+import { shortId } from '../ui/format.js';
+
+export const PROJECTION = '/v1/streams/{stream}/projections/{name}';
+
+export function ProjectionActions({ path }: { path: Named }): VNode {
+  const params = { path };
+  const rebuild = async (values: Values): Promise<string> => {
+    await api.POST(`${PROJECTION}/rebuild`, {
+      params,
+      body: { history: values.checked('partial') ? 'partial' : 'complete' },
+    });
+    return `Requested a rebuild of ${path.name}`;
+  };
+  const seek = async (values: Values): Promise<string> => {
+    const startAfter = values.text('id').trim();
+    await api.POST(`${PROJECTION}/seek`, { params, body: { startAfter } });
+    return `${path.name} continues after event ${shortId(startAfter)}`;
+  };
+  const remove = async (): Promise<string> => {
+    await api.DELETE(PROJECTION, { params });
+    navigate(href(['streams', path.stream, 'projections']));
+    return `Deleted projection ${path.name}`;
+  };
+  return (
+    <>
+      <FormButton label="Rebuild" title={`Rebuild ${path.name}`} icon="replay" run={rebuild}>
+        <p>The active instance clears the read model and starts from the first event.</p>
+        <Checkbox label="Rebuild even if retention has removed events" name="partial" />
+      </FormButton>
+      <FormButton label="Seek" title={`Move the checkpoint of ${path.name}`} run={seek}>
+        <p>The read model is kept. All events between the checkpoint and this one are skipped or handled again.</p>
+        <TextField label="Continue after event" name="id" required placeholder="12345.1" />
+      </FormButton>
+      <FormButton label="Delete" title={`Delete ${path.name}`} variant="danger" run={remove}>
+        <p>This permanently deletes the checkpoint and ends the running instances. The read model is not changed.</p>
+      </FormButton>
+    </>
+  );
+}
+
+/** Key it by the event, so that an open dialog cannot come to confirm another one. */
+export function SkipButton({ path, eventId }: { path: Named; eventId: string }): VNode {
+  const skip = async (): Promise<string> => {
+    await api.POST(`${PROJECTION}/skip`, { params: { path }, body: { eventId } });
+    return `Skipped event ${shortId(eventId)}`;
+  };
+  return (
+    <FormButton label="Skip event" title={`Skip event ${shortId(eventId)}`} variant="danger" run={skip}>
+      <p>
+        {path.name} leaves out this event and continues with the next one. The read model will lack it until a rebuild.
+      </p>
+    </FormButton>
+  );
+}
