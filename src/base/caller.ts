@@ -1,13 +1,14 @@
 import type { ActorId } from './identifiers.js';
 
 /** The actions that a permission can allow on streams and namespaces. */
-export const ACTIONS = ['append', 'read', 'consume', 'manage', 'admin', 'monitor'] as const;
+export const ACTIONS = ['append', 'read', 'consume', 'manage', 'admin', 'monitor', 'erase'] as const;
 
 export type Action = (typeof ACTIONS)[number];
 
 /** Named sets of actions. */
 export const ROLES = {
-  admin: ACTIONS,
+  // The `admin` action implies `erase`, also in accounts that were created before it existed.
+  admin: ACTIONS.filter((action) => action !== 'erase'),
   producer: ['append'],
   consumer: ['read', 'consume'],
   monitor: ['monitor'],
@@ -36,6 +37,10 @@ export interface Permission {
    * the stream. `append` is not affected.
    */
   readonly groups?: readonly string[];
+}
+
+export function allowsAction({ actions }: Pick<Permission, 'actions'>, action: Action): boolean {
+  return actions.includes(action) || (action === 'erase' && actions.includes('admin'));
 }
 
 /** The actions that {@link Permission.groups} limits. */
@@ -110,5 +115,5 @@ export const UNAUTHENTICATED_CALLER: Caller = { principal: 'nobody', permissions
 
 /** Returns a caller with all permissions. In a cluster without a key, every caller is unrestricted. */
 export function unrestricted(principal: string): Caller {
-  return { principal, permissions: [{ actions: ACTIONS, streams: [], namespaces: [] }] };
+  return { principal, permissions: [{ actions: ROLES.admin, streams: [], namespaces: [] }] };
 }

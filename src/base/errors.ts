@@ -241,6 +241,10 @@ export const ERROR_REASONS = {
     code: 'SEQUENCE_REUSED',
     meaning: 'The account has already used the idempotency key for different events.',
   },
+  EVENTS_ERASED: {
+    code: 'CONDITION_FAILED',
+    meaning: 'Events were erased after the read that the append is based on. Read again from the start.',
+  },
   APPEND_OVERLOAD: {
     code: 'TOO_MANY_REQUESTS',
     meaning: 'The node receives appends faster than it commits them. Send fewer at a time.',

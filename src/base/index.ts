@@ -11,6 +11,7 @@ export * from './cluster-versions.js';
 export * from './connection-limit.js';
 export * from './consecutive.js';
 export * from './control-characters.js';
+export * from './counter-set.js';
 export * from './descriptor-budget.js';
 export * from './dropping-queue.js';
 export * from './error-record.js';
@@ -26,5 +27,6 @@ export { PROJECTION_STATES, type ProjectionState } from './projection-limits.js'
 export * from './quantities.js';
 export * from './random.js';
 export * from './rate-limit.js';
+export * from './sha256.js';
 export * from './words.js';
 export * from './work.js';

@@ -1,6 +1,7 @@
 import { ACCESS_LIMITS } from './access-limits.js';
 import { CLIENT_LIMITS } from './client-limits.js';
 import { CONSUMER_LIMITS } from './consumer-limits.js';
+import { ERASURE_LIMITS } from './erasure-limits.js';
 import { HTTP_LIMITS } from './http-limits.js';
 import { INDEX_LIMITS } from './index-limits.js';
 import { PROJECTION_LIMITS } from './projection-limits.js';
@@ -393,6 +394,7 @@ export const LIMITS = {
   ...ACCESS_LIMITS,
   ...CLIENT_LIMITS,
   ...CONSUMER_LIMITS,
+  ...ERASURE_LIMITS,
   ...HTTP_LIMITS,
   ...INDEX_LIMITS,
   ...PROJECTION_LIMITS,

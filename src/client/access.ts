@@ -298,7 +298,9 @@ async function requireGroupsKept(
   created: WithPermissions | undefined,
   undo?: () => Promise<void>,
 ): Promise<void> {
-  const needed = requirementOf(OPERATIONS.createToken, request);
+  // An old node rejects an unknown action itself.
+  const permissions = request.permissions.map((permission) => ({ ...permission, actions: [] }));
+  const needed = requirementOf(OPERATIONS.createToken, { permissions });
   if (needed === undefined || created?.permissions.some(namesGroups) === true) return;
   const problem = `the node ${unsupported(needed)}`;
   try {

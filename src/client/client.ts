@@ -14,6 +14,15 @@ import { MemberDiscovery } from './connection/member-discovery.js';
 import { resumableRead } from './connection/resumable-read.js';
 import { type ClientContext, clientClosed } from './connection/retry-state.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
+import {
+  type ErasedRanges,
+  type EraseOptions,
+  type Erasure,
+  type ErasureSelector,
+  erase,
+  erasuresOf,
+  exportErasures,
+} from './erasure.js';
 import { ConsumerGroup } from './groups/consumer-group.js';
 import { type GroupInfo, infoOf } from './groups/group-info.js';
 import type { GroupOptions } from './groups/group-options.js';
@@ -197,6 +206,28 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
    */
   projection(name: string, options: ProjectionOptions = {}): Projection {
     return new Projection(this.context, name, options, UNTYPED_FORM);
+  }
+
+  /**
+   * Permanently erases the selected events and their copies. When it resolves, no new read returns them. Each replica
+   * then removes them from its files; see {@link Erasure.purged}. Requires the `erase` permission. After
+   * OUTCOME_UNKNOWN, some events may be erased, so repeat the call.
+   *
+   * @example
+   * const erasure = await client.erase({ tags: ['customer:7'] }, { reason: 'request 481' });
+   */
+  erase(selector: ErasureSelector, options: EraseOptions = {}): Promise<Erasure> {
+    return erase(this.context, selector, options);
+  }
+
+  /** Lists the stream's erasures, newest first, as far as retention has kept them. */
+  erasures(options: CallOptions = {}): AsyncGenerator<Erasure, void, undefined> {
+    return erasuresOf(this.context, options);
+  }
+
+  /** Lists the ids of all erased events, so that a restore of an older backup can leave them out. */
+  exportErasures(options: CallOptions = {}): AsyncGenerator<ErasedRanges, void, undefined> {
+    return exportErasures(this.context, options);
   }
 
   /** Lists the stream's projections by name. */

@@ -11,6 +11,10 @@ export interface ConditionTerms extends Omit<QueryTerms, 'templates' | 'ignoreCa
   readonly within?: readonly string[] | undefined;
   /** Match only events after this one. Default: the whole stream. */
   readonly after?: EventId | undefined;
+  /** Fails with CONDITION_FAILED unless this is still the stream's erasure generation. */
+  readonly erasureGeneration?: number | undefined;
+  /** Fails with POSITION_REMOVED if retention has removed the event with this counter. */
+  readonly retainedFrom?: number | undefined;
 }
 
 export interface AppendCondition extends Query {

@@ -3,6 +3,7 @@
 export * from './append-condition.js';
 export * from './batch-header.js';
 export * from './body-header.js';
+export * from './erased.js';
 export * from './event.js';
 export * from './glob.js';
 export * from './idempotency-key.js';

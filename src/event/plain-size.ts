@@ -1,4 +1,5 @@
 import { BATCH_HEADER_BYTES, type BatchHeader, readBatch, type StoredBatch } from './batch-header.js';
+import { DIGESTS_FLAG, originalDigestsIn } from './erased.js';
 
 /*
  * A compressed body starts with the length and CRC-32 of the uncompressed body. Their positions are fixed, so that
@@ -53,9 +54,18 @@ export function stampedBatches(payload: Uint8Array): BatchHeader[] {
     const isStamped = uint32At(payload, producerAt) !== 0 || uint32At(payload, producerAt + 4) !== 0;
     const batch = isStamped ? readBatch(payload, offset) : undefined;
     if (batch !== undefined) found.push(plainHeaderOf(batch));
+    else if (payload[offset + 1] === DIGESTS_FLAG) return withOriginalDigests(found, payload);
     offset += BATCH_HEADER_BYTES + uint32At(payload, offset + BODY_LENGTH_OFFSET);
   }
   return found;
+}
+
+function withOriginalDigests(headers: readonly BatchHeader[], payload: Uint8Array): BatchHeader[] {
+  const digests = new Map(originalDigestsIn(payload)?.map((digest) => [digest[0], digest]));
+  return headers.map((header) => {
+    const digest = header.count === 0 ? undefined : digests.get(header.baseCounter);
+    return digest === undefined ? header : { ...header, bodyLength: digest[1], bodyChecksum: digest[2] };
+  });
 }
 
 function plainHeaderOf({ header, body }: StoredBatch): BatchHeader {

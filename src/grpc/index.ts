@@ -10,6 +10,7 @@ import { LegacyClients } from './compat/legacy-clients.js';
 import { refusingQueries } from './compat/untagged-events.js';
 import { aggregateHandlers, projectionHandlers } from './derived-handlers.js';
 import { diagnosticsHandlers } from './diagnostics-handlers.js';
+import { erasureHandlers } from './erasure-handlers.js';
 import { eventHandlers, produceHandler, readHandlers } from './event-handlers.js';
 import { groupHandlers } from './group-handlers.js';
 import { multiplexHandlers } from './multiplex/multiplex-session.js';
@@ -33,6 +34,7 @@ export function addClientServices(server: RpcServer, service: Service, foundedBy
   server.add(proto.ScheduleServiceDefinition, scheduleHandlers(service.schedule));
   server.add(proto.ProjectionServiceDefinition, refusingQueries(projectionHandlers(service.projections)));
   server.add(proto.AggregateServiceDefinition, aggregateHandlers(service.aggregates));
+  server.add(proto.ErasureServiceDefinition, erasureHandlers(service.erasures));
   server.add(...legacy.streams(streamHandlers(streams)));
   server.add(proto.NamespaceServiceDefinition, namespaceHandlers(streams));
   server.add(proto.TraceServiceDefinition, traceHandlers(traces));

@@ -33,6 +33,7 @@ const STREAM_KINDS = {
   'aggregate-snapshot': { code: 26, since: VERSION_4 },
   'attributed-snapshot': { code: 27, since: VERSION_5 },
   'snapshot-discard': { code: 28, since: VERSION_5, isTakenUnderPressure: true },
+  erasure: { code: 47, since: VERSION_5, time: 'where known', isTakenUnderPressure: true },
 } as const satisfies Readonly<Record<string, RecordKindTraits>>;
 
 /** The kinds of the cluster state machine. */

@@ -90,6 +90,10 @@ export interface StateMachine {
   readonly expendableIndex: LogIndex;
   /** Applies the next committed record. Throws UPGRADE_NEEDED if a newer version wrote it. */
   apply(record: CommittedRecord): void;
+  /** Removes the data that an erasure would remove, and returns whether there was any. */
+  purge?(): boolean;
+  /** The last record that erased data, or 0. */
+  readonly erasureIndex?: LogIndex;
   /** Serializes the state. Equal states produce identical bytes. */
   encode(): Uint8Array;
   /**

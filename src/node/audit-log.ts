@@ -6,7 +6,7 @@ import type { OnCallCompleted } from '../rpc/server.js';
 import type { StatusLog } from './status-log.js';
 
 /** The request fields to log. The rest of a request may be large or secret. */
-const SUBJECTS = ['stream', 'name', 'user', 'actorId', 'id'];
+const SUBJECTS = ['stream', 'name', 'user', 'actorId', 'id', 'reason'];
 const SUBJECT_LENGTH = 100;
 
 /** The minimum time between log lines for identical failures. */
@@ -60,6 +60,7 @@ function subjectOf(request: unknown): Record<string, string | number | boolean> 
     if (typeof value === 'number') subject[name] = value;
     else if (typeof value === 'string' && value !== '') subject[name] = shorten(value, SUBJECT_LENGTH);
   }
-  if (Reflect.get(new Object(request), 'pauseWebhooks') === true) subject['pauseWebhooks'] = true;
+  for (const name of ['pauseWebhooks', 'dryRun'])
+    if (Reflect.get(new Object(request), name) === true) subject[name] = true;
   return subject;
 }

@@ -17,7 +17,7 @@ import { type Formation, type Founded, PeerDiscovery, PeerLinks } from '../peer/
 import type { HostedGroup } from '../raft-group/index.js';
 import { NoLocalReplicaError } from '../service/index.js';
 import { listQuarantineDirectories, processBudget } from '../storage/index.js';
-import { DEFAULT_GROUP, type HostedStream, type Stream } from '../stream/index.js';
+import { DEFAULT_GROUP, type Erasure, type HostedStream, type Stream } from '../stream/index.js';
 import { AddressGuard, WebhookSender } from '../webhook/index.js';
 import { checkingPackedBody, NodeKey } from '../wire/index.js';
 import { type DivergedReplica, describeDivergence, divergedReplicas } from './diverged-replicas.js';
@@ -37,6 +37,9 @@ import { VERSION } from './version.js';
 
 /** Called when this node becomes the leader of a stream, or of group 0 if `stream` is undefined. */
 export type OnElected = (term: number, stream: string | undefined) => void;
+
+/** Called when this node has completed an erasure as the leader of a stream. */
+export type OnErased = (erasure: Erasure, stream: string | undefined) => void;
 
 /** The message that a node reports after its removal from the cluster. */
 export const REMOVED = 'this node was removed from the cluster: stop it; it can rejoin with an empty data directory';
@@ -67,6 +70,7 @@ export class ClusterMember {
   setAside: QuarantineMonitor | undefined;
   private unlinkTimer: NodeJS.Timeout | undefined;
   private readonly electionListeners: OnElected[] = [];
+  private readonly erasureListeners: OnErased[] = [];
 
   constructor(options: ClusterMemberOptions) {
     const { config, logging, metrics, self, founded, versions, formation, onFatal } = options;
@@ -112,8 +116,9 @@ export class ClusterMember {
       logger,
       security: options.channel,
     });
-    const replication = createReplication(links, options, bootstrap, (...elected) => {
-      for (const listener of this.electionListeners) listener(...elected);
+    const replication = createReplication(links, options, bootstrap, {
+      onElected: notifying(this.electionListeners),
+      onErased: notifying(this.erasureListeners),
     });
     this.options = options;
     this.known = known;
@@ -216,6 +221,10 @@ export class ClusterMember {
         `${founded.clusterId} (for example, after a restore) and cannot join another; nodes with empty ` +
         'data directories can join it',
     ];
+  }
+
+  onErased(listener: OnErased): void {
+    this.erasureListeners.push(listener);
   }
 
   onElected(listener: OnElected): void {
@@ -344,11 +353,17 @@ function initialMembers({ self, founded, data }: ClusterMemberOptions): Construc
 }
 
 /** Creates this node's replication layer, which stays idle until it is started. */
+function notifying<Args extends unknown[]>(listeners: readonly ((...args: Args) => void)[]): (...args: Args) => void {
+  return (...args) => {
+    for (const listener of listeners) listener(...args);
+  };
+}
+
 function createReplication(
   links: PeerLinks,
   options: ClusterMemberOptions,
   { noOpPayload }: ClusterBootstrap,
-  onElected: OnElected,
+  { onElected, onErased }: { readonly onElected: OnElected; readonly onErased: OnErased },
 ): Replication {
   const { config, logging, metrics, self, versions, onFatal } = options;
   const { storage, space } = options.data;
@@ -368,7 +383,9 @@ function createReplication(
         onElected(term, streamOf(replication.cluster.state, group)?.name),
       ),
     },
-    streamObserver: observeStream(metrics, raftLogger, group),
+    streamObserver: observeStream(metrics, raftLogger, group, (erasure) =>
+      onErased(erasure, streamOf(replication.cluster.state, group)?.name),
+    ),
     webhooks,
     ...(group === DEFAULT_GROUP ? { initialSettings: config.retention, noOpPayload } : {}),
   });

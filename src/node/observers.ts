@@ -8,6 +8,7 @@ import { roleOf } from '../service/index.js';
 import type { RepairObserver, SpaceGuard } from '../storage/index.js';
 import {
   DEFAULT_GROUP,
+  type Erasure,
   type NodeTransport,
   type PeerEvents,
   type Stream,
@@ -52,7 +53,12 @@ export function observeGroup(
 }
 
 /** Records a stream's activity in the metrics and logs the important parts. */
-export function observeStream(metrics: Metrics, logger: Logger, group: GroupId): StreamObserver {
+export function observeStream(
+  metrics: Metrics,
+  logger: Logger,
+  group: GroupId,
+  onErased: (erasure: Erasure) => void,
+): StreamObserver {
   return {
     removed: (events) => metrics.eventsRemoved.inc(events),
     index: {
@@ -78,6 +84,19 @@ export function observeStream(metrics: Metrics, logger: Logger, group: GroupId):
       releaseFailed: ({ code, message }) =>
         logger.warn({ group, code, reason: message }, 'failed to release scheduled events; will retry'),
     },
+    erasure: {
+      erased: (erasure) => {
+        const { id, events, copies, account, reason } = erasure;
+        onErased(erasure);
+        metrics.erasedEvents.inc(events + copies);
+        logger.info({ group, id, events, copies, account, reason }, 'erased events');
+      },
+      purged: (through) => logger.info({ group, through }, 'purged erased events from this replica'),
+      purgeDelayed: ({ code, message }) =>
+        logger.warn({ group, code, reason: message }, 'failed to purge erased events; will retry'),
+      copyDeleted: (path) =>
+        logger.warn({ group, path }, 'deleted a quarantined or replaced copy, because it may hold erased events'),
+    },
     retentionFailed: ({ code, message }) =>
       logger.warn({ group, code, reason: message }, 'failed to apply retention limits; will retry'),
   };
@@ -95,7 +114,7 @@ export function countedEvents(metrics: Metrics, here: () => Replication): PeerEv
     onClock: (from, message) => here().groups.onClock(from, message),
     onForward: (from, group, batch) => here().streams.onForward(from, group, batch),
     onLink: (peer, state) => here().groups.onLink(peer, state),
-    onFetch: (group, from, to) => here().groups.onFetch(group, from, to),
+    onFetch: (...request) => here().groups.onFetch(...request),
   };
 }
 
@@ -165,6 +184,7 @@ function mirrorStreams(
   metrics.leaderlessStreams.set(all.filter(({ group }) => group.leader === undefined).length);
   metrics.indexLagEvents.set(all.reduce((sum, { index }) => sum + index.lagEvents, 0));
   metrics.indexMemoryBytes.set(streams.indexMemoryBytes);
+  metrics.purgePendingSeconds.set(all.reduce((most, { purge }) => Math.max(most, purge.progress.pendingMs), 0) / 1000);
   metrics.logBytes.set(all.reduce((sum, { group }) => sum + group.storedBytes, 0));
   for (const each of byStream(metrics)) each.reset();
   for (const [name, stream] of measured) mirrorStream(name, stream, metrics);

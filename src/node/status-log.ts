@@ -42,11 +42,14 @@ export class StatusLog {
   /** Starts writing. Called once the node has joined its cluster. */
   start(
     writer: Writer,
-    member: Pick<ClusterMember, 'onElected'> & { readonly replication: { readonly cluster: Cluster } },
+    member: Pick<ClusterMember, 'onElected' | 'onErased'> & { readonly replication: { readonly cluster: Cluster } },
   ): void {
     this.writer = writer;
     this.followMembers(member.replication.cluster);
     member.onElected((term, stream) => this.record('leadership', 'elected', { stream, term }));
+    member.onErased(({ id, events, copies, account, reason }, stream) =>
+      this.record('erasures', 'erased', { stream, id, events, copies, account, reason }),
+    );
     this.writeSoon();
   }
 

@@ -34,6 +34,7 @@ const TAGS: Requirement = {
   feature: 'an event with tags',
   usedBy: ({ body }: { readonly body?: { readonly body: Uint8Array } }) => body !== undefined && hasTags(body.body),
 };
+const ERASURE: Requirement = { version: VERSION_5, feature: 'erasure' };
 const LATEST: Requirement = {
   version: VERSION_4,
   feature: 'latest',
@@ -60,6 +61,12 @@ const GROUP_PERMISSIONS: Requirement = {
   version: VERSION_4,
   feature: 'limiting a permission to consumer groups',
   usedBy: ({ permissions }: { readonly permissions: readonly Permission[] }) => permissions.some(namesGroups),
+};
+const ERASE_PERMISSION: Requirement = {
+  version: VERSION_5,
+  feature: 'the erase permission',
+  usedBy: ({ permissions }: { readonly permissions: readonly Permission[] }) =>
+    permissions.some(({ actions }) => actions.some((action) => action.toLowerCase() === 'erase')),
 };
 const PAUSING_WEBHOOKS: Requirement = {
   version: VERSION_5,
@@ -571,6 +578,46 @@ export const OPERATIONS = {
     audit: true,
   },
 
+  // Erasure
+  erase: {
+    rpc: 'ErasureService/Erase',
+    relayName: 'erasures.erase',
+    permission: 'erase',
+    runsOn: 'stream-leader',
+    effect: 'write',
+    requires: [ERASURE],
+    audit: true,
+  },
+  listErasures: {
+    rpc: 'ErasureService/ListErasures',
+    relayName: 'erasures.list',
+    permission: 'erase',
+    runsOn: 'stream-leader',
+    confirmsLeadership: true,
+    effect: 'read',
+    requires: [ERASURE],
+  },
+  exportErasures: {
+    rpc: 'ErasureService/ExportErasures',
+    relayName: 'erasures.export',
+    permission: 'erase',
+    runsOn: 'stream-leader',
+    confirmsLeadership: true,
+    effect: 'read',
+    requires: [ERASURE],
+  },
+  /** The leader only names the replicas. The receiving node then asks each of them. */
+  getPurgeProgress: {
+    rpc: 'ErasureService/GetPurgeProgress',
+    relayName: 'erasures.replicas',
+    permission: 'erase',
+    runsOn: 'stream-leader',
+    confirmsLeadership: true,
+    effect: 'read',
+    requires: [ERASURE],
+  },
+  getReplicaPurge: { relayName: 'erasures.progress', permission: 'erase', runsOn: 'node', effect: 'read' },
+
   // Streams
   createStream: {
     rpc: 'StreamService/CreateStream',
@@ -692,7 +739,7 @@ export const OPERATIONS = {
     runsOn: 'cluster-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [GROUP_PERMISSIONS],
+    requires: [ERASE_PERMISSION, GROUP_PERMISSIONS],
     audit: true,
   },
   listApiKeys: { rpc: 'AccessService/ListApiKeys', permission: 'admin', runsOn: 'local', effect: 'read', audit: true },
@@ -723,7 +770,7 @@ export const OPERATIONS = {
     runsOn: 'cluster-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [GROUP_PERMISSIONS],
+    requires: [ERASE_PERMISSION, GROUP_PERMISSIONS],
     audit: true,
   },
   listUsers: { rpc: 'AccessService/ListUsers', permission: 'admin', runsOn: 'local', effect: 'read', audit: true },
@@ -760,7 +807,7 @@ export const OPERATIONS = {
     permission: 'any',
     runsOn: 'local',
     effect: 'idempotent',
-    requires: [GROUP_PERMISSIONS],
+    requires: [ERASE_PERMISSION, GROUP_PERMISSIONS],
     audit: true,
   },
 

@@ -203,11 +203,11 @@ export class PeerLinks implements GroupsTransport, RecordSource {
   }
 
   /** Fetches records from the first connected member that has them. */
-  async fetch(group: GroupId, from: LogIndex, to: LogIndex): Promise<readonly LogRecord[]> {
+  async fetch(group: GroupId, from: LogIndex, to: LogIndex, erasureIndex?: LogIndex): Promise<readonly LogRecord[]> {
     for (const [peer, { control }] of this.peers) {
       if (control.linkState !== 'open') continue;
       try {
-        const records = await this.fetchFrom(peer, group, { from, to });
+        const records = await this.fetchFrom(peer, group, { from, to, erasureIndex });
         if (records.length > 0) return records;
       } catch (error) {
         if (!(error instanceof FlotillaError)) throw error;
@@ -219,7 +219,11 @@ export class PeerLinks implements GroupsTransport, RecordSource {
   }
 
   /** Fetches committed records from one member. Returns none if it lacks them, and throws if it is unreachable. */
-  async fetchFrom(actor: ActorId, group: GroupId, range: { from: LogIndex; to: LogIndex }): Promise<LogRecord[]> {
+  async fetchFrom(
+    actor: ActorId,
+    group: GroupId,
+    range: { from: LogIndex; to: LogIndex; erasureIndex?: LogIndex | undefined },
+  ): Promise<LogRecord[]> {
     const peer = this.peers.get(actor);
     if (peer === undefined) throw new FlotillaError('UNREACHABLE', `actor ${actor} is not a peer of this node`);
     // Use a dedicated connection, so that repair traffic does not delay new appends.
@@ -233,7 +237,7 @@ export class PeerLinks implements GroupsTransport, RecordSource {
         membership.migratedKeys,
       );
       const call = client.duplex('fetchRecords', { metadata: handshake.metadata, timeoutMs: LIMITS.repairFetchMs });
-      const request = { group, fromIndex: range.from, toIndex: range.to };
+      const request = { group, fromIndex: range.from, toIndex: range.to, erasureIndex: range.erasureIndex ?? 0 };
       const answer = await callAfterHandshake(call, handshake, () => ({
         ...request,
         proof: handshake.proof(this.ownVouchers()),

@@ -191,9 +191,14 @@ export class PeerServer {
     call: CallContext,
   ): Promise<void> {
     const inbound = await this.greet(call, 'FetchRecords');
-    const { group, fromIndex, toIndex, proof } = await firstRequestOf(stream);
+    const { group, fromIndex, toIndex, erasureIndex, proof } = await firstRequestOf(stream);
     await this.withRejectionLog(call.peer, () => this.options.streams.authenticate(inbound, proof));
-    const records = await this.options.events.onFetch(groupId(group), logIndex(fromIndex), logIndex(toIndex));
+    const records = await this.options.events.onFetch(
+      groupId(group),
+      logIndex(fromIndex),
+      logIndex(toIndex),
+      logIndex(erasureIndex),
+    );
     await stream.send({ records: records.map(({ bytes }) => bytes) });
   }
 

@@ -1,4 +1,13 @@
-import type { ActorId, Counter, FlotillaError, GroupId, LogIndex, NodeInstance, TimeBound } from '../base/index.js';
+import type {
+  ActorId,
+  Counter,
+  CounterSet,
+  FlotillaError,
+  GroupId,
+  LogIndex,
+  NodeInstance,
+  TimeBound,
+} from '../base/index.js';
 import type { Command, MachineKind, Proposed, StateMachine } from '../machine/index.js';
 import type { HardState, LastEntry, Message, TermStart } from '../raft/index.js';
 import type { Checkpoint, ClockMessage, IndexedMembership, LogRecord, LogTail, Membership } from '../wire/index.js';
@@ -98,6 +107,18 @@ export interface GroupLog {
   /** Records the commit index for the next marker write. `index` must be locally durable. Never blocks. */
   noteCommitted(index: LogIndex): void;
 }
+
+/** The erased data that a replica has not purged yet, and must hide. */
+export interface Redaction {
+  /** The last erasure record that it covers. */
+  readonly through: LogIndex;
+  readonly counters: CounterSet;
+  /** Returns a record as it will be after the purge. */
+  apply(record: LogRecord): LogRecord;
+}
+
+/** Undefined if there is nothing to hide. It is a promise only while new erasures are being loaded. */
+export type CurrentRedaction = Redaction | undefined | Promise<Redaction | undefined>;
 
 /** A Raft group to create on this node. */
 export interface NewGroup {
@@ -220,9 +241,9 @@ export interface GroupsEvents {
   onLink(peer: ActorId, state: LinkState): void;
   /**
    * Serves committed records to a member whose copy is corrupt. Returns none if `from` was deleted or is not known to
-   * be committed.
+   * be committed, or if this replica has not applied `erasureIndex`, the member's last erasure.
    */
-  onFetch(group: GroupId, from: LogIndex, to: LogIndex): Promise<LogRecord[]>;
+  onFetch(group: GroupId, from: LogIndex, to: LogIndex, erasureIndex?: LogIndex): Promise<LogRecord[]>;
 }
 
 /** Fetches records from other nodes to repair the local copy. */
@@ -234,7 +255,7 @@ export interface RecordSource {
    * reachable node has the first one. Each record is verified individually, but the caller must check that they
    * continue its log.
    */
-  fetch(group: GroupId, from: LogIndex, to: LogIndex): Promise<readonly LogRecord[]>;
+  fetch(group: GroupId, from: LogIndex, to: LogIndex, erasureIndex?: LogIndex): Promise<readonly LogRecord[]>;
 }
 
 /** A Raft group's source of time and timers. Tests simulate it. */

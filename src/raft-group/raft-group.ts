@@ -16,7 +16,7 @@ import { LogCompactor } from './log/log-compactor.js';
 import { Replicator } from './log/replicator.js';
 import { Snapshots } from './log/snapshots.js';
 import { Members } from './members.js';
-import type { Divergence, LinkState } from './ports.js';
+import type { CurrentRedaction, Divergence, LinkState } from './ports.js';
 import { AdmissionQueue } from './requests/admission-queue.js';
 import { noLeader, nothingProposed, notLeader } from './requests/proposals.js';
 import { Proposer } from './requests/proposer.js';
@@ -47,6 +47,8 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
   readonly time: GroupTime;
   /** The state after applying the records that are committed and locally durable. */
   readonly state: AppliedState<M>;
+  /** Returns the erased data that reads must hide. A stream replaces it before the group starts. */
+  redaction: () => CurrentRedaction = () => undefined;
   private readonly parts: GroupParts<C, M>;
   private readonly proposer: Proposer<C, M>;
   private readonly snapshots: Snapshots;
@@ -226,7 +228,23 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
 
   /** Reads committed records up to `maxBytes`, at least one. Throws POSITION_REMOVED if `from` was deleted. */
   read(from: LogIndex, to: LogIndex, maxBytes: number): LogRecord[] | Promise<LogRecord[]> {
+    // Taken first, because a purge can finish while unpurged records are being read.
+    const redaction = this.redaction();
+    if (redaction === undefined) return this.readUnredacted(from, to, maxBytes);
+    if (redaction instanceof Promise) return redaction.then(() => this.read(from, to, maxBytes));
+    const redact = (records: LogRecord[]): LogRecord[] => records.map((record) => redaction.apply(record));
+    const records = this.readUnredacted(from, to, maxBytes);
+    return records instanceof Promise ? records.then(redact) : redact(records);
+  }
+
+  /** Like {@link read}, but the records may still hold erased events. */
+  readUnredacted(from: LogIndex, to: LogIndex, maxBytes: number): LogRecord[] | Promise<LogRecord[]> {
     return this.parts.log.read(from, logIndex(Math.min(to, this.core.commitIndex)), maxBytes);
+  }
+
+  /** Drops the cached records up to an applied index, after they were purged on disk. */
+  evictThrough(index: LogIndex): void {
+    this.parts.log.evictThrough(index);
   }
 
   /** Resolves when `index` is known to be committed. Rejects with CANCELLED on `signal`, or with SHUTTING_DOWN. */
@@ -241,7 +259,10 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
 
   /** Returns the record that contains this event counter, if it is cached. */
   cachedRecordOf(counter: Counter): LogRecord | undefined {
-    return this.parts.log.cachedRecordOf(counter);
+    const redaction = this.redaction();
+    if (redaction instanceof Promise) return undefined;
+    const record = this.parts.log.cachedRecordOf(counter);
+    return record === undefined || redaction === undefined ? record : redaction.apply(record);
   }
 
   /** Returns the index of the first record at or after a time, committed or not, or undefined if there is none. */

@@ -15,6 +15,7 @@ import { StatusUseCases } from './cluster/status-events.js';
 import { AggregateUseCases } from './derived/aggregates.js';
 import { ProjectionUseCases } from './derived/projections.js';
 import { DiagnosticsUseCases, type NodeReports } from './diagnostics/diagnostics.js';
+import { ErasureUseCases } from './erasure/erasures.js';
 import { GroupUseCases } from './groups/groups.js';
 import { ScheduleUseCases } from './groups/schedule.js';
 import { WebhookUseCases } from './groups/webhooks.js';
@@ -72,6 +73,7 @@ export class Service {
   readonly schedule: ScheduleUseCases;
   readonly projections: ProjectionUseCases;
   readonly aggregates: AggregateUseCases;
+  readonly erasures: ErasureUseCases;
   /** Handles calls forwarded by other nodes. */
   readonly relayedCalls: RelayedCalls;
   readonly traces: TraceUseCases;
@@ -110,6 +112,7 @@ export class Service {
     this.channels = new ChannelUseCases(streams, dispatcher);
     this.schedule = new ScheduleUseCases(dispatcher, reading);
     this.aggregates = new AggregateUseCases(dispatcher);
+    this.erasures = new ErasureUseCases(streams, dispatcher, view);
     this.traces = new TraceUseCases(streams, reading, dispatcher);
     this.cluster = new ClusterUseCases(view, askNode, dispatcher, catalogue);
     this.activity = new ActivityUseCases(view, dispatcher, metrics, options.space);

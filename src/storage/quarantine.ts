@@ -6,6 +6,8 @@ import type { LogRecord } from '../wire/index.js';
 import { groupIdsAmong } from './directory/index.js';
 import { isDataLoss } from './disk/index.js';
 import {
+  deleteReplicaCopies,
+  type ErasedReplica,
   type GroupSettings,
   type GroupStore,
   type JournaledRecords,
@@ -116,6 +118,16 @@ export class Quarantine implements ReplicaQuarantine {
     await this.changing.run(async () => {
       await settings.disk.remove(quarantineNotePath(groupsPath, group));
       await settings.disk.syncDirectory(groupsPath);
+    });
+  }
+
+  /** See `StoredPurge.deleteCopies`. */
+  deleteCopies(replica: ErasedReplica): Promise<string[]> {
+    const { settings, groupsPath } = this.options;
+    return this.changing.run(async () => {
+      if (this.isClosed) throw new FlotillaError('SHUTTING_DOWN', 'the storage is closed');
+      const isVoter = replica.isVoter && !this.notes.has(replica.group) && !this.isMarkedCorrupt(replica.group);
+      return await deleteReplicaCopies(settings.disk, groupsPath, { ...replica, isVoter });
     });
   }
 

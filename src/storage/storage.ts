@@ -22,6 +22,7 @@ import {
   type GroupSettings,
   type GroupStore,
   type JournaledRecords,
+  type NodePurge,
   notStored,
   openGroup,
   ReplicaMarkers,
@@ -191,7 +192,15 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
     const contain = (error: unknown): boolean => this.quarantine.contain(id, error);
     // The writer reports its own failures.
     const wakeWriter = (): void => void this.persist([{ group: id, records: [] }]).catch(() => undefined);
-    return { ...this.settings, wakeWriter, contain, onFailure: (error) => contain(error) || this.fail(error) };
+    const purging: NodePurge = {
+      hasSpaceFor: this.settings.indexFiles.hasSpaceFor,
+      removeJournal: () =>
+        this.closed || this.failure !== undefined
+          ? Promise.reject(closedStorage())
+          : this.trackChange(this.writer.removeJournal()),
+      deleteCopies: (erasure, isVoter) => this.quarantine.deleteCopies({ group: id, isVoter, ...erasure }),
+    };
+    return { ...this.settings, wakeWriter, contain, purging, onFailure: (error) => contain(error) || this.fail(error) };
   }
 
   /** Enables repairs that fetch records from `source`, and starts the background scrub. */

@@ -5,6 +5,7 @@ import {
   decodeAggregateSnapshot,
   discardSnapshotsCommand,
   EMPTY_LEDGER,
+  isPurgedSnapshot,
   SkippedSnapshot,
   snapshotCommand,
 } from '../machine/stream/index.js';
@@ -61,7 +62,9 @@ export class AggregateSnapshots {
       if (typeof found !== 'number') return found;
       await turns.reserve?.();
       const [record] = await group.read(logIndex(found), logIndex(found), 1);
-      return record && decodeAggregateSnapshot(record.payload);
+      return record === undefined || isPurgedSnapshot(record.payload)
+        ? undefined
+        : decodeAggregateSnapshot(record.payload);
     });
     // Release 0.2.0 did not record who saved a snapshot, so that account may have been revoked.
     return snapshot?.account === undefined && this.generation !== 0 ? undefined : snapshot;

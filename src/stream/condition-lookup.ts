@@ -2,6 +2,7 @@ import { runSliced, type TimeSlicer } from '../async/index.js';
 import { counter, FlotillaError, type LogIndex, logIndex, type Work } from '../base/index.js';
 import {
   type AppendCondition,
+  ERASED_NAMESPACE,
   type Event,
   type EventId,
   formatEventId,
@@ -92,9 +93,13 @@ export class ConditionLookup {
       refusal = await this.rejectionOf(conditions);
     }
     const through = state.appliedIndex;
+    // A later erasure invalidates this guard on the leader, which then causes another lookup.
+    refusal = this.staleBasis(conditions) ?? refusal;
     if (refusal !== undefined) return { conditions, through, refusal };
-    let brokenBy = before?.brokenBy;
-    const seen = before?.refusal === undefined ? (before?.through ?? 0) : 0;
+    const known =
+      before?.refusal === undefined && (before?.through ?? 0) >= state.machine.erasureIndex ? before : undefined;
+    let brokenBy = known?.brokenBy;
+    const seen = known?.through ?? 0;
     for (const condition of conditions) brokenBy = later(await this.newestConflict(condition, seen, through), brokenBy);
     // Retention may have removed a conflicting event during the search. Searching again rejects that condition.
     if (conditions.some(({ terms }) => this.isRemoved(terms.after))) return await this.search(conditions, before);
@@ -122,6 +127,24 @@ export class ConditionLookup {
       if (event !== undefined && event.id.counter > afterCounter)
         return { namespace: event.namespace, counter: event.id.counter, actor: event.id.actor, index: to };
       to = logIndex(found.through - 1);
+    }
+    return undefined;
+  }
+
+  /** Rejects an append whose decision may rest on events that are gone. */
+  private staleBasis(conditions: readonly AppendCondition[]): FlotillaError | undefined {
+    const { group } = this.options;
+    for (const { terms } of conditions) {
+      const { erasureGeneration, retainedFrom } = terms;
+      if (erasureGeneration !== undefined && erasureGeneration !== group.state.machine.erasureGeneration) {
+        const message = 'events were erased after the read that this append is based on; nothing was appended';
+        return new FlotillaError('CONDITION_FAILED', message, { reason: 'EVENTS_ERASED' });
+      }
+      if (retainedFrom !== undefined && retainedFrom < firstOf(group).firstCounter)
+        return new FlotillaError(
+          'POSITION_REMOVED',
+          `retention has removed event ${retainedFrom}; nothing was appended`,
+        );
     }
     return undefined;
   }
@@ -193,7 +216,8 @@ function* newestIn(
     const { baseCounter, actor, count } = batch.header;
     const body = yield* openingStoredBatch(batch);
     const matches: boolean[] = [];
-    for (const name of body.namespaces) if (matches.push(namespaces.matches(name)) % NAMES_AT_ONCE === 1) yield;
+    for (const name of body.namespaces)
+      if (matches.push(name !== ERASED_NAMESPACE && namespaces.matches(name)) % NAMES_AT_ONCE === 1) yield;
     for (let position = count - 1; position >= 0; position--) {
       if (!matches[body.namespaceIndexOf(position)]) continue;
       if (items === undefined || matchesItems(items, queriedFieldsOf(body, position)))

@@ -1,5 +1,14 @@
 import { runSliced, type TimeSlices } from '../async/index.js';
-import { advanced, counter, LIMITS, type LogIndex, logIndex, present, type Work } from '../base/index.js';
+import {
+  advanced,
+  type CounterSet,
+  counter,
+  LIMITS,
+  type LogIndex,
+  logIndex,
+  present,
+  type Work,
+} from '../base/index.js';
 import type { EventId, NamespaceFilter } from '../event/index.js';
 import { batchesOf, eventOfRow, type LogRecord, openingStoredBatch } from '../wire/index.js';
 import { type Descendant, DescendantSearch } from './descendant-search.js';
@@ -15,6 +24,8 @@ export interface Ancestor {
   readonly maxDepth: number;
   /** Events in other namespaces are excluded, along with their descendants. */
   readonly within?: NamespaceFilter | undefined;
+  /** Erased events that the index may still hold. They are excluded in the same way. */
+  readonly hidden?: CounterSet | undefined;
 }
 
 /**
@@ -22,13 +33,13 @@ export interface Ancestor {
  * POSITION_REMOVED if retention overtakes the search.
  */
 export async function* descendantsOf(
-  { id, index: first, maxDepth, within }: Ancestor,
+  { id, index: first, maxDepth, within, hidden }: Ancestor,
   through: LogIndex,
   index: EventIndex,
   turns: TimeSlices,
 ): AsyncGenerator<readonly Descendant[], void, undefined> {
   const { log } = index;
-  const descent = new DescendantSearch(id, maxDepth, within);
+  const descent = new DescendantSearch(id, maxDepth, within, hidden);
   for (let next = first; next <= through; ) {
     const span = { from: next, to: through };
     const indexed = await index.query(through, async (tree) =>

@@ -127,7 +127,7 @@ function* compilingStored(glob: string, text: string): Work<JsonSchema> {
 }
 
 /** The parent namespace of events that violated a schema. Each event's original namespace is appended to it. */
-const DEAD_LETTERS = '/$dead';
+export const DEAD_LETTERS = '/$dead';
 
 /** A placeholder, because events get their ids only when the batch is appended. */
 const NO_ID: EventId = { counter: counter(1), actor: actorId(1) };

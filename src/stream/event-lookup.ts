@@ -1,6 +1,6 @@
 import { runSliced, type TimeSlices } from '../async/index.js';
 import { actorId, type Counter, type LogIndex, logIndex } from '../base/index.js';
-import type { Event, EventId, StoredBatch } from '../event/index.js';
+import { ERASED_NAMESPACE, type Event, type EventId, type StoredBatch } from '../event/index.js';
 import { type BodyReader, batchesOf, eventIn, eventOfRow, type LogRecord, openingStoredBatch } from '../wire/index.js';
 import { copyOf, type EventIndex, pageOf } from './event-index/index.js';
 import { firstOf, type StreamGroup } from './stream-group.js';
@@ -39,7 +39,15 @@ export class EventLookup {
     return found;
   }
 
+  /** Also returns undefined if the event was erased, unlike {@link locate}. */
   async get(sought: Counter, turns: TimeSlices, last: LastBatch = {}): Promise<Event | undefined> {
+    const redaction = this.group.redaction();
+    if (redaction !== undefined && (await redaction)?.counters.has(sought) === true) return undefined;
+    const event = await this.stored(sought, turns, last);
+    return event?.namespace === ERASED_NAMESPACE ? undefined : event;
+  }
+
+  private async stored(sought: Counter, turns: TimeSlices, last: LastBatch): Promise<Event | undefined> {
     if (this.isRemoved(sought)) return undefined;
     const known = eventOf(last, sought);
     if (known !== undefined) return known;

@@ -2,6 +2,7 @@ import type { TimeSlices } from '../async/index.js';
 import { counter, LIMITS, type LogIndex, logIndex, MinHeap } from '../base/index.js';
 import type { NamespaceFilter } from '../event/index.js';
 import type { LogBegin } from '../machine/stream/index.js';
+import type { HiddenEvents } from './erasure/hidden-events.js';
 import { countNamespaces, type EventIndex, type Span } from './event-index/index.js';
 import { RecordTally } from './namespace-tally.js';
 import type { NamespaceCount, NamespaceCursor } from './ports.js';
@@ -10,6 +11,7 @@ export interface ListedLog {
   /** The start of the stream as readers see it. */
   readonly first: LogBegin;
   readonly index: EventIndex;
+  readonly hidden?: Pick<HiddenEvents, 'firstIndex'>;
 }
 
 export interface NamespaceListing {
@@ -25,7 +27,7 @@ export interface NamespaceListing {
  * are scanned, as are unindexed ones.
  */
 export async function* listNamespaces(
-  { first, index }: ListedLog,
+  { first, index, hidden }: ListedLog,
   { namespaces, after, range }: NamespaceListing,
   turns: TimeSlices,
 ): AsyncGenerator<NamespaceCount> {
@@ -35,7 +37,9 @@ export async function* listNamespaces(
   const afterCounter = counter(first.firstCounter - 1);
   const tally = (spans: readonly Span[], name: string): NamespaceCursor =>
     new RecordTally(spans, log, { namespaces, after: Buffer.from(name), afterCounter, beforeCounter, turns });
-  const covered = (await index.query(to, async ({ tail }) => tail.index)) ?? 0;
+  // The index counts erased events until they are purged.
+  const firstHidden = (await hidden?.firstIndex()) ?? Number.POSITIVE_INFINITY;
+  const covered = Math.min(firstHidden - 1, (await index.query(to, async ({ tail }) => tail.index)) ?? 0);
   const indexed = {
     from: Math.max(from, await firstWhole({ first, index })),
     to: Math.min(covered, beforeCounter === Number.POSITIVE_INFINITY ? to : to - 1),

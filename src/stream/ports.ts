@@ -2,7 +2,7 @@ import type { TimeSlices } from '../async/index.js';
 import type { ActorId, GroupId, LogIndex } from '../base/index.js';
 import type { AppendCondition, Event, EventId, HashedKey, ProducerStamp } from '../event/index.js';
 import type { Proposed } from '../machine/index.js';
-import type { StreamCommand, Webhook, WebhookAttempt } from '../machine/stream/index.js';
+import type { Erased, StreamCommand, Webhook, WebhookAttempt } from '../machine/stream/index.js';
 import type { CommandTransport, GroupLog, GroupsEvents, GroupsTransport, Storage } from '../raft-group/index.js';
 import type { EventJson, LogRecord, PackedBody } from '../wire/index.js';
 import type { IndexFolder } from './event-index/folder.js';
@@ -17,6 +17,34 @@ export interface CommittedLog {
 /** The stored log of a stream. */
 export interface StreamLog extends GroupLog {
   readonly indexFolder: IndexFolder;
+  /** Absent if this storage cannot rewrite records. Erased events then stay hidden. */
+  readonly purge?: StoredPurge | undefined;
+}
+
+/** Removes erased data from a replica's files, apart from its index. Each call can be repeated after a failure. */
+export interface StoredPurge {
+  /** The last erasure record that is completely purged, or 0. */
+  readonly through: LogIndex;
+  /** Reports an applied erasure record, so that repairs do not fetch its events again. */
+  noteErasure(index: LogIndex): void;
+  /** Purges the segments, the checkpoints and the journal. Rejects with DISK_NEARLY_FULL if a copy does not fit. */
+  purgeLog(erased: Erased, pacing: PurgePacing): Promise<void>;
+  /**
+   * Deletes the replica's quarantined and replaced copies that predate an erasure, and returns their paths. Rejects
+   * with NOT_READY if there are any and the replica does not vote, because they may still be needed.
+   */
+  deleteCopies(through: LogIndex, isVoter: boolean): Promise<string[]>;
+  /** Durably advances {@link through}. */
+  finish(through: LogIndex): Promise<void>;
+}
+
+/** Limits the resources of a node's purges. */
+export interface PurgePacing {
+  readonly turns: TimeSlices;
+  /** Runs the work on one segment. A node runs one at a time. */
+  step(run: () => Promise<void>): Promise<void>;
+  /** Waits in proportion to the bytes that were processed. Rejects with SHUTTING_DOWN if the replica has stopped. */
+  pace(bytes: number): Promise<void>;
 }
 
 /** An event that has a parent, without its data. */

@@ -4,6 +4,7 @@ import { counter, FlotillaError, groupId, type LogIndex, logIndex, type Random }
 import type { InitialSettings, LogBegin, StreamCommand, StreamMachine } from '../machine/stream/index.js';
 import type { ActiveVersion, Clock, Deadlines, RaftGroup } from '../raft-group/index.js';
 import type { GroupMemory } from './consumers/group-memory.js';
+import type { Erasure } from './erasure/erasure-records.js';
 import type { IndexBudget, IndexObserver } from './event-index/index.js';
 import type { ListenerBuffer } from './listener-buffer.js';
 import type { StreamLog, WebhookTransport } from './ports.js';
@@ -22,6 +23,18 @@ export interface StreamObserver {
   retentionFailed(error: FlotillaError): void;
   readonly index?: IndexObserver;
   readonly schedule?: ScheduleObserver;
+  readonly erasure?: ErasureObserver;
+}
+
+export interface ErasureObserver {
+  /** Called on the leader when an erasure is complete. */
+  erased(erasure: Erasure): void;
+  /** Called when this replica has purged all erasures up to a record. */
+  purged(through: LogIndex): void;
+  /** Called when a purge has failed for a new reason. It will be retried. */
+  purgeDelayed(error: FlotillaError): void;
+  /** Called when a purge has deleted a quarantined or replaced copy of the replica. */
+  copyDeleted(path: string): void;
 }
 
 /** Called on the stream's leader. */
@@ -41,6 +54,8 @@ export interface StreamsBudget {
   readonly webhookMemory: GroupMemory;
   /** Limits concurrent log reads for backlog counts. */
   readonly countingReads: Semaphore;
+  /** Lets one segment be purged at a time, which limits the node's rate and the space for copies. */
+  readonly purges: Semaphore;
   readonly unheard: ListenerBuffer;
 }
 

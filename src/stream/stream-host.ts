@@ -41,6 +41,7 @@ export class StreamHost {
       groupMemory: new GroupMemory(),
       webhookMemory: new GroupMemory(),
       countingReads: new Semaphore(LIMITS.backlogReads),
+      purges: new Semaphore(1),
       unheard: new ListenerBuffer(),
     };
   }

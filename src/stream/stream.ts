@@ -3,6 +3,7 @@ import { type ActorId, FlotillaError, LIMITS, type LogIndex, VERSION_4, VERSION_
 import {
   conditionNeedsVersion5,
   DEAD_LETTERS_FLAG,
+  ERASED_NAMESPACE,
   type Event,
   hasSchedules,
   hasTags,
@@ -51,6 +52,9 @@ import { parkedCopies } from './consumers/parked.js';
 import { Webhooks } from './consumers/webhooks.js';
 import type { Descendant } from './descendant-search.js';
 import { type Ancestor, descendantsOf } from './descendants.js';
+import { Eraser } from './erasure/eraser.js';
+import { HiddenEvents } from './erasure/hidden-events.js';
+import { Purger } from './erasure/purger.js';
 import { type CheckedBatch, deadLettersIn, EventChecks } from './event-checks.js';
 import { EventIndex, loadRows, Search, type SearchOptions } from './event-index/index.js';
 import { EventLookup } from './event-lookup.js';
@@ -102,6 +106,9 @@ export class Stream {
   readonly aggregateSnapshots: AggregateSnapshots;
   readonly projections: Projections;
   readonly projectionMonitor: ProjectionMonitor;
+  readonly hidden: HiddenEvents;
+  readonly erasures: Eraser;
+  readonly purge: Pick<Purger, 'progress'>;
   private readonly options: StreamOptions;
   private readonly startedMs: number;
   private readonly positions: LogPositions;
@@ -123,10 +130,13 @@ export class Stream {
     this.group = group;
     this.options = options;
     this.startedMs = clock.nowMs();
-    const positions = new LogPositions(arrivalMs(clock), this.state.appliedIndex);
-    this.positions = positions;
+    this.positions = new LogPositions(arrivalMs(clock), this.state.appliedIndex);
+    const hidden = new HiddenEvents(group, stored.purge, (counters) => this.consumers.erase(counters));
+    this.hidden = hidden;
+    group.redaction = () => hidden.current();
     const observer = streamObserver?.index;
-    const index = new EventIndex({ log: group, stored, budget: budget.index, clock, observer, onFatal });
+    const purgedThrough = (): number => stored.purge?.through ?? 0;
+    const index = new EventIndex({ log: group, stored, budget: budget.index, clock, observer, onFatal, purgedThrough });
     this.index = index;
     this.events = new EventLookup(group, index);
     this.aggregateSnapshots = new AggregateSnapshots(options, index);
@@ -153,28 +163,30 @@ export class Stream {
       await this.projectionMonitor.noteIdle(begin.firstCounter);
       await consumers.removing(begin.firstCounter, () => scheduler.removeBefore(begin));
     });
-    const logTime = new LogTimeCorrector(options);
+    const parts = { group, index, events: this.events, turns, scheduler, consumers };
+    this.erasures = new Eraser({ observer: streamObserver?.erasure, ...parts });
+    const purger = new Purger(options, hidden, index);
+    this.purge = purger;
+    this.listen([purger, index, scheduler, retention, consumers, webhooks, subscribers]);
+  }
+
+  /** Notifies the stream's parts, in this order, after each turn of the Raft group and when it stops. */
+  private listen(parts: readonly { notice(): void; stop?(): void }[]): void {
+    const { group, clock, streamObserver } = this.options;
+    const logTime = new LogTimeCorrector(this.options);
     let { firstCounter } = this.state.begin;
     group.listen({
       turned: () => {
         const { appliedIndex, begin } = this.state;
-        positions.note(arrivalMs(clock), appliedIndex);
-        index.notice();
-        scheduler.notice();
-        retention.notice();
-        consumers.notice();
-        webhooks.notice();
-        subscribers.notice();
+        this.positions.note(arrivalMs(clock), appliedIndex);
+        for (const part of parts) part.notice();
         if (begin.firstCounter > firstCounter) streamObserver?.removed(begin.firstCounter - firstCounter);
         ({ firstCounter } = begin);
       },
       clocksCompared: () => logTime.check(),
       stopped: () => {
-        index.stop();
-        scheduler.stop();
-        retention.stop();
-        webhooks.stop();
-        consumers.stop();
+        // Webhooks stop before their consumer groups, so that none is restarted.
+        for (const part of parts.toReversed()) part.stop?.();
       },
     });
   }
@@ -182,6 +194,12 @@ export class Stream {
   /** The applied state. Do not keep a reference, because installing a snapshot replaces the object. */
   get state(): StreamMachine {
     return this.group.state.machine;
+  }
+
+  /** Take it before reading events. Undefined until cluster version 5 is active, because a leader might ignore it. */
+  get erasureGeneration(): number | undefined {
+    const { erasureIndex, erasureGeneration } = this.state;
+    return erasureIndex > 0 || this.options.activeVersion.current >= VERSION_5 ? erasureGeneration : undefined;
   }
 
   /** The first readable position. */
@@ -377,7 +395,11 @@ export class Stream {
     if (state.appliedIndex < through) await state.reached(through);
     const { index, firstCounter } = this.first;
     const terms = { from: index + 1, to: through, afterCounter: Math.max(afterCounter, firstCounter - 1), maxBytes };
-    const rows = await this.index.query(through, (tree) => loadRows(tree, query, terms));
+    const redaction = this.hidden.current();
+    const hidden = redaction && (await redaction)?.counters;
+    let rows = await this.index.query(through, (tree) => loadRows(tree, query, terms));
+    if (hidden !== undefined || query.namespaces.matches(ERASED_NAMESPACE))
+      rows = rows?.filter((row) => row.namespace !== ERASED_NAMESPACE && hidden?.has(row.counter) !== true);
     // The index drops removed records silently.
     return rows === undefined || this.first.firstCounter > firstCounter ? undefined : joinRows(rows);
   }
@@ -389,7 +411,7 @@ export class Stream {
       try {
         for await (const row of listNamespaces(this, { ...listing, after: last }, turns)) {
           last = Buffer.from(row.name).toString();
-          yield row;
+          if (last !== ERASED_NAMESPACE) yield row;
         }
         return;
       } catch (error) {
@@ -399,12 +421,13 @@ export class Stream {
   }
 
   /** Yields the direct and indirect descendants of an event up to a committed record. See `descendantsOf`. */
-  descendants(
+  async *descendants(
     ancestor: Ancestor,
     through: LogIndex,
     turns: TimeSlices = UNSLICED,
   ): AsyncGenerator<readonly Descendant[], void, undefined> {
-    return descendantsOf(ancestor, through, this.index, turns);
+    const hidden = (await this.hidden.current())?.counters;
+    yield* descendantsOf({ hidden, ...ancestor }, through, this.index, turns);
   }
 
   /** The copies of a consumer group's parked events that have counters in a range, in order. */

@@ -154,6 +154,11 @@ function trafficMetrics({ counter, counterBy, gauge, histogram }: Instruments) {
 
 function indexMetrics({ counter, gauge }: Instruments) {
   return {
+    erasedEvents: counter('flotilla_erased_events_total', 'Events and copies that this node has erased as a leader.'),
+    purgePendingSeconds: gauge(
+      'flotilla_purge_pending_seconds',
+      'How long the oldest erasure on this node has waited for its purge since the node started, or 0.',
+    ),
     indexLagEvents: gauge(
       'flotilla_index_lag_events',
       'Applied events that the open indexes of this node do not cover yet.',

@@ -52,6 +52,14 @@ const INVALID_READS: InvalidCases = [
 
 const INVALID: Readonly<Record<Call, InvalidCases>> = {
   discardSnapshots: [],
+  erase: [
+    [[null], 'selector: '],
+    [[{}], 'selector: '],
+    [[{ ids: ['x'] }], 'ids[0]: '],
+    [[{ glob: '/a' }, { reason: 5 }], 'reason: '],
+  ],
+  erasures: [],
+  exportErasures: [],
   projections: [],
   scheduled: [[[{ limit: -1 }], 'limit: ']],
   cancelScheduled: [
@@ -210,6 +218,9 @@ const VALID: Readonly<Record<Call, readonly unknown[]>> = {
   scheduled: [],
   cancelScheduled: ['1.1'],
   discardSnapshots: [],
+  erase: [{ glob: '/a' }],
+  erasures: [],
+  exportErasures: [],
   webhooks: [],
   formCluster: [[]],
   removeMember: [1],

@@ -312,6 +312,9 @@ async function derivedState(node: Node, [incarnation, id]: string[]): Promise<vo
   await node.list('read', { ...snapshot, filter: node.message('Filter', snapshot) });
   // Added in 0.3.0.
   if (node.service.aggregates.discardSnapshots !== undefined) await node.call('discardSnapshots');
+  if (node.service.erasures === undefined) return;
+  await node.call('erase', { filter: node.message('Filter', { globs: ['/nobody'] }), reason: 'request 481' });
+  for (const method of ['listErasures', 'exportErasures', 'getPurgeProgress']) await node.call(method);
 }
 
 async function administration(nodes: Nodes, node: Node): Promise<void> {

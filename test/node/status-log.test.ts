@@ -23,6 +23,7 @@ function statusLog(errors: FlotillaError[]) {
     log.start({ status: { write }, streams: { create } } as unknown as Service, {
       replication: { cluster: { state: { members: [] }, onChange: () => undefined } as unknown as Cluster },
       onElected: () => undefined,
+      onErased: () => undefined,
     });
   return { log, written, made, start };
 }

@@ -29,6 +29,7 @@ const PERMISSIONS = {
     deleteWebhook discardSnapshots findAccountWebhooks getWebhook listWebhookAttempts listWebhooks pauseWebhook
     resumeWebhook rotateWebhookSecret setStream setWebhook testWebhook`,
   'manage, scoped': 'cancelScheduledAsManager deleteProjection resetProjection setProjectionFilter skipProjectionEvent',
+  erase: 'erase exportErasures getPurgeProgress getReplicaPurge listErasures',
   'manage, scoped, named group': 'deleteGroup dropParked pauseGroup replayParked resetGroup resumeGroup setGroup',
 };
 

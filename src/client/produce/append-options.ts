@@ -38,6 +38,10 @@ export interface AppendConditions {
   readonly after?: string | undefined;
   /** Requires that these events are still the last in their namespaces. */
   readonly expectLast?: ExpectedLast | readonly ExpectedLast[] | undefined;
+  /** @internal See `ConditionTerms`. Both need another condition. */
+  readonly erasureGeneration?: number | undefined;
+  /** @internal */
+  readonly retainedFrom?: number | undefined;
 }
 
 export interface AppendOptions extends AppendConditions, CallOptions {
@@ -63,6 +67,8 @@ export const NO_TERMS: AppendTerms = { conditions: [], idempotencyKey: '' };
 
 export const checkAppendOptions = optionsCheck<AppendOptions>({
   expectNone: 'any',
+  erasureGeneration: 'any',
+  retainedFrom: 'any',
   after: 'string',
   expectLast: 'any',
   idempotencyKey: 'string',
@@ -100,7 +106,9 @@ export function conditionsOf(options: AppendConditions, stream?: string): Condit
   } else if (after !== undefined) throw invalidArgument('after: requires expectNone');
   for (const last of isList(expectLast) ? expectLast : [expectLast]) conditions.push(conditionOf(last));
   compileConditions(conditions);
-  return conditions;
+  const { erasureGeneration, retainedFrom } = options;
+  if (erasureGeneration === undefined) return conditions;
+  return conditions.map((terms) => ({ erasureGeneration, retainedFrom, ...terms }));
 }
 
 /** A query has no globs at the top level, so that an older node rejects it instead of ignoring the items. */

@@ -16,6 +16,8 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
   readonly signal: AbortSignal | undefined;
   /** The counter of the stream's first retained event when the read's start position was resolved, or 0 if unknown. */
   firstCounter = 0;
+  /** The lowest erasure generation of the nodes that served these events. Undefined if one of them reported none. */
+  erasureGeneration: number | undefined;
   private readonly options: ReadOptions;
   private readonly pin: ClientContext['incarnation'];
   /** The initial request. */
@@ -141,6 +143,8 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
   private started(started: proto.ReadStarted, address: string): void {
     this.attemptEndId = started.endId;
     if (this.lastId === '') this.firstCounter = started.firstCounter;
+    const earlier = this.hasStarted ? (this.erasureGeneration ?? 0) : Number.POSITIVE_INFINITY;
+    this.erasureGeneration = Math.min(earlier, started.erasureGeneration) || undefined;
     const end = counterOf(started.endId);
     if (!this.hasStarted) {
       this.incarnation = started.incarnation;

@@ -1,4 +1,4 @@
-import { FIRST_VERSION, VERSION_4 } from '../../base/index.js';
+import { FIRST_VERSION, VERSION_4, VERSION_5 } from '../../base/index.js';
 import type { Accounts } from './accounts.js';
 
 /**
@@ -7,5 +7,6 @@ import type { Accounts } from './accounts.js';
  */
 export function versionRequiredByAccounts({ apiKeys, users }: Pick<Accounts, 'apiKeys' | 'users'>): number {
   const permissions = [...apiKeys, ...users].flatMap((account) => account.permissions);
+  if (permissions.some(({ actions }) => actions.includes('erase'))) return VERSION_5;
   return permissions.some(({ groups }) => groups !== undefined) ? VERSION_4 : FIRST_VERSION;
 }

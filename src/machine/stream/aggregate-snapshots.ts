@@ -46,3 +46,8 @@ export function decodeAggregateSnapshot(payload: Uint8Array): AggregateSnapshot 
     account: source.atEnd ? undefined : asciiText(source.prefixed()),
   };
 }
+
+/** Whether a purge has zeroed the payload. A key is never empty. */
+export function isPurgedSnapshot(payload: Uint8Array): boolean {
+  return payload[0] === 0;
+}

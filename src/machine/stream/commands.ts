@@ -21,6 +21,7 @@ import type { Command } from '../state-machine.js';
 import { type AggregateSnapshot, encodeAggregateSnapshot } from './aggregate-snapshots.js';
 import { type ChannelChange, encodeChannelChange } from './channels.js';
 import { encodeGroupChange, type GroupChange, groupKey } from './consumer-groups.js';
+import type { ErasureCommand } from './erasures.js';
 import type { BatchBody } from './known-batches.js';
 import type { OpenProducer } from './producers.js';
 import type { ProjectionChange } from './projections.js';
@@ -256,6 +257,7 @@ export type StreamCommand =
   | GroupCommand
   | ChangeSettingsCommand
   | SnapshotCommand
+  | ErasureCommand
   | StateCommand;
 
 /** Extracts the batch that a follower forwards to the leader. Throws NOT_LEADER if the command cannot be forwarded. */

@@ -1,7 +1,15 @@
 import { type Counter, firstWhere, type GroupOrder, type GroupSettingName, LIMITS } from '../../base/index.js';
 import { decodeContent, encodeContent, unknownContent } from '../content.js';
 import type { FilterOrigin, StoredFilter } from './channels.js';
-import { type AttemptReport, afterAttempts, type Webhook, type WebhookAttempt, type WebhookState } from './webhooks.js';
+import { hashedCursors, hasNames, movedCursors, type NamespaceCursor } from './namespace-cursors.js';
+import {
+  type AttemptReport,
+  afterAttempts,
+  type Webhook,
+  type WebhookAttempt,
+  type WebhookState,
+  withoutResponse,
+} from './webhooks.js';
 
 /** `GROUP_SETTINGS` defines the numeric settings. */
 export interface GroupSettings extends Readonly<Record<GroupSettingName, number>> {
@@ -18,9 +26,6 @@ export type CounterRange = readonly [first: number, last: number];
  * `retryMs` is 0, and the last field limits the number of events that its next consumer may hold.
  */
 export type FailedEvent = readonly [counter: number, attempts: number, retryMs: number, pauseMs: number];
-
-/** A namespace's events from this counter on are unsettled, regardless of the group's position and settled ranges. */
-export type NamespaceCursor = readonly [namespace: string, next: number];
 
 /** The replicated state of a consumer group. */
 export interface ConsumerGroup extends FilterOrigin, WebhookState {
@@ -234,7 +239,10 @@ export class ConsumerGroups {
     const reached = whole?.[1] ?? 0;
     const parked = parkedAfter(group, progress);
     const failed = new Map([...group.failed, ...progress.failed].map((event) => [event[0], event]));
-    const moved = progress.deferred === undefined ? group : withCursors(group, movedCursors(group, progress.deferred));
+    const moved =
+      progress.deferred === undefined
+        ? group
+        : withCursors(group, movedCursors(group.deferred ?? [], progress.deferred));
     const cursors = new Set(failed.size === 0 ? [] : moved.deferred?.map(([, next]) => next));
     this.groups.set(groupKey(name), {
       ...moved,
@@ -252,6 +260,17 @@ export class ConsumerGroups {
       skipped: group.skipped + progress.skipped,
       ...afterAttempts(group, reports),
     });
+  }
+
+  /** Removes webhook responses and the names of deferred namespaces. Returns whether there were any. */
+  purge(): boolean {
+    let isChanged = false;
+    for (const [key, group] of this.groups) {
+      const purged = withoutEventContent(group);
+      this.groups.set(key, purged);
+      isChanged ||= purged !== group;
+    }
+    return isChanged;
   }
 
   /** Drops the ranges of parked copies that lie before the new start of the stream. */
@@ -279,21 +298,19 @@ function changed(
   return { settings, webhook: { ...group.webhook, ...webhook }, ...(webhook.pausedFor === '' && { failed: [] }) };
 }
 
+/** A webhook's target may have quoted an event in its response. */
+function withoutEventContent(group: ConsumerGroup): ConsumerGroup {
+  const { attempts = [], deferred = [] } = group;
+  const hashed = hasNames(deferred) ? { ...group, deferred: hashedCursors(deferred) } : group;
+  return attempts.some(({ answer }) => answer !== '') ? { ...hashed, attempts: attempts.map(withoutResponse) } : hashed;
+}
+
 function withPause({ isPaused: before, ...group }: ConsumerGroup, isPaused = before): ConsumerGroup {
   return isPaused === true ? { ...group, isPaused } : group;
 }
 
 function withCursors({ deferred: _, ...group }: ConsumerGroup, deferred: readonly NamespaceCursor[]): ConsumerGroup {
   return deferred.length === 0 ? group : { ...group, deferred };
-}
-
-function movedCursors({ deferred }: ConsumerGroup, moves: readonly NamespaceCursor[]): NamespaceCursor[] {
-  const cursors = new Map(deferred);
-  for (const [namespace, next] of moves) {
-    if (next === 0) cursors.delete(namespace);
-    else cursors.set(namespace, Math.max(next, cursors.get(namespace) ?? 0));
-  }
-  return [...cursors];
 }
 
 type NewGeneration = Pick<ConsumerGroup, 'generation' | 'position' | 'settled' | 'failed' | 'replays' | 'replaying'>;

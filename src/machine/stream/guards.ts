@@ -43,12 +43,17 @@ export class GuardAdmission {
 
   appended({ lastEvents }: AppendCommand, place: BatchPosition): void {
     if (lastEvents === undefined) {
-      this.recent.clear();
-      this.begin = place.index;
+      this.restartAt(place.index);
       return;
     }
     this.begin ??= logIndex(place.index - 1);
     this.recent.add(lastEvents, place);
+  }
+
+  /** Invalidates all checks that do not cover this record. */
+  restartAt(index: LogIndex): void {
+    this.recent.clear();
+    this.begin = index;
   }
 
   /** Drops only whole parts and never the last one, because a command that was checked earlier may be in flight. */

@@ -1,10 +1,20 @@
 import { FIRST_VERSION, VERSION_4, VERSION_5 } from '../../base/index.js';
-import { hasTagsIn, keysIn, needsVersion5, progressIn, savedBytesIn, schedulePartsIn } from '../../event/index.js';
+import {
+  hasTagsIn,
+  keysIn,
+  needsVersion5,
+  originalDigestsIn,
+  progressIn,
+  savedBytesIn,
+  schedulePartsIn,
+} from '../../event/index.js';
 import { traitsOf } from '../record-kinds.js';
 import type { CommittedRecord } from '../state-machine.js';
+import { isPurgedSnapshot } from './aggregate-snapshots.js';
 import { decodeChannelChange, type StoredFilter } from './channels.js';
 import { decodeGroupChange, decodeProgress } from './consumer-groups.js';
 import { marksLegacyRange } from './legacy/index.js';
+import { hasHashes } from './namespace-cursors.js';
 import { decodeProjectionChange, isTracked } from './projections.js';
 import type { StreamMachine } from './stream-machine.js';
 import type { Webhook } from './webhooks.js';
@@ -15,8 +25,11 @@ import type { Webhook } from './webhooks.js';
  */
 
 /** The lowest cluster version that can apply a record. */
-export function versionRequiredByRecord(record: Pick<CommittedRecord, 'kind' | 'payload'>): number {
+export function versionRequiredByRecord(
+  record: Pick<CommittedRecord, 'kind' | 'payload'> & { readonly purgedBy?: number },
+): number {
   const { kind, payload } = record;
+  if (record.purgedBy !== undefined || (kind === 'aggregate-snapshot' && isPurgedSnapshot(payload))) return VERSION_5;
   if (kind === 'events') return versionRequiredByBatch(payload);
   if (kind === 'group') return versionRequiredByGroupChange(payload);
   if (kind === 'channel' && hasQuery(decodeChannelChange(payload))) return VERSION_5;
@@ -33,6 +46,7 @@ export function versionRequiredByState(machine: StreamMachine): number {
   if (machine.keys !== undefined) return VERSION_5;
   if (machine.snapshotLedger !== undefined || projections.some(isTracked)) return VERSION_5;
   if ([...projections, ...groups.all(), ...machine.channels].some(hasVersion5Fields)) return VERSION_5;
+  if (groups.all().some(({ deferred }) => hasHashes(deferred))) return VERSION_5;
   let version = isLegacy || schedule !== undefined || projections.length > 0 ? VERSION_4 : FIRST_VERSION;
   for (const { deferred, isPaused, webhook } of groups.all()) {
     const ofGroup = deferred !== undefined || isPaused === true ? VERSION_4 : FIRST_VERSION;
@@ -43,7 +57,7 @@ export function versionRequiredByState(machine: StreamMachine): number {
 
 function versionRequiredByBatch(payload: Uint8Array): number {
   if (keysIn(payload).length > 0) return VERSION_5;
-  if (hasTagsIn(payload)) return VERSION_5;
+  if (hasTagsIn(payload) || originalDigestsIn(payload) !== undefined) return VERSION_5;
   if (savedBytesIn(payload) > 0 || schedulePartsIn(payload).length > 0) return VERSION_4;
   return progressIn(payload).some((body) => decodeProgress(body).deferred !== undefined) ? VERSION_4 : FIRST_VERSION;
 }

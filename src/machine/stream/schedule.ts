@@ -69,6 +69,10 @@ export function scheduleAfterRetention(state: ScheduleState, count: number, inde
   return { ...state, pending: Math.max(0, state.pending - count), removed: state.removed + count, updatedIndex: index };
 }
 
+export function scheduleAfterErasure(state: ScheduleState, count: number, index: LogIndex): ScheduleState {
+  return { ...state, pending: Math.max(0, state.pending - count), updatedIndex: index };
+}
+
 function added(state: ScheduleState, keys: readonly ScheduleKey[], index: LogIndex): ScheduleState {
   if (keys.length === 0) return state;
   const first = keys.reduce((least, key) => (key[0] < least[0] ? key : least));
@@ -94,7 +98,7 @@ function updated(state: ScheduleState, update: ScheduleUpdate, index: LogIndex):
 export class ScheduleAdmission {
   private appendedIndex = 0;
 
-  decide({ through }: EncodedScheduleUpdate, state: ScheduleState | undefined): Decision {
+  decide({ through }: Pick<ScheduleUpdate, 'through'>, state: ScheduleState | undefined): Decision {
     if (through >= Math.max(this.appendedIndex, state?.updatedIndex ?? 0)) return { kind: 'append' };
     const error = new FlotillaError('NOT_READY', 'the schedule changed concurrently; nothing was done: try again');
     return { kind: 'refuse', error, isCertain: true };

@@ -65,11 +65,18 @@ export class SnapshotAdmission {
   private pending: Range[] = [];
   private validFrom = 0;
 
-  decide(command: SnapshotCommand, settings: StreamSettings | undefined, ledger = EMPTY_LEDGER): Decision {
+  decide(
+    command: SnapshotCommand,
+    settings: StreamSettings | undefined,
+    ledger = EMPTY_LEDGER,
+    hasErasures = false,
+  ): Decision {
     const { kind, generation, lastIndex, payloadBytes } = command;
     const validFrom = Math.max(this.validFrom, ledger.validFrom);
     // Without a generation, only an event after the discard proves that the load did not start from a discarded state.
     if (generation === 0 ? lastIndex < validFrom : generation !== validFrom) return skip('outdated');
+    // An older client may have added that event to a state that it loaded before an erasure.
+    if (generation === 0 && hasErasures) return skip('outdated');
     const budget = snapshotBudget(settings);
     if (budget === Infinity) return { kind: 'append' };
     // Release 0.2.0 applies this kind too, so the ledger cannot count it.

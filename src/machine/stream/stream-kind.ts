@@ -23,6 +23,7 @@ import {
 import type { Admission, CommandPosition, Decision, MachineKind, RecordPosition } from '../state-machine.js';
 import type { AppendCommand, Progress, StreamCommand } from './commands.js';
 import { type ConsumerGroups, groupKey } from './consumer-groups.js';
+import { ErasureAdmission, type ErasureCommand } from './erasures.js';
 import { GuardAdmission } from './guards.js';
 import { KeyAdmission, type KeyState } from './key-admission.js';
 import { type BatchBody, isSameBatch } from './known-batches.js';
@@ -42,7 +43,7 @@ interface TailBatch {
 /** The parts of the state that admission depends on. */
 type AdmissionState = KeyState &
   Pick<StreamMachine, 'appliedIndex' | 'groups' | 'validation'> &
-  Partial<Pick<StreamMachine, 'schedule' | 'settings' | 'snapshotLedger'>>;
+  Partial<Pick<StreamMachine, 'schedule' | 'settings' | 'snapshotLedger' | 'erasureIndex'>>;
 
 /**
  * Decides which stream commands the leader appends, based on the applied state and the records appended since. A
@@ -67,6 +68,7 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
   private readonly validation = new ValidationAdmission();
   private readonly schedule = new ScheduleAdmission();
   private readonly snapshots = new SnapshotAdmission();
+  private readonly erasures = new ErasureAdmission();
   private readonly term: Term;
 
   constructor(term: Term) {
@@ -81,7 +83,8 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
     if (command.kind === 'settings' && command.validation !== undefined)
       return this.validation.decideChange(command.validation, machine.validation);
     if (command.kind === 'aggregate-snapshot' || command.kind === 'attributed-snapshot')
-      return this.snapshots.decide(command, machine.settings, machine.snapshotLedger);
+      return this.snapshots.decide(command, machine.settings, machine.snapshotLedger, this.lastErasure(machine) > 0);
+    if (command.kind === 'erasure') return this.decideErasure(command, machine);
     if (command.kind !== 'events') return APPEND;
     if (command.schedule !== undefined) return this.schedule.decide(command.schedule, machine.schedule);
     const { guard, check, progress } = command;
@@ -102,6 +105,17 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
     if (check?.refusal !== undefined) return { kind: 'refuse', error: check.refusal, isCertain: true };
     const held = guard === undefined ? APPEND : this.guards.decide(guard, machine.appliedIndex);
     return held.kind !== 'append' || progress === undefined ? held : this.decideProgress(progress, machine.groups);
+  }
+
+  private lastErasure({ erasureIndex }: AdmissionState): LogIndex {
+    return this.erasures.last(erasureIndex);
+  }
+
+  private decideErasure(command: ErasureCommand, machine: AdmissionState): Decision {
+    const decision = this.erasures.decide(command, machine.erasureIndex);
+    const through = command.scheduleThrough;
+    if (decision.kind !== 'append' || through === undefined) return decision;
+    return this.schedule.decide({ through }, machine.schedule);
   }
 
   /** Rejects progress for deliveries from an earlier term, or from before the consumer group was reset or deleted. */
@@ -141,7 +155,12 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
     if (command.kind === 'events') this.keys.appended(command.claim, command.stamp, index);
     if (command.kind === 'events' && command.schedule !== undefined) this.schedule.appended(index);
     if (command.kind === 'attributed-snapshot') this.snapshots.saved(index, command.payloadBytes);
-    if (command.kind === 'snapshot-discard') this.snapshots.discarded(index);
+    if (command.kind === 'snapshot-discard' || command.kind === 'erasure') this.snapshots.discarded(index);
+    if (command.kind === 'erasure') {
+      this.erasures.appended(index);
+      this.guards.restartAt(index);
+      if (command.scheduleThrough !== undefined) this.schedule.appended(index);
+    }
     if (command.kind === 'producer') this.openings.set(command.producer.name, index);
     if (command.kind === 'group') this.changedGroups.set(command.key, index);
     if (command.kind === 'settings' && command.validation !== undefined) this.validation.changed(index);

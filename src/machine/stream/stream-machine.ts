@@ -36,12 +36,13 @@ import {
   decodeProgress,
   type GroupProgress,
 } from './consumer-groups.js';
+import { decodeErasure } from './erasures.js';
 import { isLegacyState, LegacyProducers, rulesAfter } from './legacy/index.js';
 import { appendedByMs, corrected, type LogTimeCorrection, timeBound } from './log-time.js';
 import { type KnownProducers, type ProducerState, ProducerTable } from './producers.js';
 import { changedProjections, decodeProjectionChange, type Projection } from './projections.js';
 import { RecentKeys } from './recent-keys.js';
-import { type ScheduleState, scheduleAfter, scheduleAfterRetention } from './schedule.js';
+import { type ScheduleState, scheduleAfter, scheduleAfterErasure, scheduleAfterRetention } from './schedule.js';
 import {
   EMPTY_LEDGER,
   ledgerAfterDiscard,
@@ -70,6 +71,8 @@ interface State {
   /** Undefined if the stream never had one. */
   projections: readonly Projection[] | undefined;
   snapshotLedger: SnapshotLedger | undefined;
+  /** The last `erasure` record. Undefined if there never was one. */
+  erasureIndex: LogIndex | undefined;
 }
 
 /** The first line of the encoded state. Fields with default values are omitted. */
@@ -144,6 +147,7 @@ export class StreamMachine implements StateMachine {
         schedule: undefined,
         projections: undefined,
         snapshotLedger: undefined,
+        erasureIndex: undefined,
       },
       new ProducerTable(),
     );
@@ -181,6 +185,7 @@ export class StreamMachine implements StateMachine {
         schedule,
         projections,
         snapshotLedger: state.snapshotLedger,
+        erasureIndex: state.erasureIndex,
       },
       ProducerTable.decode(producers.subarray(source.position)),
       groups && new ConsumerGroups(all, groups.generation),
@@ -210,6 +215,7 @@ export class StreamMachine implements StateMachine {
       schedule: this.state.schedule,
       projections: this.state.projections,
       snapshotLedger: this.state.snapshotLedger,
+      erasureIndex: this.state.erasureIndex,
       ...(this.groups.isUntouched ? {} : { groups: this.groups.encoded() }),
       producers: this.legacy?.encoded(),
       hasKeys: this.recentKeys && true,
@@ -289,6 +295,16 @@ export class StreamMachine implements StateMachine {
     return this.state.snapshotLedger;
   }
 
+  /** The index of the last `erasure` record, or 0. */
+  get erasureIndex(): LogIndex {
+    return this.state.erasureIndex ?? logIndex(0);
+  }
+
+  /** Changes with each erasure. It starts at 1, because 0 stands for a node that does not report it. */
+  get erasureGeneration(): number {
+    return this.erasureIndex + 1;
+  }
+
   /** Whether the producer rules of release a8c31cb are in force. */
   get isLegacy(): boolean {
     return this.legacy !== undefined;
@@ -363,6 +379,9 @@ export class StreamMachine implements StateMachine {
         checkSnapshotDiscard(payload);
         this.state.snapshotLedger = ledgerAfterDiscard(this.snapshotLedger ?? EMPTY_LEDGER, index);
         return;
+      case 'erasure':
+        this.erase(record);
+        return;
       case 'producer':
         (this.legacy ?? this.table).open(decodeOpenProducer(payload), producersMs);
         return;
@@ -383,6 +402,19 @@ export class StreamMachine implements StateMachine {
         // The compiler checks that every stream record kind has a case. A missing one would otherwise go unnoticed.
         throw new AssertionFailure(`unexpected ${kind satisfies ClusterRecordKind} record in a stream's log`);
     }
+  }
+
+  private erase({ payload, index }: CommittedRecord): void {
+    const { length } = decodeErasure(payload).cancelled;
+    if (length > 0) this.state.schedule &&= scheduleAfterErasure(this.state.schedule, length, index);
+    this.state.snapshotLedger = ledgerAfterDiscard(this.snapshotLedger ?? EMPTY_LEDGER, index);
+    this.state.erasureIndex = index;
+    this.purge();
+  }
+
+  /** Removes everything that may quote an event. Also used on the checkpoints that precede an erasure. */
+  purge(): boolean {
+    return this.groups.purge();
   }
 
   private selectRules(record: CommittedRecord): void {

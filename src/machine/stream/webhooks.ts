@@ -89,3 +89,7 @@ export function afterAttempts(
     attempts: [...attempts, ...reports.map(({ attempt }) => attempt)].slice(-LIMITS.webhookAttempts),
   };
 }
+
+export function withoutResponse(attempt: WebhookAttempt): WebhookAttempt {
+  return { ...attempt, answer: '' };
+}

@@ -1,6 +1,7 @@
-import { type BudgetName, type BudgetUse, type Finding, shellCommand } from '../../base/index.js';
+import { type BudgetName, type BudgetUse, type Finding, LIMITS, shellCommand } from '../../base/index.js';
 import type { NodeReport } from '../../service/index.js';
 import { SyncProbe } from '../../storage/index.js';
+import type { Stream } from '../../stream/index.js';
 import { SUPPORTED_VERSIONS } from '../../wire/index.js';
 import type { ClusterMember } from '../cluster-member.js';
 import type { NodeParts } from '../node-parts.js';
@@ -107,5 +108,25 @@ async function checkStreams(member: ClusterMember | undefined, stalledAfterMs: n
     if (stream?.group.role !== 'leader') return [];
     return [checkConsumers(name, stream, stalledAfterMs), checkProjections(name, stream, stalledAfterMs)];
   });
-  return (await Promise.all(checks)).flat();
+  const purges = cluster.state.streams.flatMap(({ name, group }) => checkPurge(name, streams.get(group)));
+  return [...(await Promise.all(checks)).flat(), ...purges];
+}
+
+function checkPurge(name: string, stream: Stream | undefined): Finding[] {
+  if (stream === undefined) return [];
+  const { pendingMs, problem } = stream.purge.progress;
+  const isOverdue = pendingMs > LIMITS.purgeOverdueMs;
+  if (!isOverdue && problem === '') return [];
+  const evidence = `erased events have waited ${Math.round(pendingMs / 1000)} s for their purge${problem && `: ${problem}`}`;
+  const command = shellCommand`flotilla erasures list --stream ${name}`;
+  return [
+    {
+      check: 'purge',
+      severity: isOverdue ? 'failure' : 'warning',
+      node: stream.group.self,
+      stream: name,
+      evidence,
+      command,
+    },
+  ];
 }

@@ -32,7 +32,10 @@ export type HostedGroup = Pick<
   | ('id' | 'begin' | 'commitIndex' | 'tail' | 'time' | 'isQuiesced' | 'watchedPeers' | 'role' | 'term' | 'leader')
   | ('membership' | 'start' | 'stop' | 'close' | 'onMessage' | 'onLink' | 'onPresence' | 'onClocks' | 'onDiskPressure')
   | ('roleChanged' | 'transferLeadership' | 'leave' | 'read' | 'self' | 'divergence')
-> & { readonly members: Pick<Members, 'committed' | 'seatOf' | 'isAdmitted'> };
+> & {
+  readonly members: Pick<Members, 'committed' | 'seatOf' | 'isAdmitted'>;
+  readonly state: { readonly appliedIndex: LogIndex };
+};
 
 /**
  * Hosts all Raft groups of a node, which share its peer links and one timer. Routes each message to its group, and
@@ -163,10 +166,11 @@ export class GroupHost implements GroupsEvents {
     return false;
   }
 
-  async onFetch(id: GroupId, from: LogIndex, to: LogIndex): Promise<LogRecord[]> {
+  async onFetch(id: GroupId, from: LogIndex, to: LogIndex, erasureIndex = 0): Promise<LogRecord[]> {
     const group = this.groups.get(id);
     if (group === undefined || group.divergence !== undefined) return [];
     if (from <= group.begin.index || from > group.commitIndex) return [];
+    if (group.state.appliedIndex < erasureIndex) return [];
     return await group.read(from, to, LIMITS.appendMessageBytes);
   }
 

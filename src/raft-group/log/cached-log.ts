@@ -154,6 +154,10 @@ export class CachedLog {
     return first > this.end.index ? undefined : logIndex(first);
   }
 
+  evictThrough(index: LogIndex): void {
+    this.cache.evictThrough(index);
+  }
+
   evict(durableIndex: LogIndex): void {
     this.cache.evict(durableIndex);
   }

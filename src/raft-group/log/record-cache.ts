@@ -195,6 +195,19 @@ export class RecordCache {
     this.budget.enforce();
   }
 
+  /** Evicts the records up to `index`, which must be durable. */
+  evictThrough(index: LogIndex): void {
+    for (
+      let oldest = this.get(this.firstIndex);
+      oldest !== undefined && oldest.index <= index;
+      oldest = this.get(this.firstIndex)
+    ) {
+      this.records.delete(oldest.index);
+      this.firstIndex = logIndex(this.firstIndex + 1);
+      this.resize(-weightOf(oldest));
+    }
+  }
+
   /** Evicts the oldest record if it is durable. Returns the memory freed, or 0. */
   evictOldest(): number {
     const oldest = this.get(this.firstIndex);

@@ -1,5 +1,6 @@
 import {
   type Action,
+  allowsAction,
   assert,
   type Caller,
   FlotillaError,
@@ -128,7 +129,7 @@ export function requireCovered({ principal, permissions }: Caller, asked: Permis
   for (const action of actions)
     for (const stream of eachOrAll(streams)) {
       const granted = permissions
-        .filter((each) => each.actions.includes(action))
+        .filter((each) => allowsAction(each, action))
         .filter((each) => (stream === undefined ? each.streams.length === 0 : isAmong(each.streams, stream)));
       const grantedFor = (group?: string): Permission[] => granted.filter((each) => coversGroup(each, action, group));
       if (!eachOrAll(groups).every((group) => coverNamespaces(grantedFor(group), namespaces)))
@@ -146,8 +147,8 @@ function coverNamespaces(granted: readonly Permission[], namespaces: readonly st
 }
 
 function covers(permission: Permission, action: Action, stream: string | undefined, group?: GroupTarget): boolean {
-  const { actions, streams, namespaces } = permission;
-  if (!actions.includes(action) || !coversGroup(permission, action, group)) return false;
+  const { streams, namespaces } = permission;
+  if (!allowsAction(permission, action) || !coversGroup(permission, action, group)) return false;
   if (stream === undefined) return !OF_THE_CLUSTER.has(action) || streams.length + namespaces.length === 0;
   return isAmong(streams, stream);
 }

@@ -232,6 +232,8 @@ export interface ReadStarted {
   readonly confirmed: boolean;
   /** The counter of the first retained event. Absent if a node older than 0.2.0 serves the read. */
   readonly firstCounter?: number;
+  /** Absent until cluster version 5 is active. */
+  readonly erasureGeneration?: number;
   /** Only in a read with `snapshotKey`. If a snapshot was found, the read starts after it. */
   readonly snapshot?: SnapshotStart;
 }

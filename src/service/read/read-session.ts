@@ -73,6 +73,7 @@ export class ReadSession {
     const { plan, stream, reader, chunks } = this;
     if (reader.isDue) await reader.next();
     const end = await this.findEnd();
+    const { erasureGeneration } = stream;
     if (reader.isDue) await reader.next();
     const snapshot = access && (await this.findSnapshot(access, end.index));
     const found = snapshot?.found;
@@ -85,6 +86,7 @@ export class ReadSession {
       endId: await this.endId(end.index),
       confirmed: end.confirmed,
       firstCounter: stream.first.firstCounter,
+      ...(erasureGeneration !== undefined && { erasureGeneration }),
       ...(snapshot && { snapshot }),
     });
     try {

@@ -71,6 +71,8 @@ export class FanOut {
   private readonly steps = new Map<LogIndex, Promise<TailStep | undefined>>();
   /** The end index and time of the last step that reached the end of the log. */
   private head = { index: 0, atMs: 0 };
+  /** The stream's last erasure when the cached steps were started. */
+  private erasureIndex = 0;
 
   constructor(stream: Stream, filter: Filter, keep: FanOut['keep']) {
     this.stream = stream;
@@ -84,6 +86,9 @@ export class FanOut {
 
   /** Returns the step that starts at a committed record, or undefined if the tail must read it independently. */
   stepFrom(from: LogIndex, reader: Reader): Promise<TailStep | undefined> {
+    const { erasureIndex } = this.stream.state;
+    if (erasureIndex !== this.erasureIndex) this.steps.clear();
+    this.erasureIndex = erasureIndex;
     const step = this.steps.get(from) ?? this.make(from, reader);
     this.steps.set(from, step);
     return step;

@@ -9,6 +9,7 @@ import { type DatabaseSettings, prepareSegment, Segment } from '../segment/index
 import { GroupStore } from './group-store.js';
 import { HardStateFile, type StoredHardState } from './hard-state-file.js';
 import { JOURNAL_WITNESS, type JournaledRecords } from './journal-file.js';
+import { LogPurge, type NodePurge } from './log-purge.js';
 import { type Marker, recoverLog } from './log-recovery.js';
 import { recoverRebuild } from './segment-repairs.js';
 import { recoverSwap } from './segment-swap.js';
@@ -21,6 +22,7 @@ import type { Tombstones } from './tombstones.js';
  *     hard-state   term and vote
  *     marker       the last record that the log is known to contain
  *     segments/    the log
+ *     purged       the last erasure that was removed from these files
  *     index/       the event index, which is derived from the log
  */
 
@@ -29,6 +31,8 @@ const UNFINISHED_SUFFIX = '.new';
 export interface GroupSettings extends DatabaseSettings {
   readonly indexFiles: IndexFileSettings;
   readonly tombstones: Tombstones;
+  /** Absent if the replica is not opened by a node's storage. */
+  readonly purging?: NodePurge;
 }
 
 /**
@@ -188,7 +192,8 @@ export async function openGroup(
     const optional = { ...(deletedLog && { deletedLog }), ...(replica !== undefined && { replica }) };
     const all = { hardState: hardState.current, commitIndex, state, ...recovered, ...optional };
     const indexFolder = new StoredIndexFolder(join(directory, 'index'), settings.indexFiles);
-    const store = new GroupStore({ recovered: all, hardState, marker, log, indexFolder }, settings);
+    const purge = settings.purging && (await LogPurge.open(log, settings.purging));
+    const store = new GroupStore({ recovered: all, hardState, marker, log, indexFolder, purge }, settings);
     await store.enterPool();
     return store;
   } catch (error) {

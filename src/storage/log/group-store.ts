@@ -6,6 +6,7 @@ import { type Pace, PooledHandle, TWO_SLOT_FILE_BYTES, type TwoSlotFile } from '
 import type { StoredIndexFolder } from '../index-files/index.js';
 import type { DatabaseSettings } from '../segment/index.js';
 import type { HardStateFile } from './hard-state-file.js';
+import type { LogPurge } from './log-purge.js';
 import type { Marker } from './log-recovery.js';
 import { MarkerFile } from './marker-file.js';
 import type { SegmentedLog } from './segmented-log.js';
@@ -32,6 +33,7 @@ export class GroupStore implements StreamLog {
   private isIntact = true;
   readonly log: SegmentedLog;
   readonly indexFolder: StoredIndexFolder;
+  readonly purge: LogPurge | undefined;
   private committed: LogIndex;
   /** The index of the record just before the start of the log. */
   private begin: LogIndex;
@@ -51,6 +53,7 @@ export class GroupStore implements StreamLog {
       marker: TwoSlotFile<Marker>;
       log: SegmentedLog;
       indexFolder: StoredIndexFolder;
+      purge?: LogPurge | undefined;
     },
     settings: Pick<DatabaseSettings, 'clock' | 'disk' | 'onFailure' | 'contain' | 'healing' | 'wakeWriter'>,
   ) {
@@ -62,6 +65,7 @@ export class GroupStore implements StreamLog {
     this.log = files.log;
     this.contain = settings.contain;
     this.indexFolder = files.indexFolder;
+    this.purge = files.purge;
     this.committed = files.recovered.commitIndex;
     this.begin = files.recovered.begin.index;
     this.files = new PooledHandle({

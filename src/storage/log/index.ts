@@ -24,8 +24,10 @@ export {
   readJournal,
   writeJournal,
 } from './journal-file.js';
+export type { NodePurge } from './log-purge.js';
 export type { Marker } from './log-recovery.js';
 export { moveToQuarantine, quarantineNotePath, readQuarantineNotes } from './quarantine-files.js';
+export { deleteReplicaCopies, type ErasedReplica } from './replica-copies.js';
 export { lostReplicas, ReplicaMarkers } from './replica-markers.js';
 export { type SalvagedJournal, salvageJournal } from './salvaged-journal.js';
 export { scrubRound } from './scrub-round.js';

@@ -71,6 +71,8 @@ export class Journal {
   /** Set during a drain, when the journal accepts no new records. */
   private draining: Draining | undefined;
   private timer: Timer | undefined;
+  /** The number of files that have been deleted. */
+  removedFiles = 0;
 
   constructor(options: JournalOptions) {
     this.options = options;
@@ -140,7 +142,7 @@ export class Journal {
     await this.file?.close();
   }
 
-  private get isInUse(): boolean {
+  get isInUse(): boolean {
     return this.heldBytes > 0 || this.file !== undefined;
   }
 
@@ -213,6 +215,7 @@ export class Journal {
     const { file } = this;
     this.file = undefined;
     await file?.remove();
+    this.removedFiles++;
   }
 }
 

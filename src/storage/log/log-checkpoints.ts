@@ -27,6 +27,8 @@ export class LogCheckpoints {
   /** The indexes whose checkpoint has been written or read. Others may not exist yet. */
   private readonly stored = new Set<LogIndex>();
   private readonly writes = new SerialQueue();
+  /** The erasure that is being purged, or was purged last. */
+  private erasureIndex = logIndex(0);
 
   constructor(parts: LogParts, machine: StoredMachine, read: GroupLog['read']) {
     this.parts = parts;
@@ -54,9 +56,28 @@ export class LogCheckpoints {
     const { index } = origin.before;
     await removals.runRead(async () => {
       if (index <= segments.oldest.before.index) return;
-      const state = (await this.stateAt(index)).encode();
-      if (index > segments.oldest.before.index) this.inner = { state, ...origin };
+      const machine = await this.stateAt(index);
+      if (index < this.erasureIndex) machine.purge?.();
+      if (index > segments.oldest.before.index) this.inner = { state: machine.encode(), ...origin };
     });
+  }
+
+  /** Purges a segment's checkpoint, and those in memory, if they precede an erasure record. */
+  async purge(segment: Segment, erasureIndex: LogIndex): Promise<void> {
+    const { index } = segment.before;
+    this.erasureIndex = erasureIndex;
+    if (this.inner !== undefined && this.inner.before.index < erasureIndex) {
+      const machine = this.machine.decode(this.inner.state);
+      if (machine.purge?.() === true) this.inner = { ...this.inner, state: machine.encode() };
+    }
+    if (index === 0 || index >= erasureIndex) return;
+    if (index > this.through)
+      throw new FlotillaError('NOT_READY', `the checkpoint of ${segment.directory} is not written yet`);
+    const machine = await this.parts.removals.runRead(() => this.stateAt(index));
+    if (machine.purge?.() !== true) return;
+    const state = machine.encode();
+    if (this.first?.index === index) this.first = { index, state };
+    await this.write(segment, state);
   }
 
   innerAt(index: LogIndex): Checkpoint | undefined {

@@ -36,6 +36,12 @@ const SEAL_POLL_MS = 20;
 const rebuildingPath = (segmentsPath: string): string => join(dirname(segmentsPath), 'segments-rebuilding');
 const rebuiltPath = (segmentsPath: string): string => join(dirname(segmentsPath), 'segments-rebuilt');
 
+/** Turns a rebuild into a purge. */
+export interface Rewriting {
+  /** Returns the records to store in place of these. A rejection abandons the rebuild. */
+  rewrite(records: readonly LogRecord[]): Promise<readonly LogRecord[]>;
+}
+
 /**
  * Repairs the corrupt segments of one log, one at a time. Any read can trigger a repair, whether for a consumer,
  * replication, a search or the scrub.
@@ -47,6 +53,8 @@ export class SegmentRepairs {
   private readonly failedRepairs = new Set<string>();
   private readonly queue = new SerialQueue();
   private closed = false;
+  /** The replica's last erasure record. Peers that have not applied it may still hold its events. */
+  erasureIndex = logIndex(0);
 
   constructor(parts: LogParts) {
     this.parts = parts;
@@ -80,14 +88,19 @@ export class SegmentRepairs {
 
   /** Seals the open segment using the summary in memory, so that it can be rebuilt like any sealed segment. */
   private async sealEarly(damage: CorruptSegmentError, deadlineMs: number): Promise<void> {
-    const { clock, healing, wakeWriter } = this.parts.settings;
+    const { healing, wakeWriter } = this.parts.settings;
     const { segment } = damage;
     if (healing.source === undefined || wakeWriter === undefined) throw unrepairableError(damage);
     this.requireSpace(segment);
-    if (!segment.awaitsSeal) wakeWriter();
+    await this.seal(segment, deadlineMs, () => unrepairableError(damage));
+  }
+
+  private async seal(segment: Segment, deadlineMs: number, late: () => FlotillaError): Promise<void> {
+    const { clock, wakeWriter } = this.parts.settings;
+    if (!segment.awaitsSeal) wakeWriter?.();
     segment.awaitsSeal = true;
     while (segment.awaitsSeal && !segment.isRetired && !this.closed) {
-      if (clock.nowMs() > deadlineMs) throw unrepairableError(damage);
+      if (clock.nowMs() > deadlineMs) throw late();
       await new Promise<void>((resolve) => clock.after(SEAL_POLL_MS, resolve));
     }
   }
@@ -99,10 +112,38 @@ export class SegmentRepairs {
     throw new FlotillaError('DISK_NEARLY_FULL', `${directory} is corrupt, and the disk has no space to repair it`);
   }
 
+  /** Resolves when the repairs that have started so far are finished. */
+  get settled(): Promise<unknown> {
+    return this.queue.settled;
+  }
+
+  /**
+   * Rebuilds a segment with rewritten records, after sealing it if necessary. Returns the replacement, or undefined
+   * if the segment was removed, truncated or replaced meanwhile.
+   */
+  async rewrite(segment: Segment, rewriting: Rewriting): Promise<Segment | undefined> {
+    const { path, segments, settings } = this.parts;
+    if (segment === segments.newest) {
+      const late = (): FlotillaError => new FlotillaError('NOT_READY', `${segment.directory} is not sealed yet`);
+      await this.seal(segment, settings.clock.nowMs() + LIMITS.repairWaitMs, late);
+    }
+    return await this.queue.run(async () => {
+      if (this.closed || !segments.includes(segment) || segment === segments.newest) return undefined;
+      try {
+        return (await this.rebuild(segment, rewriting)).replacement;
+      } catch (error) {
+        if (!(error instanceof FlotillaError) || error.code === 'INTERNAL') throw error;
+        await discardRebuilt(path, settings.disk);
+        if (error.code === 'CANCELLED') return undefined;
+        throw error;
+      }
+    });
+  }
+
   /** Waits for running repairs and prevents new ones. */
   async close(): Promise<void> {
     this.closed = true;
-    await Promise.all(this.inFlight.values());
+    await Promise.all([...this.inFlight.values(), this.queue.settled]);
   }
 
   private attempt(damage: CorruptSegmentError): Promise<boolean> {
@@ -123,7 +164,7 @@ export class SegmentRepairs {
     const { group, directory, before, tail } = segment;
     if (!this.failedRepairs.has(directory)) observer.damaged(group, directory, damage);
     try {
-      const fetched = await this.rebuild(segment);
+      const { fetched } = await this.rebuild(segment);
       this.failedRepairs.delete(directory);
       observer.repaired(group, directory, { from: before.index + 1, to: tail.index, fetched });
       return true;
@@ -137,8 +178,11 @@ export class SegmentRepairs {
     }
   }
 
-  /** Performs steps 1 to 5. Returns the number of records fetched from peers. */
-  private async rebuild(damaged: Segment): Promise<number> {
+  /** Performs steps 1 to 5. `fetched` is the number of records that came from peers. */
+  private async rebuild(
+    damaged: Segment,
+    rewriting?: Rewriting,
+  ): Promise<{ fetched: number; replacement: Segment | undefined }> {
     const { path: segmentsPath, segments, removals, settings } = this.parts;
     const { disk } = settings;
     const { tail, directory, header } = damaged;
@@ -151,24 +195,31 @@ export class SegmentRepairs {
     const rebuilt = await Segment.begin(prepared, header);
     let fetched: number;
     try {
-      fetched = await this.copyRecords(damaged, rebuilt, isObsolete);
+      fetched = await this.copyRecords(damaged, rebuilt, isObsolete, rewriting);
       await rebuilt.seal();
+      if (rewriting !== undefined) await rebuilt.settle();
     } finally {
       // LevelDB keeps using the path that it was opened with, so it must be closed before the rename.
       await rebuilt.retire();
     }
+    let replacement: Segment | undefined;
     await removals.run(async () => {
       if (isObsolete()) return await discardRebuilt(segmentsPath, disk);
       await damaged.retire();
       await replaceSegment(segmentsPath, segmentName(header.sequence), disk);
-      const mended = Segment.existing(directory, header, settings, rebuilt);
-      segments.replace(damaged, mended);
+      replacement = Segment.existing(directory, header, settings, rebuilt);
+      segments.replace(damaged, replacement);
     });
-    return fetched;
+    return { fetched, replacement };
   }
 
   /** Throws DATA_LOSS if no reachable node has a required record. */
-  private async copyRecords(damaged: Segment, rebuilt: Segment, isObsolete: () => boolean): Promise<number> {
+  private async copyRecords(
+    damaged: Segment,
+    rebuilt: Segment,
+    isObsolete: () => boolean,
+    rewriting?: Rewriting,
+  ): Promise<number> {
     const { source } = this.parts.settings.healing;
     const requireWanted = (): void => {
       if (isObsolete()) throw new FlotillaError('CANCELLED', `${damaged.directory} is no longer needed`);
@@ -184,11 +235,14 @@ export class SegmentRepairs {
       let records = contiguousPrefix(tail, held ?? []);
       if (records.length === 0) {
         requireWanted();
-        records = contiguousPrefix(tail, (await source?.fetch(damaged.group, next, end.index)) ?? []);
+        records = contiguousPrefix(
+          tail,
+          (await source?.fetch(damaged.group, next, end.index, this.erasureIndex)) ?? [],
+        );
         fetched += records.length;
       }
       if (records.length === 0) throw new FlotillaError('DATA_LOSS', `no reachable node has record ${next}`);
-      await rebuilt.write(tail, records);
+      await rebuilt.write(tail, rewriting === undefined ? records : await rewriting.rewrite(records));
     }
     const { tail } = rebuilt;
     if (!isSamePosition(end, tail) || tail.nextCounter !== end.nextCounter)

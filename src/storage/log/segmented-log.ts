@@ -63,8 +63,8 @@ export class SegmentedLog {
   private readonly removals = new RemovalBarrier();
   /** The background deletion of segments before the start of the log. */
   private dropping: Promise<void> = Promise.resolve();
-  private readonly parts: LogParts;
-  private readonly repairs: SegmentRepairs;
+  readonly parts: LogParts;
+  readonly repairs: SegmentRepairs;
   readonly checkpoints: LogCheckpoints;
   readonly scrub: LogScrub;
 
@@ -295,6 +295,11 @@ export class SegmentedLog {
       }
       return undefined;
     });
+  }
+
+  /** Resolves when the segments that have left the log so far are deleted. */
+  async removed(): Promise<void> {
+    await this.removals.runRead(() => this.dropping);
   }
 
   /** The total size of the records in all segments. */

@@ -57,6 +57,20 @@ export class Writer {
     await this.writing;
   }
 
+  /** Resolves when all earlier writes have finished, and the file that journaled them is deleted. */
+  async removeJournal(): Promise<void> {
+    const { journal } = this;
+    await this.persist([]);
+    const { removedFiles } = journal;
+    while (journal.isInUse && journal.removedFiles === removedFiles) {
+      if (this.failure !== undefined) throw this.failure;
+      if (!journal.isDraining) journal.drain();
+      await this.persist([]);
+    }
+    // The write that deletes the file acknowledges its callers first.
+    await this.persist([]);
+  }
+
   /** Rejects the queued calls and prevents further writes. */
   stop(failure: FlotillaError): void {
     this.failure = failure;

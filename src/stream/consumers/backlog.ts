@@ -66,10 +66,10 @@ export class Backlog {
     readonly figures: (counts: Partial<Record<Part, Count>>) => CountedStats;
   } {
     const { firstCounter } = firstOf(this.log.group);
-    const { nextCounter } = this.log.group.state.machine;
+    const { nextCounter, erasureIndex } = this.log.group.state.machine;
     const end = nextCounter - 1;
-    // The replicated number of parked events includes copies that retention has removed.
-    const recountsParked = group.parked > 0 && firstCounter > 1;
+    // The replicated number of parked events includes copies that were erased, or that retention has removed.
+    const recountsParked = group.parked > 0 && (firstCounter > 1 || erasureIndex > 0);
     const sets = {
       unsettled: EventSet.unsettled(group, firstCounter, end),
       replays: new EventSet(group.replays, end),

@@ -1,5 +1,5 @@
 import { SerialQueue } from '../../async/index.js';
-import { FlotillaError, LIMITS, type Term } from '../../base/index.js';
+import { type CounterSet, FlotillaError, LIMITS, type Term } from '../../base/index.js';
 import {
   type ConsumerGroup,
   encodeProgress,
@@ -36,7 +36,7 @@ interface Running {
 interface Counts {
   readonly generation: number;
   readonly term: Term;
-  backlog?: Backlog;
+  backlog?: Backlog | undefined;
   readonly skips: SkipCount;
 }
 
@@ -55,6 +55,11 @@ export class Consumers {
   private readonly counts = new Map<string, Counts>();
   private runs = 0;
   private readonly unparks = new SerialQueue();
+  /** Each resolves when a progress entry is applied or has failed. */
+  private readonly inFlight = new Set<Promise<void>>();
+  /** The value of `erasures` when a runner stopped. It is not notified of later ones. */
+  private readonly stoppedAfter = new WeakMap<Runner, number>();
+  private erasures = 0;
 
   constructor(options: Consumers['options'], append: AppendProgress) {
     this.options = options;
@@ -92,6 +97,18 @@ export class Consumers {
       this.countsOf(state).skips.whileIdle();
       if (mayWrite && !this.writing.has(state.name)) this.startRunner(state);
     }
+  }
+
+  /** Removes erased events from the consumer groups' memory and counts. */
+  erase(counters: CounterSet): void {
+    this.erasures++;
+    for (const counts of this.counts.values()) counts.backlog = undefined;
+    for (const { runner } of this.running.values()) runner.erase(counters);
+  }
+
+  /** Resolves when the progress entries and parked copies that are in flight have been applied or have failed. */
+  async flushed(): Promise<void> {
+    await Promise.all(this.inFlight);
   }
 
   private get log(): CountedLog {
@@ -267,6 +284,7 @@ export class Consumers {
       memory: new GroupShare(webhook === undefined ? budget.groupMemory : budget.webhookMemory),
       onStopped: () => {
         this.running.delete(name);
+        this.stoppedAfter.set(runner, this.erasures);
         skips.restart();
       },
     });
@@ -282,7 +300,8 @@ export class Consumers {
     ...[progress, batch]: Parameters<AppendProgress>
   ): ReturnType<AppendProgress> {
     const { group: name } = progress;
-    if ((this.running.get(name)?.runner ?? runner) !== runner)
+    const missedErasure = (this.stoppedAfter.get(runner) ?? this.erasures) !== this.erasures;
+    if (missedErasure || (this.running.get(name)?.runner ?? runner) !== runner)
       throw new FlotillaError(
         'DELIVERY_EXPIRED',
         `consumer group "${name}" was changed; the events will be redelivered`,
@@ -292,10 +311,14 @@ export class Consumers {
       if (open === 0) this.writing.delete(name);
       else this.writing.set(name, open);
     };
-    const done = (): void => count(-1);
+    const done = (): void => {
+      count(-1);
+      this.inFlight.delete(applied);
+    };
     count(1);
     const appended = this.append(progress, batch);
-    appended.then(({ index }) => this.options.group.state.reached(index)).then(done, done);
+    const applied = appended.then(({ index }) => this.options.group.state.reached(index)).then(done, done);
+    this.inFlight.add(applied);
     return await appended;
   }
 }

@@ -1,13 +1,20 @@
 import { LIMITS } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
-import type { ConsumerGroup, NamespaceCursor, StoredFilter } from '../../machine/stream/index.js';
+import {
+  type ConsumerGroup,
+  hashedName,
+  isHashed,
+  type NamespaceCursor,
+  type StoredFilter,
+} from '../../machine/stream/index.js';
 import type { Lanes } from './lanes.js';
 import { type ScannedLog, scanLog } from './log-scan.js';
 import { EventCopier, type Lane, type OpenEvent, weightOf } from './open-event.js';
 import { groupFilter } from './selected.js';
 
 export interface Deferred {
-  readonly namespace: string;
+  /** A hash until the first event of the namespace is read. */
+  namespace: string;
   /** The namespace's events from this counter on are only in the log. */
   next: number;
   /** The number of reloaded events that are not settled. */
@@ -25,6 +32,8 @@ export class DeferredNamespaces {
   private readonly all = new Map<string, Deferred>();
   /** Deferred namespaces that may have run out of loaded events. */
   private readonly candidates = new Set<Deferred>();
+  /** Those that are still known only by their hashes. */
+  private readonly unnamed = new Set<Deferred>();
 
   constructor(log: ScannedLog, lanes: Lanes, { settings, deferred = [] }: ConsumerGroup) {
     this.log = log;
@@ -38,7 +47,7 @@ export class DeferredNamespaces {
   }
 
   nextOf(namespace: string): number | undefined {
-    return this.all.get(namespace)?.next;
+    return this.find(namespace)?.next;
   }
 
   includes({ namespace, id }: Event): boolean {
@@ -83,6 +92,7 @@ export class DeferredNamespaces {
 
   /** Reads a namespace's next events. If there are none, it has caught up with the feed and is no longer deferred. */
   async reload(deferred: Deferred, feedThrough: number): Promise<OpenEvent[]> {
+    if (this.unnamed.has(deferred)) await this.findNames(feedThrough);
     this.candidates.delete(deferred);
     const copier = new EventCopier();
     const loaded: OpenEvent[] = [];
@@ -100,11 +110,33 @@ export class DeferredNamespaces {
       if (loaded.length > 0) return loaded;
     }
     this.all.delete(deferred.namespace);
+    this.unnamed.delete(deferred);
     return loaded;
   }
 
+  private find(namespace: string): Deferred | undefined {
+    const named = this.all.get(namespace);
+    const hashed = named !== undefined || this.unnamed.size === 0 ? undefined : this.all.get(hashedName(namespace));
+    if (hashed === undefined) return named;
+    this.unnamed.delete(hashed);
+    this.all.delete(hashed.namespace);
+    hashed.namespace = namespace;
+    this.all.set(namespace, hashed);
+    return hashed;
+  }
+
+  /** One scan names all namespaces that have events up to `through`. The cursors of the others move past it. */
+  private async findNames(through: number): Promise<void> {
+    const first = Math.min(...[...this.unnamed].map(({ next }) => next));
+    for await (const { events } of scanLog(this.log, groupFilter(this.filter), [first, through])) {
+      for (const { namespace } of events) this.find(namespace);
+      if (this.unnamed.size === 0) return;
+    }
+    for (const deferred of this.unnamed) deferred.next = Math.max(deferred.next, through + 1);
+  }
+
   private evictLane(lane: Lane, cursors: NamespaceCursor[]): OpenEvent[] {
-    const known = this.all.get(lane.name);
+    const known = this.find(lane.name);
     if (known === undefined && this.all.size >= LIMITS.deferredNamespaces) return [];
     // A cursor must not precede a settled event, or that event would be redelivered.
     const events = this.lanes.takeWaiting(lane, (open) =>
@@ -125,6 +157,7 @@ export class DeferredNamespaces {
   private add(namespace: string, next: number): Deferred {
     const deferred = { namespace, next, loaded: 0 };
     this.all.set(namespace, deferred);
+    if (isHashed(namespace)) this.unnamed.add(deferred);
     return deferred;
   }
 }

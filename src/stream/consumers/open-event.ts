@@ -55,6 +55,8 @@ export class OpenEvent {
   lease: Lease | undefined = undefined;
   delivery = 0;
   isSettling = false;
+  /** An erased event is not delivered again, parked or quoted. */
+  isErased = false;
   private readonly shared: Shared;
   private readonly offset: number;
   private readonly length: number;

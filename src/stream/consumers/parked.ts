@@ -37,9 +37,11 @@ const PARKED_KEYS = {
 
 const KEYS: ReadonlySet<string> = new Set(Object.values(PARKED_KEYS));
 
+export const PARKED_ROOT = '/$parked';
+
 /** The parent namespace of a consumer group's parked copies. Each copy's original namespace is appended to it. */
 function parkedNamespace(group: string): string {
-  return `/$parked/${group}`;
+  return `${PARKED_ROOT}/${group}`;
 }
 
 /** Matches all parked copies of a consumer group. A glob would miss namespace components that start with a dot. */

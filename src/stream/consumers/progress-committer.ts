@@ -6,10 +6,12 @@ import {
   type CounterRange,
   encodeProgress,
   type FailedEvent,
+  hashedCursors,
   mergeRanges,
   type NamespaceCursor,
   type Progress,
   without,
+  withoutResponse,
 } from '../../machine/stream/index.js';
 import type { SubmittedBatch } from '../ports.js';
 import type { OpenEvent } from './open-event.js';
@@ -37,12 +39,14 @@ interface Pass {
   /** Ranges without events for the feed. */
   readonly gaps?: readonly CounterRange[];
   readonly cursors?: readonly NamespaceCursor[];
+  /** Ranges of parked copies that will not be replayed. */
+  readonly replayed?: readonly CounterRange[];
   readonly skipped?: number;
 }
 
 type Passed = Required<Omit<Pass, 'events'>>;
 
-const NOTHING_PASSED: Passed = { gaps: [], cursors: [], skipped: 0 };
+const NOTHING_PASSED: Passed = { gaps: [], cursors: [], replayed: [], skipped: 0 };
 const PASSES_MAX = 256;
 
 /** Changes that are waiting to be appended to the log. */
@@ -75,6 +79,8 @@ export class ProgressCommitter {
   private isWriting = false;
   /** The number of in-flight entries that carry a batch. */
   private batches = 0;
+  /** Set once the stream has an erasure. Cursors are then written under hashes. */
+  hidesNames = false;
 
   constructor(group: ConsumerGroup, term: Term, append: AppendProgress) {
     this.group = group;
@@ -105,12 +111,12 @@ export class ProgressCommitter {
   }
 
   /** Adds progress to the next entry. */
-  pass({ events = [], gaps = [], cursors = [], skipped = 0 }: Pass): void {
+  pass({ events = [], gaps = [], cursors = [], replayed = [], skipped = 0 }: Pass): void {
     const ranges = rangesOf(events);
     this.closed(ranges, events.length);
-    if (ranges.length + gaps.length + cursors.length + skipped === 0) return;
+    if (ranges.length + gaps.length + cursors.length + replayed.length + skipped === 0) return;
     this.totalSkipped += skipped;
-    this.passes.push({ gaps: [...gaps, ...ranges], cursors, skipped });
+    this.passes.push({ gaps: [...gaps, ...ranges], cursors, replayed, skipped });
     if (this.passes.length >= PASSES_MAX && !this.isWriting) this.flush().catch(() => undefined);
   }
 
@@ -185,7 +191,7 @@ export class ProgressCommitter {
 
   private encoded(changes: readonly Changes[], settled: CounterRange[], position: number, passed: Passed): Progress {
     const { name, generation } = this.group;
-    const replayed: CounterRange[] = [];
+    const replayed = [...passed.replayed];
     const deferred: NamespaceCursor[] = [];
     for (const { settled: events, retried } of changes) {
       for (const { copies, isReloaded, namespace, counter } of events) {
@@ -196,7 +202,7 @@ export class ProgressCommitter {
       if (retried?.isReloaded === true) deferred.push([retried.namespace, retried.counter]);
     }
     deferred.push(...passed.cursors);
-    const reports = changes.flatMap(({ report }) => report ?? []);
+    const reports = changes.flatMap(reportOf);
     const payload = encodeProgress({
       group: name,
       generation,
@@ -210,11 +216,17 @@ export class ProgressCommitter {
       acknowledged: changes.reduce((sum, { acknowledged }) => sum + acknowledged, 0),
       parked: changes.reduce((sum, { parked }) => sum + parked, 0),
       skipped: passed.skipped,
-      ...(deferred.length === 0 ? {} : { deferred }),
+      ...(deferred.length === 0 ? {} : { deferred: this.hidesNames ? hashedCursors(deferred) : deferred }),
       ...(reports.length === 0 ? {} : { reports }),
     });
     return { term: this.term, group: name, generation, payload };
   }
+}
+
+function reportOf({ report, settled, retried }: Changes): AttemptReport[] {
+  if (report === undefined) return [];
+  const isErased = retried?.isErased === true || settled.some((open) => open.isErased);
+  return [isErased ? { ...report, attempt: withoutResponse(report.attempt) } : report];
 }
 
 function merged(passes: readonly Passed[]): Passed {
@@ -222,6 +234,7 @@ function merged(passes: readonly Passed[]): Passed {
   return {
     gaps: mergeRanges(passes.flatMap(({ gaps }) => gaps)),
     cursors: passes.flatMap(({ cursors }) => cursors),
+    replayed: passes.flatMap(({ replayed }) => replayed),
     skipped: passes.reduce((sum, { skipped }) => sum + skipped, 0),
   };
 }

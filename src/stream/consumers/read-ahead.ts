@@ -120,6 +120,10 @@ export class ReadAhead {
     const read = async (): Promise<OpenEvent[]> =>
       (await this.replays.next()).map(({ event, range }) => Object.assign(copier.copy(event), { copies: range }));
     this.add(await this.options.memory.reading(read));
+    const replayed = this.replays.takeErased();
+    if (replayed.length === 0) return;
+    this.options.progress.pass({ replayed });
+    await this.commit();
   }
 
   private async readFeed(): Promise<void> {

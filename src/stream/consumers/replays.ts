@@ -16,6 +16,8 @@ export class Replays {
   /** The counter ranges that have been scanned. */
   private seen: readonly CounterRange[] = [];
   private walk: { readonly range: CounterRange; readonly pages: ReturnType<typeof parkedCopies> } | undefined;
+  /** The ends of ranges whose last copies were erased. No replayed event settles them. */
+  private readonly erased: CounterRange[] = [];
 
   constructor(log: ScannedLog, name: string) {
     this.log = log;
@@ -34,6 +36,7 @@ export class Replays {
       const { range, pages } = this.walk;
       const page = await pages.next();
       if (page.done === true) {
+        if (this.log.group.state.machine.erasureIndex > 0) this.erased.push(...without([range], this.seen));
         this.note(range);
         this.walk = undefined;
         continue;
@@ -41,6 +44,10 @@ export class Replays {
       const replays = this.replaysIn(page.value, range);
       if (replays.length > 0) return replays;
     }
+  }
+
+  takeErased(): CounterRange[] {
+    return this.erased.splice(0);
   }
 
   private unseen(): CounterRange | undefined {

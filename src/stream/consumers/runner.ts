@@ -1,5 +1,5 @@
 import { CoalescedTask } from '../../async/index.js';
-import { FlotillaError, invalidArgument, LIMITS, type Term, toFlotillaError } from '../../base/index.js';
+import { CounterSet, FlotillaError, invalidArgument, LIMITS, type Term, toFlotillaError } from '../../base/index.js';
 import type { Proposed } from '../../machine/index.js';
 import type { AttemptReport, ConsumerGroup, FailedEvent } from '../../machine/stream/index.js';
 import type { Timer } from '../../raft-group/index.js';
@@ -55,6 +55,10 @@ export class Runner {
   private readonly failed: ReadonlyMap<number, FailedEvent>;
   /** Events that are waiting for a retry. */
   private readonly pauses = new Map<OpenEvent, Timer>();
+  /** Events whose parked copies are being written. */
+  private readonly parking = new Set<OpenEvent>();
+  /** The events that were erased since the last read finished. The next one may have started before that. */
+  private erased = CounterSet.EMPTY;
   private readonly ending = new AbortController();
   private expiry: { readonly timer: Timer; readonly endMs: number } | undefined;
   private positionTimer: Timer | undefined;
@@ -69,6 +73,7 @@ export class Runner {
     this.dispatchTask = new CoalescedTask(() => this.dispatch(), clock);
     this.lanes = new Lanes(group.settings.order);
     this.progress = new ProgressCommitter(group, options.term, options.append);
+    this.progress.hidesNames = options.log.group.state.machine.erasureIndex > 0;
     this.leases = new Leases(options.firstDelivery);
     const { lanes, leases, progress } = this;
     this.dispatcher = new Dispatcher(
@@ -80,7 +85,7 @@ export class Runner {
     this.readAhead = new ReadAhead({
       ...{ lanes, progress, dispatcher: this.dispatcher, signal: this.ending.signal },
       onRead: (events) => this.add(events),
-      onRemoved: (firstCounter) => this.skipBefore(firstCounter),
+      onRemoved: (firstCounter) => this.drop(({ key }) => key < firstCounter, true),
       ...options,
     });
   }
@@ -121,6 +126,14 @@ export class Runner {
     this.dispatchTask.schedule();
   }
 
+  /** Treats erased events as settled. Those that consumers hold may still be acknowledged. */
+  erase(counters: CounterSet): void {
+    this.progress.hidesNames = true;
+    this.erased = CounterSet.union([this.erased, counters]);
+    for (const open of [...this.leases.all(), ...this.parking]) open.isErased ||= counters.has(open.key);
+    this.drop(({ key }) => counters.has(key), false);
+  }
+
   /** Disconnects all consumers. The next runner redelivers the unsettled events. */
   stop(reason: FlotillaError): void {
     if (this.ending.signal.aborted) return;
@@ -144,6 +157,9 @@ export class Runner {
       const [, , retryMs, pauseMs] = failure;
       this.redeliverAfter(Math.min(retryMs - this.options.clock.utcMs(), pauseMs), open);
     }
+    const { erased } = this;
+    this.erased = CounterSet.EMPTY;
+    if (erased !== CounterSet.EMPTY) this.drop(({ key }) => erased.has(key), false);
     this.dispatchTask.schedule();
     this.schedulePositionCommit();
   }
@@ -289,14 +305,16 @@ export class Runner {
       this.dispatcher.again(open);
       this.dispatchTask.schedule();
     };
-    if (open.key < firstOf(this.options.log.group).firstCounter) this.skip([open], []);
+    if (open.isErased || open.key < firstOf(this.options.log.group).firstCounter) this.skip([open], [], !open.isErased);
     else if (pauseMs <= 0) again();
     else this.pauses.set(open, this.options.clock.after(pauseMs, again));
   }
 
   /** Appends the parked copy atomically with the progress. */
   private async park(open: OpenEvent, reason: string, report?: AttemptReport): Promise<void> {
+    if (open.isErased) return await this.retry(open, 0, report);
     const body = parkedCopy(this.options.group.name, open, reason);
+    this.parking.add(open);
     try {
       await this.progress.commitWithBatch({ ...NO_CHANGES, settled: [open], parked: 1, report }, { body, isOwn: true });
       this.closed([open]);
@@ -304,24 +322,27 @@ export class Runner {
       // The log is overloaded or the disk is full.
       this.redeliverAfter(this.dispatcher.settings.backoffMaxMs, open);
       throw error;
+    } finally {
+      this.parking.delete(open);
     }
   }
 
-  /** Drops the events that retention has removed. Those that consumers hold may still be settled. */
-  private skipBefore(firstCounter: number): void {
-    const isRemoved = ({ key }: OpenEvent): boolean => key < firstCounter;
+  /** Drops removed events, and counts them as skipped if `isLoss`. Those that consumers hold may still be settled. */
+  private drop(isRemoved: (open: OpenEvent) => boolean, isLoss: boolean): void {
     const waiting = [...this.lanes.all()].flatMap((lane) => this.lanes.takeWaiting(lane, isRemoved));
     const paused = [...this.pauses.keys()].filter(isRemoved);
     for (const open of paused) {
       this.pauses.get(open)?.cancel();
       this.pauses.delete(open);
     }
-    this.skip(paused.concat(this.dispatcher.takeReady(isRemoved)), waiting);
+    this.skip(paused.concat(this.dispatcher.takeReady(isRemoved)), waiting, isLoss);
   }
 
-  private skip(heads: readonly OpenEvent[], waiting: readonly OpenEvent[]): void {
+  private skip(heads: readonly OpenEvent[], waiting: readonly OpenEvent[], isLoss: boolean): void {
     const events = heads.concat(waiting);
-    this.progress.pass({ events, skipped: events.length });
+    // Retention removes its replays from the replicated state itself.
+    const replayed = events.flatMap(({ copies }) => (isLoss || copies === undefined ? [] : [copies]));
+    this.progress.pass({ events, replayed, skipped: isLoss ? events.length : 0 });
     this.readAhead.closed(waiting);
     this.closed(heads);
     // Progress counts toward `maxBytes`, so writing it now could remove more events, in an endless loop.

@@ -50,7 +50,7 @@ export class SkipCount {
     try {
       await scanToCount(this.log, groupFilter(group.settings.filter), [range[0], set.end], ({ events, through }) => {
         for (const { id, namespace } of events.filter((event) => set.has(event))) {
-          const key = id.counter >= (set.cursors.get(namespace) ?? firstKept) ? namespace : '';
+          const key = id.counter >= (set.cursorOf(namespace) ?? firstKept) ? namespace : '';
           if (preview.counters.get(key)?.push(id.counter) === undefined) preview.counters.set(key, [id.counter]);
         }
         preview.through = through;

@@ -1,7 +1,15 @@
 import type { Semaphore } from '../../async/index.js';
 import { FlotillaError, firstWhere } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
-import { type ConsumerGroup, type CounterRange, isIn, mergeRanges, without } from '../../machine/stream/index.js';
+import {
+  type ConsumerGroup,
+  type CounterRange,
+  hashedName,
+  isHashed,
+  isIn,
+  mergeRanges,
+  without,
+} from '../../machine/stream/index.js';
 import type { GroupFilter } from '../schedule/due-copies.js';
 import { type ScannedLog, type ScanStep, scanLog } from './log-scan.js';
 
@@ -12,10 +20,12 @@ export class EventSet {
   readonly end: number;
   /** The counter ranges that may contain events of the set. */
   readonly extent: readonly CounterRange[];
+  private readonly usesHashes: boolean;
 
   constructor(ranges: readonly CounterRange[], end: number, cursors: ReadonlyMap<string, number> = new Map()) {
     this.ranges = ranges;
     this.cursors = cursors;
+    this.usesHashes = [...cursors.keys()].some(isHashed);
     this.end = end;
     this.extent = mergeRanges([...ranges, ...rangeOf(Math.min(...cursors.values()), end)]);
   }
@@ -27,7 +37,11 @@ export class EventSet {
   }
 
   has({ id: { counter }, namespace }: Event): boolean {
-    return isIn(this.ranges, counter) || counter >= (this.cursors.get(namespace) ?? Number.POSITIVE_INFINITY);
+    return isIn(this.ranges, counter) || counter >= (this.cursorOf(namespace) ?? Number.POSITIVE_INFINITY);
+  }
+
+  cursorOf(namespace: string): number | undefined {
+    return this.cursors.get(this.usesHashes ? hashedName(namespace) : namespace);
   }
 
   /** The counters at which the two sets may differ. */

@@ -1,6 +1,6 @@
 import { runSliced } from '../../async/index.js';
 import { FlotillaError, LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.js';
-import type { Clock, GroupLog, Timer } from '../../raft-group/index.js';
+import type { Clock, CurrentRedaction, GroupLog, Timer } from '../../raft-group/index.js';
 import { isSamePosition, type LogRecord, type LogTail, plainSizeOf } from '../../wire/index.js';
 import type { CommittedLog } from '../ports.js';
 import type { BudgetUser, IndexBudget } from './budget.js';
@@ -15,6 +15,8 @@ export interface IndexedLog extends CommittedLog {
   readonly incarnation: string;
   readonly begin: LogTail;
   readonly storedBytes: number;
+  /** The erased events that the index may still hold. */
+  readonly redaction?: () => CurrentRedaction;
   readonly state: {
     readonly appliedIndex: LogIndex;
     readonly appliedBytes: number;

@@ -1,7 +1,7 @@
 import type { TimeSlices } from '../../async/index.js';
 import { firstWhere, LIMITS, logIndex } from '../../base/index.js';
 import { SCHEDULE_FLAG, type ScheduleKey, scheduledIn, schedulePartsIn } from '../../event/index.js';
-import { decodeScheduleUpdate } from '../../machine/stream/index.js';
+import { decodeErasure, decodeScheduleUpdate } from '../../machine/stream/index.js';
 import type { LogRecord } from '../../wire/index.js';
 import type { CommittedLog } from '../ports.js';
 import { KEY_KINDS, keyAfter } from './keys.js';
@@ -44,6 +44,10 @@ function readNumber(key: string, offset: number): number {
 
 /** The index keys that a record adds to the schedule. */
 export function* scheduleKeysOf({ kind, payload }: LogRecord): Generator<string, void, void> {
+  for (const key of kind === 'erasure' ? decodeErasure(payload).cancelled : []) {
+    yield encode('dueTime', key, TOMBSTONE);
+    yield encode('scheduledId', key, TOMBSTONE);
+  }
   if (kind !== 'events') return;
   for (const part of schedulePartsIn(payload)) {
     const mark = part.header.flags === SCHEDULE_FLAG ? TOMBSTONE : SCHEDULED;

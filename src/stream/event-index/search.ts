@@ -1,6 +1,13 @@
 import { runSliced, type TimeSlices } from '../../async/index.js';
 import { firstWhere, LIMITS, type LogIndex, logIndex, present, type Work } from '../../base/index.js';
-import { type Event, matchesQuery, type NamespaceFilter, type Query, readBatch } from '../../event/index.js';
+import {
+  ERASED_NAMESPACE,
+  type Event,
+  matchesQuery,
+  type NamespaceFilter,
+  type Query,
+  readBatch,
+} from '../../event/index.js';
 import { type EventRow, eventOfRow, type LogRecord, namespacesIn } from '../../wire/index.js';
 import { type LogMatches, UNSLICED } from '../ports.js';
 import { BackwardScan } from './backward-scan.js';
@@ -83,6 +90,8 @@ export class Search {
    */
   async next(from: LogIndex, to: LogIndex): Promise<LogMatches> {
     const { index } = this;
+    const redaction = index.log.redaction?.();
+    const hidden = redaction && (await redaction)?.counters;
     const span = { from, to: Math.min(to, index.log.commitIndex) };
     const scans = this.scanBudget > 0 || (this.isFollowing && span.to - from < FOLLOWED_RECORDS);
     const step = scans ? undefined : await index.query(span.to, (tree) => this.step(tree, span));
@@ -91,7 +100,8 @@ export class Search {
     const found = valid === undefined || valid.kind === 'log' ? await this.scan(valid ?? span) : valid;
     this.isFollowing = !this.query.backwards && found.through === span.to;
     if (this.isFollowing) this.forget();
-    return found;
+    if (hidden === undefined || found.kind === 'records') return found;
+    return { ...found, events: found.events.filter(({ id }) => !hidden.has(id.counter)) };
   }
 
   /** Frees the postings that were collected for later steps. */
@@ -194,7 +204,8 @@ function* decoding(rows: readonly EventRow[], query: Query): Work<Event[]> {
   for (const [at, row] of rows.entries()) {
     const event = eventOfRow(row);
     // Without items, the keys are namespaces that have been matched.
-    if (query.items === undefined || matchesQuery(query, event)) events.push(event);
+    if (event.namespace !== ERASED_NAMESPACE && (query.items === undefined || matchesQuery(query, event)))
+      events.push(event);
     if (at % COPIES_AT_ONCE === COPIES_AT_ONCE - 1) yield;
   }
   return events;

@@ -1,12 +1,12 @@
 import { LIMITS } from '../../base/index.js';
-import { type AggregateSnapshot, decodeAggregateSnapshot } from '../../machine/stream/index.js';
+import { type AggregateSnapshot, decodeAggregateSnapshot, isPurgedSnapshot } from '../../machine/stream/index.js';
 import type { LogRecord } from '../../wire/index.js';
 import { hashKey, KEY_KINDS } from './keys.js';
 import { firstPosting, type IndexPart, type PostingSink, type Span, writeRecordPosting } from './posting.js';
 
 /** Indexes a record if it is an aggregate snapshot. The posting's counter is that of the first event in the state. */
 export function addSnapshotKey({ kind, index, payload }: LogRecord, sink: PostingSink): void {
-  if (kind !== 'aggregate-snapshot' && kind !== 'attributed-snapshot') return;
+  if ((kind !== 'aggregate-snapshot' && kind !== 'attributed-snapshot') || isPurgedSnapshot(payload)) return;
   const { key, firstCounter } = decodeAggregateSnapshot(payload);
   const copy = payload.byteLength > LIMITS.aggregateSnapshotCopyBytes ? undefined : payload;
   writeRecordPosting(sink.open(hashKey(KEY_KINDS.snapshot, key)), index, firstCounter, copy);

@@ -24,7 +24,7 @@ function dueNamespace(namespace: string): string {
   return (namespace.startsWith('/') ? ROOT : RELATIVE) + namespace;
 }
 
-function isDueNamespace(namespace: string): boolean {
+export function isDueNamespace(namespace: string): boolean {
   return namespace.startsWith(ROOT);
 }
 
@@ -49,7 +49,7 @@ function shortId({ counter, actor }: EventId): string {
 }
 
 /** The inverse of {@link dueCopy}. */
-function originalOf({ namespace, data, type, contentType, metadata: stored, tags }: Event): Event {
+export function originalOf({ namespace, data, type, contentType, metadata: stored, tags }: Event): Event {
   const metadata = new Map(stored);
   const [id, timestampMs, deliverAt, parentId, shadowed] = JSON.parse(metadata.get(ORIGIN) ?? '') as Origin;
   if (shadowed === undefined) metadata.delete(ORIGIN);
@@ -104,5 +104,13 @@ function withDueNamespaces(filter: NamespaceFilter): NamespaceFilter {
     names: names && [...names, ...names.map(dueNamespace)],
     prefixes: coversCopies ? prefixes : [...prefixes, ...prefixes.map(dueNamespace)],
     matches: (namespace) => filter.matches(deliveredNamespace(namespace)),
+  };
+}
+
+/** Matches the due copies of the events in some namespaces. */
+export function dueCopiesOf(filter: NamespaceFilter): NamespaceFilter {
+  return {
+    prefixes: filter.prefixes.includes('') ? [ROOT] : filter.prefixes.map(dueNamespace),
+    matches: (namespace) => isDueNamespace(namespace) && filter.matches(deliveredNamespace(namespace)),
   };
 }

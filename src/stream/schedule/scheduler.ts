@@ -1,5 +1,5 @@
 import { Semaphore, type TimeSlices } from '../../async/index.js';
-import { FlotillaError, LIMITS } from '../../base/index.js';
+import { FlotillaError, LIMITS, type LogIndex } from '../../base/index.js';
 import type { Event, ScheduleKey } from '../../event/index.js';
 import type { Proposed } from '../../machine/index.js';
 import {
@@ -77,6 +77,19 @@ export class Scheduler {
       if (!(await pending.has(key))) return false;
       await this.commit({ through: pending.through, keys: [key] }, NO_EVENTS);
       return true;
+    });
+  }
+
+  /** Runs `cancel` with those of the keys that are pending. No event is released until it has finished. */
+  cancelling<Result>(
+    keys: readonly ScheduleKey[],
+    cancel: (pending: readonly ScheduleKey[], through: LogIndex) => Promise<Result>,
+  ): Promise<Result> {
+    return this.changes.run(async () => {
+      const pending = this.pending();
+      const found: ScheduleKey[] = [];
+      for (const key of keys) if (await pending.has(key)) found.push(key);
+      return await cancel(found, pending.through);
     });
   }
 

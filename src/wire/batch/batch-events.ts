@@ -2,6 +2,7 @@ import { consecutive, counter, FlotillaError, finish, messageOf, type Work } fro
 import {
   ANY_NAMESPACE,
   DEAD_LETTERS_FLAG,
+  ERASED_NAMESPACE,
   type Event,
   matchesItems,
   type QueriedFields,
@@ -82,7 +83,7 @@ export function* selectingEvents(
   const reader = opened ?? (yield* openingStoredBatch(batch));
   const wanted: boolean[] = [];
   for (const name of reader.namespaces) {
-    wanted.push(namespaces.matches(name));
+    wanted.push(name !== ERASED_NAMESPACE && namespaces.matches(name));
     if (wanted.length % NAMES_PER_YIELD === 0) yield;
   }
   if (!wanted.includes(true)) return 'none';

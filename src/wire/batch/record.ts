@@ -48,6 +48,12 @@ import type { Configuration, EntryInfo, ReplicaInstance } from '../../raft/index
 export const RECORD_HEADER_BYTES = 52;
 const CHECKSUM_OFFSET = 48;
 const RECORD_FORMAT = 1;
+/**
+ * A purged record ends with a trailer, which its length and CRC-32 include: the checksum that the record had when it
+ * was appended (4 bytes), and the index of the erasure record (8 bytes).
+ */
+export const PURGED_RECORD_FORMAT = 2;
+export const TRAILER_BYTES = 12;
 
 export interface RecordHeader {
   readonly kind: RecordKind;
@@ -58,6 +64,7 @@ export interface RecordHeader {
   readonly previousChecksum: number;
   /** Log time, UTC milliseconds. */
   readonly timeMs: number;
+  /** Identifies the record in the chain. A purge does not change it. */
   readonly checksum: number;
 }
 
@@ -65,6 +72,8 @@ export interface LogRecord extends RecordHeader {
   readonly payload: Uint8Array;
   /** The whole record, including its header. */
   readonly bytes: Uint8Array;
+  /** The last erasure record for which the payload was rewritten. Absent if it never was. */
+  readonly purgedBy?: LogIndex;
 }
 
 /** The end of a log, from which the next record continues. */
@@ -153,11 +162,11 @@ export function openRecord(bytes: Uint8Array): LogRecord {
   const actual = checksumOf(bytes);
   if (checksum !== actual) throw damaged(`checksum ${actual} instead of ${checksum}`);
   const format = view.getUint8(0);
-  if (format !== RECORD_FORMAT) throw newerVersionError(`format ${format}`);
+  if (format !== RECORD_FORMAT && format !== PURGED_RECORD_FORMAT) throw newerVersionError(`format ${format}`);
   const kind = recordKindOf(view.getUint8(1));
   if (kind === undefined) throw newerVersionError(`kind ${view.getUint8(1)}`);
   if (view.getUint32(4, true) !== bytes.byteLength - RECORD_HEADER_BYTES) throw damaged('its length is wrong');
-  return {
+  const record: LogRecord = {
     kind,
     index: logIndex(readUint64(view, 8)),
     term: term(readUint64(view, 16)),
@@ -169,6 +178,29 @@ export function openRecord(bytes: Uint8Array): LogRecord {
     payload: bytes.subarray(RECORD_HEADER_BYTES),
     bytes,
   };
+  if (format === RECORD_FORMAT) return record;
+  const end = bytes.byteLength - TRAILER_BYTES;
+  if (end < RECORD_HEADER_BYTES) throw damaged('its trailer is missing');
+  const payload = bytes.subarray(RECORD_HEADER_BYTES, end);
+  return { ...record, checksum: view.getUint32(end, true), payload, purgedBy: logIndex(readUint64(view, end + 4)) };
+}
+
+/** Replaces a record's payload, and keeps its place in the chain. */
+export function withPurgedPayload(record: LogRecord, pieces: readonly Uint8Array[], erasure: LogIndex): LogRecord {
+  const length = pieces.reduce((sum, piece) => sum + piece.byteLength, TRAILER_BYTES);
+  const bytes = Buffer.allocUnsafeSlow(RECORD_HEADER_BYTES + length);
+  const view = viewOf(bytes);
+  let end = 0;
+  for (const piece of [record.bytes.subarray(0, RECORD_HEADER_BYTES), ...pieces]) {
+    bytes.set(piece, end);
+    end += piece.byteLength;
+  }
+  view.setUint8(0, PURGED_RECORD_FORMAT);
+  view.setUint32(4, length, true);
+  view.setUint32(end, record.checksum, true);
+  writeUint64(view, end + 4, erasure);
+  view.setUint32(CHECKSUM_OFFSET, checksumOf(bytes), true);
+  return openRecord(bytes);
 }
 
 /**
@@ -183,7 +215,8 @@ export function withOwnMemory(records: readonly LogRecord[]): readonly LogRecord
   return records.map((record) => {
     const bytes = Buffer.allocUnsafeSlow(record.bytes.byteLength);
     bytes.set(record.bytes);
-    return { ...record, bytes, payload: bytes.subarray(RECORD_HEADER_BYTES) };
+    const payload = bytes.subarray(RECORD_HEADER_BYTES, RECORD_HEADER_BYTES + record.payload.byteLength);
+    return { ...record, bytes, payload };
   });
 }
 

@@ -14,21 +14,36 @@ function itemToProto({ globs = [], subtrees = [], templates = [], types = [], ta
 
 /** Throws INVALID_ARGUMENT if an event id is invalid. */
 export function conditionsFromProto(messages: readonly proto.AppendCondition[]): ConditionTerms[] {
-  return messages.map(({ globs, exclude, types, tags, subtrees, anyOf, within, after }, at) => ({
-    globs,
-    exclude,
-    types,
-    tags,
-    subtrees,
-    anyOf,
-    within,
-    after: after === '' ? undefined : parseEventId(after, `conditions[${at}].after`),
-  }));
+  return messages.map(
+    ({ globs, exclude, types, tags, subtrees, anyOf, within, after, erasureGeneration, retainedFrom }, at) => ({
+      globs,
+      exclude,
+      types,
+      tags,
+      subtrees,
+      anyOf,
+      within,
+      after: after === '' ? undefined : parseEventId(after, `conditions[${at}].after`),
+      erasureGeneration: erasureGeneration || undefined,
+      retainedFrom: retainedFrom || undefined,
+    }),
+  );
 }
 
 export function conditionsToProto(conditions: readonly ConditionTerms[]): proto.AppendCondition[] {
   return conditions.map(
-    ({ globs, exclude = [], types = [], tags = [], subtrees = [], anyOf = [], within = [], after }) => ({
+    ({
+      globs,
+      exclude = [],
+      types = [],
+      tags = [],
+      subtrees = [],
+      anyOf = [],
+      within = [],
+      after,
+      erasureGeneration = 0,
+      retainedFrom = 0,
+    }) => ({
       globs: [...globs],
       exclude: [...exclude],
       types: [...types],
@@ -37,6 +52,8 @@ export function conditionsToProto(conditions: readonly ConditionTerms[]): proto.
       anyOf: anyOf.map(itemToProto),
       within: [...within],
       after: after === undefined ? '' : formatEventId(after),
+      erasureGeneration,
+      retainedFrom,
     }),
   );
 }

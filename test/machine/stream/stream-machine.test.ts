@@ -17,6 +17,8 @@ import {
   decodeLogBegin,
   decodeSettings,
   discardSnapshotsCommand,
+  type ErasurePart,
+  erasureCommand,
   groupCommand,
   logBeginCommand,
   NO_BOUND,
@@ -132,6 +134,18 @@ test('a log start beyond the end of the log is ignored', () => {
   assert.deepEqual(machine.begin, { firstCounter: 1, index: 0 });
 });
 
+const ERASURE: ErasurePart = {
+  previous: logIndex(0),
+  counters: CounterSet.of([1]),
+  events: 1,
+  copies: 0,
+  firstCounter: 1,
+  cancelled: [],
+  account: '',
+  reason: '',
+  isLast: true,
+};
+
 test('resuming from an encoded state gives the same result as applying all records', () => {
   const bound = fc.option(fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }), { nil: undefined });
   const step: fc.Arbitrary<Step> = fc.oneof(
@@ -144,6 +158,7 @@ test('resuming from an encoded state gives the same result as applying all recor
     fc.constantFrom('a', 'A', 'b').map(projection),
     fc.nat(9000).map((bytes): Step => ({ kind: 'attributed-snapshot', eventCount: 0, payload: new Uint8Array(bytes) })),
     fc.constant<Step>(discardSnapshotsCommand(LEADER)),
+    fc.constant<Step>(erasureCommand(LEADER, ERASURE, logIndex(0))),
     fc
       .tuple(fc.constantFrom('a', 'A', 'b'), fc.constantFrom('create', 'set', 'delete'))
       .map(([name, action]) => webhook(name, action)),

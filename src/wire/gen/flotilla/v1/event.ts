@@ -74,6 +74,8 @@ export interface AppendCondition {
   anyOf: QueryItem[];
   subtrees: string[];
   within: string[];
+  erasureGeneration: number;
+  retainedFrom: number;
 }
 
 export interface Receipt {
@@ -769,7 +771,18 @@ export const ProducerStamp: MessageFns<ProducerStamp> = {
 };
 
 function createBaseAppendCondition(): AppendCondition {
-  return { globs: [], exclude: [], types: [], after: "", tags: [], anyOf: [], subtrees: [], within: [] };
+  return {
+    globs: [],
+    exclude: [],
+    types: [],
+    after: "",
+    tags: [],
+    anyOf: [],
+    subtrees: [],
+    within: [],
+    erasureGeneration: 0,
+    retainedFrom: 0,
+  };
 }
 
 export const AppendCondition: MessageFns<AppendCondition> = {
@@ -797,6 +810,12 @@ export const AppendCondition: MessageFns<AppendCondition> = {
     }
     for (const v of message.within) {
       writer.uint32(66).string(v!);
+    }
+    if (message.erasureGeneration !== 0) {
+      writer.uint32(72).int64(message.erasureGeneration);
+    }
+    if (message.retainedFrom !== 0) {
+      writer.uint32(80).int64(message.retainedFrom);
     }
     return writer;
   },
@@ -876,6 +895,22 @@ export const AppendCondition: MessageFns<AppendCondition> = {
             }
 
             message.within.push(reader.string());
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.erasureGeneration = longToNumber(reader.int64());
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.retainedFrom = longToNumber(reader.int64());
             continue;
           }
         }

@@ -159,6 +159,7 @@ export interface ReadStarted {
   snapshot: AggregateSnapshot | undefined;
   maySaveSnapshot: boolean;
   snapshotGeneration: number;
+  erasureGeneration: number;
 }
 
 export interface CaughtUp {
@@ -1749,6 +1750,7 @@ function createBaseReadStarted(): ReadStarted {
     snapshot: undefined,
     maySaveSnapshot: false,
     snapshotGeneration: 0,
+    erasureGeneration: 0,
   };
 }
 
@@ -1774,6 +1776,9 @@ export const ReadStarted: MessageFns<ReadStarted> = {
     }
     if (message.snapshotGeneration !== 0) {
       writer.uint32(96).int64(message.snapshotGeneration);
+    }
+    if (message.erasureGeneration !== 0) {
+      writer.uint32(104).int64(message.erasureGeneration);
     }
     return writer;
   },
@@ -1845,6 +1850,14 @@ export const ReadStarted: MessageFns<ReadStarted> = {
             }
 
             message.snapshotGeneration = longToNumber(reader.int64());
+            continue;
+          }
+          case 13: {
+            if (tag !== 104) {
+              break;
+            }
+
+            message.erasureGeneration = longToNumber(reader.int64());
             continue;
           }
         }

@@ -253,6 +253,7 @@ export interface FetchRecordsRequest {
   fromIndex: number;
   toIndex: number;
   proof: Proof | undefined;
+  erasureIndex: number;
 }
 
 export interface FetchRecordsResponse {
@@ -2879,7 +2880,7 @@ export const Snapshot: MessageFns<Snapshot> = {
 };
 
 function createBaseFetchRecordsRequest(): FetchRecordsRequest {
-  return { group: 0, fromIndex: 0, toIndex: 0, proof: undefined };
+  return { group: 0, fromIndex: 0, toIndex: 0, proof: undefined, erasureIndex: 0 };
 }
 
 export const FetchRecordsRequest: MessageFns<FetchRecordsRequest> = {
@@ -2895,6 +2896,9 @@ export const FetchRecordsRequest: MessageFns<FetchRecordsRequest> = {
     }
     if (message.proof !== undefined) {
       Proof.encode(message.proof, writer.uint32(34).fork()).join();
+    }
+    if (message.erasureIndex !== 0) {
+      writer.uint32(40).uint64(message.erasureIndex);
     }
     return writer;
   },
@@ -2942,6 +2946,14 @@ export const FetchRecordsRequest: MessageFns<FetchRecordsRequest> = {
             }
 
             message.proof = Proof.decode(reader, reader.uint32());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.erasureIndex = longToNumber(reader.uint64());
             continue;
           }
         }

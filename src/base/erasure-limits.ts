@@ -1,0 +1,28 @@
+/** Limits of erasure. They are part of `LIMITS`. */
+export const ERASURE_LIMITS = {
+  /** The events that one erasure record lists. */
+  erasureRecordEvents: 16_384,
+  /** The ids in one selector. */
+  erasureIds: 10_000,
+  erasureReasonBytes: 1024,
+  /** The erasures that may wait for an earlier one on a stream's leader. */
+  waitingErasures: 64,
+  /** The erasures in one page of a listing. */
+  listedErasures: 100,
+  /** An erasure waits this long for the other replicas to hide its events. */
+  erasureHideMs: 1000,
+  /** A replica that does not report its progress within this time counts as unreachable. */
+  purgeReportMs: 2000,
+  /** How often a client asks for the progress while it waits for a purge. */
+  purgePollMs: 250,
+  /** A purge that is pending for longer is reported as overdue. */
+  purgeOverdueMs: 60 * 60 * 1000,
+  /** The records that a stream keeps in their purged form until its log is purged. */
+  hiddenRecordBytes: 4 * 1024 * 1024,
+  /** The rate at which a node reads and rewrites records for a purge. */
+  purgeBytesPerSecond: 24 * 1024 * 1024,
+  /** A purge starts after this delay, so that erasures in quick succession share it. */
+  purgeDelayMs: 500,
+  /** The pause after a failed purge. */
+  purgeRetryMs: 2000,
+} as const;

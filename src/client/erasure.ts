@@ -1,0 +1,172 @@
+import { CounterSet, invalidArgument, LIMITS, present } from '../base/index.js';
+import { requiredTextsFrom } from '../event/index.js';
+import { compileErasureSelector, proto } from '../wire/index.js';
+import { callWithRetry } from './connection/call-with-retry.js';
+import type { ClientContext } from './connection/retry-state.js';
+import { type CallOptions, pause, signalOf, throwIfAborted } from './connection/signals.js';
+import { optionsCheck } from './option-check.js';
+import { FILTER_KINDS, type FilterOptions, filterOf } from './read/filter-options.js';
+
+const ERASURE = proto.ErasureServiceDefinition;
+
+/** Selects the events that satisfy all given options. It needs at least `ids`, a namespace, a type or a tag. */
+export interface ErasureSelector extends FilterOptions {
+  /** Up to 10,000 event ids, as 25 digits or `counter.actor`. */
+  readonly ids?: readonly string[] | undefined;
+}
+
+export interface EraseOptions extends CallOptions {
+  /** Only count the events. */
+  readonly dryRun?: boolean | undefined;
+  /** Stored with the erasure and logged, so it must not hold personal data. At most 1,024 bytes. */
+  readonly reason?: string | undefined;
+}
+
+/** How far one replica has come with an erasure. */
+export interface ReplicaPurge {
+  readonly actorId: number;
+  /** A `pending` replica has not received the erasure yet. A `hidden` one still has the events in its files. */
+  readonly state: 'unreachable' | 'pending' | 'hidden' | 'purged';
+  /** The log bytes that its running purge has read or rewritten. */
+  readonly processedBytes: number;
+  /** Why it is delayed, such as a full disk. Empty if it is not. */
+  readonly problem: string;
+}
+
+export interface PurgedOptions extends CallOptions {
+  /** Called after each poll, about four times a second. */
+  readonly onProgress?: ((replicas: readonly ReplicaPurge[]) => void) | undefined;
+}
+
+/** Any unknown key is refused, because ignoring it would erase more than the caller intended. */
+const checkSelector = optionsCheck<ErasureSelector>({ ids: 'any', ...FILTER_KINDS }, { refused: /(?:)/ });
+const checkEraseOptions = optionsCheck<EraseOptions>(
+  { dryRun: 'boolean', reason: 'string', signal: 'signal' },
+  { refused: /(?:)/ },
+);
+const checkPurgedOptions = optionsCheck<PurgedOptions>({ onProgress: 'function', signal: 'signal' });
+
+/** An erasure, or the result of a dry run. */
+export class Erasure {
+  /** Increases with each erasure of the stream. It is 0 in a dry run. */
+  readonly id: number;
+  /** Undefined in a dry run. */
+  readonly time: Date | undefined;
+  /** The number of selected events. */
+  readonly events: number;
+  /** The number of their parked, dead and due copies. */
+  readonly copies: number;
+  /** The name of the caller that requested it. */
+  readonly account: string;
+  readonly reason: string;
+  /** False in a dry run, and if the erasure is running or was interrupted. Repeat an interrupted one. */
+  readonly complete: boolean;
+  readonly #context: ClientContext;
+  readonly #incarnation: string;
+  readonly #lastIndex: number;
+
+  /** @internal */
+  constructor(context: ClientContext, incarnation: string, erasure: proto.Erasure) {
+    this.id = erasure.id;
+    this.time = erasure.id === 0 ? undefined : new Date(erasure.timeMs);
+    this.events = erasure.events;
+    this.copies = erasure.copies;
+    this.account = erasure.account;
+    this.reason = erasure.reason;
+    this.complete = erasure.complete;
+    this.#context = context;
+    this.#incarnation = incarnation;
+    this.#lastIndex = erasure.lastIndex;
+  }
+
+  /** Asks every replica for its progress. */
+  async progress(options: CallOptions = {}): Promise<ReplicaPurge[]> {
+    if (this.id === 0) throw invalidArgument('a dry run erases nothing, so there is no purge to wait for');
+    const context = this.#context;
+    const request = { stream: context.stream, incarnation: this.#incarnation };
+    const { replicas } = await callWithRetry(context, ERASURE, 'getPurgeProgress', request, {
+      signal: signalOf(options),
+    });
+    return replicas.map(({ actorId, reachable, hiddenThrough, purgedThrough, processedBytes, problem }) => {
+      if (purgedThrough >= this.#lastIndex) return { actorId, state: 'purged', processedBytes: 0, problem: '' };
+      const state = hiddenThrough >= this.#lastIndex ? 'hidden' : 'pending';
+      return { actorId, state: reachable ? state : 'unreachable', processedBytes, problem };
+    });
+  }
+
+  /**
+   * Resolves once every replica has removed the events from its files. It keeps waiting for a replica that is down,
+   * so pass a signal to limit the wait.
+   *
+   * @example
+   * await erasure.purged({ signal: AbortSignal.timeout(600_000) });
+   */
+  async purged(options: PurgedOptions = {}): Promise<void> {
+    const signal = signalOf(options, checkPurgedOptions);
+    for (;;) {
+      const replicas = await this.progress({ signal });
+      options.onProgress?.(replicas);
+      if (replicas.every(({ state }) => state === 'purged')) return;
+      await pause(LIMITS.purgePollMs, [signal, this.#context.closing]);
+      throwIfAborted(signal);
+    }
+  }
+}
+
+export async function erase(
+  context: ClientContext,
+  selector: ErasureSelector,
+  options: EraseOptions,
+): Promise<Erasure> {
+  checkSelector(selector, 'selector');
+  const signal = signalOf(options, checkEraseOptions);
+  const { ids: given, ...terms } = selector;
+  // An empty list would not narrow the selection.
+  for (const [name, value] of Object.entries(selector))
+    if (Array.isArray(value) && value.length === 0 && name !== 'exclude')
+      throw invalidArgument(`selector.${name}: must not be an empty list`);
+  const selection = { ids: given === undefined ? [] : requiredTextsFrom(given, 'ids'), filter: filterOf(terms) };
+  compileErasureSelector(selection);
+  const { dryRun = false, reason = '' } = options;
+  const request = { stream: context.stream, incarnation: context.incarnation.first, reason, dryRun, ...selection };
+  const { erasure, incarnation } = await callWithRetry(context, ERASURE, 'erase', request, { signal });
+  return new Erasure(context, incarnation, present(erasure, 'the response has no erasure'));
+}
+
+export async function* erasuresOf(
+  context: ClientContext,
+  options: CallOptions,
+): AsyncGenerator<Erasure, void, undefined> {
+  const signal = signalOf(options);
+  for (let before = 0, hasMore = true; hasMore; ) {
+    const page = await callWithRetry(context, ERASURE, 'listErasures', { stream: context.stream, before }, { signal });
+    for (const erasure of page.erasures) yield new Erasure(context, page.incarnation, erasure);
+    before = page.erasures.at(-1)?.id ?? 0;
+    hasMore = page.more;
+  }
+}
+
+/** Erased events of a stream, for `restoreFrom` and `restoreInto`. */
+export interface ErasedRanges {
+  readonly incarnation: string;
+  /** Inclusive ranges of event counters. */
+  readonly ranges: readonly (readonly [first: number, last: number])[];
+  /** Set on the last entry if retention has deleted the records of earlier erasures. */
+  readonly incomplete?: true;
+}
+
+export async function* exportErasures(
+  context: ClientContext,
+  options: CallOptions,
+): AsyncGenerator<ErasedRanges, void, undefined> {
+  const signal = signalOf(options);
+  let request = { stream: context.stream, incarnation: '', from: 0 };
+  do {
+    const { incarnation, deltas, next, removed } = await callWithRetry(context, ERASURE, 'exportErasures', request, {
+      signal,
+    });
+    if (removed) yield { incarnation, ranges: [], incomplete: true };
+    else if (deltas.length > 0) yield { incarnation, ranges: [...CounterSet.decode(deltas).ranges()] };
+    request = { stream: context.stream, incarnation, from: next };
+  } while (request.from > 0);
+}

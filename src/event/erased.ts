@@ -1,0 +1,23 @@
+import { asciiText, viewOf } from '../base/index.js';
+import { BATCH_HEADER_BYTES } from './batch-header.js';
+
+/** The namespace of a blank, which keeps the place of an erased event in its batch. No read returns a blank. */
+export const ERASED_NAMESPACE = '/$erased';
+
+/** The flag of a batch without events that ends a purged record. Its body is a JSON array of {@link OriginalDigest}. */
+export const DIGESTS_FLAG = 128;
+
+/** The length and CRC-32 that the plain body of a stamped batch had before it was purged. */
+export type OriginalDigest = readonly [baseCounter: number, bodyLength: number, bodyChecksum: number];
+
+/** Returns undefined if no event in this events record was ever purged. */
+export function originalDigestsIn(payload: Uint8Array): OriginalDigest[] | undefined {
+  const view = viewOf(payload);
+  for (let offset = 0; offset + BATCH_HEADER_BYTES <= payload.byteLength; ) {
+    const bodyAt = offset + BATCH_HEADER_BYTES;
+    const end = bodyAt + view.getUint32(offset + 44, true);
+    if (payload[offset + 1] === DIGESTS_FLAG) return JSON.parse(asciiText(payload.subarray(bodyAt, end)));
+    offset = end;
+  }
+  return undefined;
+}

@@ -1,0 +1,95 @@
+import { type ActorId, CounterSet, FlotillaError, type LogIndex, logIndex } from '../../base/index.js';
+import type { ScheduleKey } from '../../event/index.js';
+import { decodeContent, encodeContent, unknownContent } from '../content.js';
+import type { Command, Decision } from '../state-machine.js';
+
+/** The content of an `erasure` record. It must never hold the selector, which is often personal. */
+export interface ErasurePart {
+  /** The index of the stream's previous erasure record, or 0. */
+  readonly previous: LogIndex;
+  /** The index of this erasure's first record, which is its id. Absent in that record. */
+  readonly id?: LogIndex | undefined;
+  readonly counters: CounterSet;
+  /** The number of selected events, and of their parked and due copies. */
+  readonly events: number;
+  readonly copies: number;
+  /** The first retained event. All earlier ones are purged too. */
+  readonly firstCounter: number;
+  /** The erased events that were pending on the schedule. */
+  readonly cancelled: readonly ScheduleKey[];
+  /** Empty on a cluster without access control. */
+  readonly account: string;
+  readonly reason: string;
+  /** Whether this record completes the erasure. */
+  readonly isLast: boolean;
+}
+
+const FIELDS: ReadonlySet<string> = new Set<keyof ErasurePart>([
+  'previous',
+  'id',
+  'counters',
+  'events',
+  'copies',
+  'firstCounter',
+  'cancelled',
+  'account',
+  'reason',
+  'isLast',
+]);
+
+export function decodeErasure(payload: Uint8Array): ErasurePart {
+  const content = decodeContent<Omit<ErasurePart, 'counters'> & { counters: number[] }>('an erasure record', payload);
+  const unknown = Object.keys(content).find((name) => !FIELDS.has(name));
+  if (unknown !== undefined) throw unknownContent(`an erasure record with ${JSON.stringify(unknown)}`);
+  return { ...content, counters: CounterSet.decode(content.counters) };
+}
+
+export interface ErasureCommand extends Command {
+  readonly kind: 'erasure';
+  readonly previous: LogIndex;
+  /** The index at which the leader read the schedule. Undefined if nothing is cancelled. */
+  readonly scheduleThrough: LogIndex | undefined;
+  readonly payload: Uint8Array;
+}
+
+export function erasureCommand(actor: ActorId, part: ErasurePart, through: LogIndex): ErasureCommand {
+  const payload = encodeContent({ ...part, counters: part.counters.encode() });
+  const { previous, cancelled } = part;
+  const scheduleThrough = cancelled.length === 0 ? undefined : through;
+  return {
+    kind: 'erasure',
+    actor,
+    payloadBytes: payload.byteLength,
+    eventCount: 0,
+    previous,
+    scheduleThrough,
+    payload,
+  };
+}
+
+/** What a replica must remove from its records. */
+export interface Erased {
+  /** The last erasure record. Earlier records also lose their derived data, such as aggregate snapshots. */
+  readonly through: LogIndex;
+  readonly counters: CounterSet;
+}
+
+/** Tracks the last erasure record in the leader's log, applied or not. */
+export class ErasureAdmission {
+  private appendedIndex = logIndex(0);
+
+  last(appliedErasure = 0): LogIndex {
+    return logIndex(Math.max(this.appendedIndex, appliedErasure));
+  }
+
+  /** A record that skipped its predecessor would keep replicas from finding that one. */
+  decide({ previous }: ErasureCommand, appliedErasure: LogIndex | undefined): Decision {
+    if (previous === this.last(appliedErasure)) return { kind: 'append' };
+    const error = new FlotillaError('NOT_READY', 'another erasure is in progress; try again');
+    return { kind: 'refuse', error, isCertain: true };
+  }
+
+  appended(index: LogIndex): void {
+    this.appendedIndex = index;
+  }
+}

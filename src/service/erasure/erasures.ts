@@ -1,0 +1,169 @@
+import { withTimeout } from '../../async/index.js';
+import { type ActorId, type Caller, FlotillaError, invalidArgument, LIMITS, logIndex } from '../../base/index.js';
+import { OPERATIONS } from '../../operations/index.js';
+import type { Erasure, Stream } from '../../stream/index.js';
+import { compileErasureSelector, type ErasureTerms, type proto } from '../../wire/index.js';
+import { uncounted } from '../auth/authorize.js';
+import type { ClusterView } from '../cluster/cluster.js';
+import { requireCluster } from '../cluster/members.js';
+import type { Call, Dispatcher, NodeRequest, StreamContext } from '../routing/dispatcher.js';
+import { findStream, NoLocalReplicaError, requireIncarnation, type Streams } from '../streams/streams.js';
+
+/** See proto/flotilla/v1/erasure_service.proto. */
+export interface EraseRequest extends ErasureTerms {
+  readonly stream: string;
+  readonly incarnation?: string | undefined;
+  readonly reason?: string | undefined;
+  readonly dryRun?: boolean | undefined;
+}
+
+export interface ErasureResponse {
+  readonly erasure: proto.Erasure;
+  readonly incarnation: string;
+}
+
+export interface ProgressRequest {
+  readonly stream: string;
+  readonly incarnation?: string | undefined;
+}
+
+/** The nodes that may hold a stream's events. A former replica may or may not have been deleted yet. */
+interface Holders {
+  readonly current: readonly ActorId[];
+  readonly former: readonly ActorId[];
+  readonly incarnation: string;
+  readonly erasureIndex: number;
+}
+
+interface ReplicaRequest extends NodeRequest {
+  readonly incarnation: string;
+  /** The node waits briefly until it has applied this record. */
+  readonly awaitedIndex: number;
+}
+
+/** Undefined if the node has no replica. */
+type ReplicaProgress = Omit<proto.ReplicaPurge, 'actorId' | 'reachable'> | undefined;
+
+/** Erases events, and reports how far each replica has purged them. */
+export class ErasureUseCases {
+  readonly list: Call<{ readonly stream: string; readonly before?: number | undefined }, proto.ListErasuresResponse>;
+  readonly export: Call<proto.ExportErasuresRequest, proto.ExportErasuresResponse>;
+  private readonly eraseAtLeader: Call<EraseRequest, ErasureResponse & { readonly holders: Holders }>;
+  private readonly holders: Call<ProgressRequest, Holders>;
+  private readonly askReplica: Call<ReplicaRequest, ReplicaProgress>;
+
+  constructor(streams: Streams, dispatcher: Dispatcher, view: () => ClusterView) {
+    this.eraseAtLeader = dispatcher.register(OPERATIONS.erase, async (context, request: EraseRequest) => ({
+      erasure: await erase(context, request),
+      incarnation: context.stream.group.incarnation,
+      holders: holdersOf(context.stream, view()),
+    }));
+    this.list = dispatcher.register(OPERATIONS.listErasures, ({ stream }, { before = 0 }) => list(stream, before));
+    this.export = dispatcher.register(OPERATIONS.exportErasures, exportRecord);
+    this.holders = dispatcher.register(OPERATIONS.getPurgeProgress, ({ stream }, { incarnation = '' }) => {
+      requireIncarnation(stream, incarnation);
+      return holdersOf(stream, view());
+    });
+    this.askReplica = dispatcher.register(OPERATIONS.getReplicaPurge, (_, request) => localProgress(streams, request));
+  }
+
+  /** Waits briefly for the other replicas, because a read by id or a tail is not confirmed by a majority. */
+  async erase(caller: Caller, request: EraseRequest): Promise<ErasureResponse> {
+    const { holders, ...response } = await this.eraseAtLeader(caller, request);
+    if (request.dryRun !== true)
+      await this.askAll(caller, request.stream, { ...holders, former: [] }, response.erasure.lastIndex);
+    return response;
+  }
+
+  async progress(caller: Caller, request: ProgressRequest, signal?: AbortSignal): Promise<proto.ReplicaPurge[]> {
+    return await this.askAll(caller, request.stream, await this.holders(caller, request, signal), 0);
+  }
+
+  private async askAll(
+    caller: Caller,
+    stream: string,
+    holders: Holders,
+    awaitedIndex: number,
+  ): Promise<proto.ReplicaPurge[]> {
+    const { current, former, incarnation, erasureIndex } = holders;
+    const ask = async (actor: ActorId): Promise<proto.ReplicaPurge[]> => {
+      const none = { actorId: actor, reachable: false, hiddenThrough: 0, purgedThrough: 0, processedBytes: 0 };
+      const signal = AbortSignal.timeout(awaitedIndex > 0 ? LIMITS.erasureHideMs : LIMITS.purgeReportMs);
+      try {
+        const progress = await this.askReplica(uncounted(caller), { stream, actor, incarnation, awaitedIndex }, signal);
+        if (progress !== undefined) return [{ actorId: actor, reachable: true, ...progress }];
+        return former.includes(actor) ? [] : [{ ...none, reachable: true, problem: 'its replica is being created' }];
+      } catch (error) {
+        if (!(error instanceof FlotillaError)) throw error;
+        return [{ ...none, problem: signal.aborted ? 'it does not respond' : error.message }];
+      }
+    };
+    const asked = erasureIndex === 0 ? current : [...current, ...former];
+    return (await Promise.all(asked.toSorted((left, right) => left - right).map(ask))).flat();
+  }
+}
+
+async function erase({ stream, caller }: StreamContext, request: EraseRequest): Promise<proto.Erasure> {
+  const { incarnation = '', reason = '' } = request;
+  const selector = compileErasureSelector(request);
+  if (Buffer.byteLength(reason) > LIMITS.erasureReasonBytes)
+    throw invalidArgument(`reason: must not exceed ${LIMITS.erasureReasonBytes} bytes`);
+  requireIncarnation(stream, incarnation);
+  const account = caller.principal;
+  if (request.dryRun !== true) return toProto(await stream.erasures.erase({ selector, account, reason }));
+  const counts = await stream.erasures.count(selector);
+  return { id: 0, lastIndex: 0, timeMs: 0, account: '', reason: '', complete: false, ...counts };
+}
+
+async function list(stream: Stream, before: number): Promise<proto.ListErasuresResponse> {
+  const { incarnation } = stream.group;
+  const erasures: proto.Erasure[] = [];
+  for await (const erasure of stream.erasures.list(before)) {
+    if (erasures.length === LIMITS.listedErasures) return { erasures, more: true, incarnation };
+    erasures.push(toProto(erasure));
+  }
+  return { erasures, more: false, incarnation };
+}
+
+async function exportRecord(
+  { stream }: StreamContext,
+  request: proto.ExportErasuresRequest,
+): Promise<proto.ExportErasuresResponse> {
+  requireIncarnation(stream, request.incarnation);
+  const { erasureIndex } = stream.state;
+  const from = logIndex(request.from > 0 ? Math.min(request.from, erasureIndex) : erasureIndex);
+  const part = await stream.erasures.recordAt(from);
+  const removed = from > 0 && part === undefined;
+  return {
+    incarnation: stream.group.incarnation,
+    deltas: part?.counters.encode() ?? [],
+    next: part?.previous ?? 0,
+    removed,
+  };
+}
+
+function toProto({ isComplete, ...erasure }: Erasure): proto.Erasure {
+  return { complete: isComplete, ...erasure };
+}
+
+function holdersOf({ group, state }: Stream, view: ClusterView): Holders {
+  const { voters, outgoing, learners } = group.membership;
+  const current = [...new Set([...voters, ...outgoing, ...learners])];
+  const entry = requireCluster(view).state.streams.find((each) => each.group === group.id);
+  const former = entry?.placement?.former?.filter((actor) => !current.includes(actor)) ?? [];
+  return { current, former, incarnation: group.incarnation, erasureIndex: state.erasureIndex };
+}
+
+async function localProgress(streams: Streams, request: ReplicaRequest): Promise<ReplicaProgress> {
+  try {
+    const stream = await findStream(streams, request.stream);
+    requireIncarnation(stream, request.incarnation);
+    const { awaitedIndex } = request;
+    if (awaitedIndex > 0) await withTimeout(LIMITS.erasureHideMs, stream.group.state.reached(logIndex(awaitedIndex)));
+    const { hiddenThrough, purgedThrough, processedBytes, problem } = stream.purge.progress;
+    return { hiddenThrough, purgedThrough, processedBytes, problem };
+  } catch (error) {
+    if (error instanceof NoLocalReplicaError) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,215 @@
+import { dirname, join } from 'node:path';
+import { runSliced } from '../../async/index.js';
+import { FlotillaError, LIMITS, type LogIndex, logIndex, messageOf } from '../../base/index.js';
+import type { Erased } from '../../machine/stream/index.js';
+import type { PurgePacing, StoredPurge } from '../../stream/index.js';
+import { type LogRecord, purgingRecord } from '../../wire/index.js';
+import {
+  bytesToOpen,
+  type Disk,
+  readCheckedFile,
+  replaceCheckedFile,
+  systemCodeOf,
+  unlessDataLoss,
+} from '../disk/index.js';
+import type { Segment } from '../segment/index.js';
+import type { SegmentedLog } from './segmented-log.js';
+
+/** A record that a purge has rewritten. If it is found unpurged, an old copy of its segment was put back. */
+type Witness = readonly [index: LogIndex, purgedBy: LogIndex];
+
+/** The content of a replica's `purged` file. Without a valid one, all erasures in the log are purged again. */
+interface PurgedFile {
+  readonly incarnation: string;
+  readonly through: LogIndex;
+  /** At most one per segment. */
+  readonly witnesses: readonly Witness[];
+}
+
+export function readPurgedFile(disk: Disk, directory: string): Promise<PurgedFile | undefined> {
+  return unlessDataLoss(readCheckedFile<PurgedFile>(disk, join(directory, 'purged')));
+}
+
+/** The parts of a purge that concern files outside the replica's directory. */
+export interface NodePurge {
+  /** Whether this many bytes fit without making the node reject writes. */
+  hasSpaceFor(bytes: number): boolean;
+  /** Resolves when all earlier writes have finished and no journal file holds their records. */
+  removeJournal(): Promise<void>;
+  deleteCopies(erasure: Pick<PurgedFile, 'incarnation' | 'through'>, isVoter: boolean): Promise<string[]>;
+}
+
+/** Removes erased data from one replica's log. ADR 55 lists the steps. */
+export class LogPurge implements StoredPurge {
+  through = logIndex(0);
+  private readonly log: SegmentedLog;
+  private readonly node: NodePurge;
+  private readonly incarnation: string;
+  private witnesses: readonly Witness[] = [];
+  /** The erasure record up to which a segment is known to be purged, so that a retry skips it. */
+  private readonly checked = new WeakMap<Segment, LogIndex>();
+
+  private constructor(log: SegmentedLog, node: NodePurge) {
+    this.log = log;
+    this.node = node;
+    this.incarnation = log.parts.segments.oldest.header.incarnation;
+  }
+
+  static async open(log: SegmentedLog, node: NodePurge): Promise<LogPurge> {
+    const purge = new LogPurge(log, node);
+    const stored = await readPurgedFile(log.parts.settings.disk, dirname(log.parts.path));
+    if (stored?.incarnation !== purge.incarnation) return purge;
+    purge.noteErasure(stored.through);
+    for (const [index, purgedBy] of stored.witnesses) {
+      if (index <= log.parts.segments.oldest.before.index) continue;
+      // A corrupt segment is repaired from peers that have applied the erasure.
+      const records = await unlessDataLoss(log.read(index, index, 1));
+      if (records !== undefined && (records[0]?.purgedBy ?? 0) < purgedBy) return purge;
+    }
+    purge.through = stored.through;
+    purge.witnesses = stored.witnesses;
+    return purge;
+  }
+
+  noteErasure(index: LogIndex): void {
+    const { repairs } = this.log;
+    if (index > repairs.erasureIndex) repairs.erasureIndex = index;
+  }
+
+  async purgeLog(erased: Erased, pacing: PurgePacing): Promise<void> {
+    const { log } = this;
+    const unchecked = (): Segment[] =>
+      log.parts.segments.all.filter(
+        (segment) => segment.before.index < erased.through && this.checked.get(segment) !== erased.through,
+      );
+    this.noteErasure(erased.through);
+    do {
+      for (const segment of unchecked())
+        await pacing.step(() => this.writing(this.purgeSegment(segment, erased, pacing)));
+      // A repair or a rewrite by retention may have copied unpurged records into a new segment.
+      await this.node.removeJournal();
+      await log.repairs.settled;
+      await log.removed();
+      await pacing.pace(0);
+    } while (unchecked().length > 0);
+  }
+
+  deleteCopies(through: LogIndex, isVoter: boolean): Promise<string[]> {
+    return this.node.deleteCopies({ incarnation: this.incarnation, through }, isVoter).catch((cause: unknown) => {
+      if (systemCodeOf(cause) === undefined || cause instanceof FlotillaError) throw cause;
+      // The live log does not depend on these files, so the node can continue.
+      throw new FlotillaError('NOT_READY', `failed to delete a quarantined copy: ${messageOf(cause)}`, { cause });
+    });
+  }
+
+  async finish(through: LogIndex): Promise<void> {
+    const { path, segments, settings } = this.log.parts;
+    this.requireSpace(0);
+    const witnesses = this.witnesses.filter(([index]) => index > segments.oldest.before.index);
+    const content: PurgedFile = { incarnation: this.incarnation, through, witnesses };
+    // A power cut could otherwise bring back a deleted segment, an abandoned rebuild or the journal.
+    for (const directory of [path, dirname(path), dirname(dirname(path))])
+      await this.writing(settings.disk.syncDirectory(directory));
+    await this.writing(replaceCheckedFile(settings.disk, join(dirname(path), 'purged'), content));
+    this.through = through;
+    this.witnesses = witnesses;
+  }
+
+  private async purgeSegment(segment: Segment, erased: Erased, pacing: PurgePacing): Promise<void> {
+    const { checkpoints, parts } = this.log;
+    const { before, tail } = segment;
+    // Snapshots and webhook responses before the previous erasure are already gone.
+    const isNew = tail.index > this.through;
+    if (!isNew && !erased.counters.overlaps(before.nextCounter, tail.nextCounter - 1)) {
+      this.checked.set(segment, erased.through);
+      return;
+    }
+    try {
+      if (!parts.segments.includes(segment)) return;
+      this.requireSpace(0);
+      await checkpoints.purge(segment, erased.through);
+      const isAffected = (isNew && this.mayHoldTruncated(segment)) || (await this.holdsErased(segment, erased, pacing));
+      const purged = isAffected ? await this.rewrite(segment, erased, pacing) : segment;
+      if (purged !== undefined) this.checked.set(purged, erased.through);
+    } catch (error) {
+      // Retention or a snapshot may have removed the segment.
+      if (parts.segments.includes(segment) || !(error instanceof FlotillaError)) throw error;
+    }
+  }
+
+  /** LevelDB keeps truncated records in its files. A truncation happens shortly before the start of a term. */
+  private mayHoldTruncated(segment: Segment): boolean {
+    const following = this.log.parts.segments.following(segment);
+    const starts = [...segment.termStarts, ...(following?.termStarts ?? [])];
+    return starts.some(({ index }) => index > Math.max(1, this.through));
+  }
+
+  /** Also notes a witness in a segment that an interrupted purge has already rewritten. */
+  private async holdsErased(segment: Segment, erased: Erased, { turns, pace }: PurgePacing): Promise<boolean> {
+    const last = logIndex(Math.min(segment.tail.index, erased.through - 1));
+    for (let next = logIndex(segment.before.index + 1); next <= last; ) {
+      const records = await this.log.read(next, last, LIMITS.readChunkBytes);
+      for (const record of records) {
+        if (turns.isDue) await turns.next();
+        if ((await runSliced(turns, purgingRecord(record, erased))) !== record) return true;
+      }
+      this.noteWitness(segment, records);
+      if (records.length === 0) break;
+      next = logIndex(next + records.length);
+      await pace(bytesOf(records));
+    }
+    return false;
+  }
+
+  private async rewrite(segment: Segment, erased: Erased, { turns, pace }: PurgePacing): Promise<Segment | undefined> {
+    // The copy is written twice: to a write-ahead log and then to a table.
+    let neededBytes = 2 * bytesToOpen(segment.bytes);
+    this.requireSpace(neededBytes);
+    let witness: LogRecord | undefined;
+    const replacement = await this.log.repairs.rewrite(segment, {
+      rewrite: async (records) => {
+        const purged: LogRecord[] = [];
+        for (const record of records) {
+          if (turns.isDue) await turns.next();
+          purged.push(await runSliced(turns, purgingRecord(record, erased)));
+        }
+        witness ??= purged.find(({ purgedBy }) => purgedBy === erased.through);
+        await pace(bytesOf(records));
+        neededBytes -= bytesOf(records);
+        this.requireSpace(neededBytes);
+        return purged;
+      },
+    });
+    if (replacement !== undefined && witness !== undefined) this.noteWitness(replacement, [witness]);
+    return replacement;
+  }
+
+  /** Keeps the most recently purged record of each segment. */
+  private noteWitness({ before, tail }: Segment, records: readonly LogRecord[]): void {
+    const isInside = ([index]: Witness): boolean => index > before.index && index <= tail.index;
+    for (const { index, purgedBy } of records) {
+      if (purgedBy === undefined || this.witnesses.some((each) => isInside(each) && each[1] >= purgedBy)) continue;
+      this.witnesses = [...this.witnesses.filter((each) => !isInside(each)), [index, purgedBy]];
+    }
+  }
+
+  /** As for every write to the log, a failure leaves the files in an unknown state and stops the node. */
+  private async writing(work: Promise<void>): Promise<void> {
+    try {
+      await work;
+    } catch (cause) {
+      if (cause instanceof FlotillaError && cause.code !== 'INTERNAL') throw cause;
+      if (!this.log.repairs.isClosed) this.log.parts.settings.onFailure(cause);
+      throw new FlotillaError('SHUTTING_DOWN', 'the storage has failed', { cause });
+    }
+  }
+
+  private requireSpace(bytes: number): void {
+    if (this.node.hasSpaceFor(bytes)) return;
+    throw new FlotillaError('DISK_NEARLY_FULL', 'the disk has no space to purge erased events; they stay hidden');
+  }
+}
+
+function bytesOf(records: readonly LogRecord[]): number {
+  return records.reduce((sum, { bytes }) => sum + bytes.byteLength, 0);
+}

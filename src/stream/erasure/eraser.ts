@@ -1,0 +1,189 @@
+import { Semaphore, type TimeSlices } from '../../async/index.js';
+import { CounterSet, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
+import type { Event, ScheduleKey } from '../../event/index.js';
+import { erasureCommand } from '../../machine/stream/index.js';
+import type { ErasureSelector } from '../../wire/index.js';
+import type { Consumers } from '../consumers/consumers.js';
+import type { EventIndex } from '../event-index/index.js';
+import type { EventLookup } from '../event-lookup.js';
+import type { Scheduler } from '../schedule/scheduler.js';
+import type { ErasureObserver, StreamGroup } from '../stream-group.js';
+import { type Erasure, erasureRecords, erasuresThrough, type StoredErasurePart } from './erasure-records.js';
+import { ErasureSelection } from './selection.js';
+
+export interface ErasureRequest {
+  readonly selector: ErasureSelector;
+  readonly account: string;
+  readonly reason: string;
+}
+
+export interface ErasureCounts {
+  readonly events: number;
+  readonly copies: number;
+}
+
+export interface EraserOptions {
+  readonly group: StreamGroup;
+  readonly index: EventIndex;
+  readonly events: EventLookup;
+  readonly turns: TimeSlices;
+  readonly scheduler: Pick<Scheduler, 'cancelling'>;
+  readonly consumers: Pick<Consumers, 'flushed'>;
+  readonly observer: ErasureObserver | undefined;
+}
+
+/** Erases events on the stream's leader, one erasure at a time. */
+export class Eraser {
+  private readonly options: EraserOptions;
+  private readonly queue = new Semaphore(1);
+  private queued = 0;
+
+  constructor(options: EraserOptions) {
+    this.options = options;
+  }
+
+  /** Counts the events that {@link erase} would erase now. */
+  count(selector: ErasureSelector): Promise<ErasureCounts> {
+    return this.exclusively(async () => {
+      const selection = await this.select(selector);
+      const counts = { events: 0, copies: 0 };
+      const end = this.options.group.state.machine.nextCounter - 1;
+      for await (const { length } of selection.events()) counts.events += length;
+      for await (const { length } of selection.copies([1, end])) counts.copies += length;
+      return counts;
+    });
+  }
+
+  /**
+   * Resolves when the events are hidden on this replica. Rejects with OUTCOME_UNKNOWN if some of them may have been
+   * erased. Any other error means that none was.
+   */
+  erase(request: ErasureRequest): Promise<Erasure> {
+    return this.exclusively(async () => {
+      const selection = await this.select(request.selector);
+      const writer = new ErasureWriter(this.options, request);
+      try {
+        await this.run(selection, writer);
+        const { account, reason } = request;
+        const erasure = {
+          timeMs: this.options.group.state.machine.timeMs,
+          account,
+          reason,
+          isComplete: true,
+          ...writer.result,
+        };
+        this.options.observer?.erased(erasure);
+        return erasure;
+      } catch (cause) {
+        const { id, events, copies } = writer.result;
+        if (id === 0 || !(cause instanceof FlotillaError)) throw cause;
+        const done = `erasure ${id} was interrupted after at least ${events} events and ${copies} copies`;
+        throw new FlotillaError('OUTCOME_UNKNOWN', `${done}; repeat it to erase the rest: ${cause.message}`, { cause });
+      }
+    });
+  }
+
+  /** Yields the erasures that the log still holds, newest first. Unless `before` is 0, only those with lower ids. */
+  async *list(before: number): AsyncGenerator<Erasure, void, undefined> {
+    const { group } = this.options;
+    const { erasureIndex } = group.state.machine;
+    const last = logIndex(before > 0 ? Math.min(before, erasureIndex) : erasureIndex);
+    for await (const erasure of erasuresThrough(group, last)) if (before <= 0 || erasure.id < before) yield erasure;
+  }
+
+  /** Returns the last erasure record at or before an applied index, or undefined if the log has none. */
+  async recordAt(index: LogIndex): Promise<StoredErasurePart | undefined> {
+    const first = await erasureRecords(this.options.group, index).next();
+    return first.done === true ? undefined : first.value;
+  }
+
+  private async run(selection: ErasureSelection, writer: ErasureWriter): Promise<void> {
+    const { group, consumers } = this.options;
+    for await (const events of selection.events()) await writer.add(events, 'events');
+    // An event can be copied until its erasure is applied, and so can a copy.
+    for (let from = 1, found = -1; found !== writer.result.copies; ) {
+      await writer.flush();
+      await consumers.flushed();
+      await group.confirmReadIndex();
+      found = writer.result.copies;
+      const end = group.state.machine.nextCounter - 1;
+      for await (const copies of selection.copies([from, end])) await writer.add(copies, 'copies');
+      await writer.flush();
+      from = end + 1;
+    }
+    // This record also covers the webhook attempts that were in flight.
+    await writer.append(true);
+  }
+
+  private async select(selector: ErasureSelector): Promise<ErasureSelection> {
+    const { group, events } = this.options;
+    await group.confirmReadIndex();
+    return new ErasureSelection(this.options, events, selector);
+  }
+
+  private async exclusively<Result>(run: () => Promise<Result>): Promise<Result> {
+    if (this.queued > LIMITS.waitingErasures)
+      throw new FlotillaError('TOO_MANY_REQUESTS', 'too many erasures are waiting on this stream; try again');
+    this.queued++;
+    try {
+      return await this.queue.run(run);
+    } finally {
+      this.queued--;
+    }
+  }
+}
+
+/** Collects the events of one erasure, and appends them in records of limited size. */
+class ErasureWriter {
+  /** Covers the records that are applied. Its id is 0 before the first. */
+  result: Pick<Erasure, 'id' | 'lastIndex' | 'events' | 'copies'> = {
+    id: logIndex(0),
+    lastIndex: logIndex(0),
+    events: 0,
+    copies: 0,
+  };
+  private readonly options: EraserOptions;
+  private readonly request: ErasureRequest;
+  private readonly term: number;
+  private counters: number[] = [];
+  private scheduled: ScheduleKey[] = [];
+  private counts = { events: 0, copies: 0 };
+
+  constructor(options: EraserOptions, request: ErasureRequest) {
+    this.options = options;
+    this.request = request;
+    this.term = options.group.term;
+  }
+
+  async add(events: readonly Event[], kind: keyof ErasureCounts): Promise<void> {
+    for (const { id, timestampMs, deliverAt = 0 } of events) {
+      this.counts[kind]++;
+      if (deliverAt > timestampMs) this.scheduled.push([deliverAt, id.counter]);
+      if (this.counters.push(id.counter) === LIMITS.erasureRecordEvents) await this.flush();
+    }
+  }
+
+  async flush(): Promise<void> {
+    if (this.counters.length > 0) await this.append(false);
+  }
+
+  async append(isLast: boolean): Promise<void> {
+    const { group, scheduler } = this.options;
+    const { account, reason } = this.request;
+    const { counts, result } = this;
+    const id = result.id === 0 ? undefined : result.id;
+    const counters = CounterSet.of(this.counters);
+    const lastIndex = await scheduler.cancelling(this.scheduled, async (cancelled, through): Promise<LogIndex> => {
+      // Another leader may have erased or copied events meanwhile.
+      if (group.term !== this.term) throw new FlotillaError('NOT_LEADER', 'the leader changed during the erasure');
+      const { erasureIndex: previous, begin } = group.state.machine;
+      const { firstCounter } = begin;
+      const part = { previous, id, counters, ...counts, firstCounter, cancelled, account, reason, isLast };
+      return (await group.execute(erasureCommand(group.self, part, through))).index;
+    });
+    const [events, copies] = [result.events + counts.events, result.copies + counts.copies];
+    this.result = { id: id ?? lastIndex, lastIndex, events, copies };
+    [this.counters, this.scheduled, this.counts] = [[], [], { events: 0, copies: 0 }];
+    await group.redaction();
+  }
+}

@@ -1,0 +1,108 @@
+import { CounterSet, counter, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
+import type { CurrentRedaction, Redaction } from '../../raft-group/index.js';
+import { type LogRecord, purgeRecord } from '../../wire/index.js';
+import type { StoredPurge } from '../ports.js';
+import { firstOf, type StreamGroup } from '../stream-group.js';
+import { erasureRecords } from './erasure-records.js';
+
+/** The events of the erasure records that were loaded together. */
+interface Loaded {
+  readonly through: LogIndex;
+  readonly counters: CounterSet;
+}
+
+/** The erased events that this replica has not purged yet. They are loaded from the erasure records in its log. */
+export class HiddenEvents {
+  private readonly group: StreamGroup;
+  private readonly stored: StoredPurge | undefined;
+  private readonly onLoaded: (counters: CounterSet) => void;
+  private loaded: Loaded[] = [];
+  private loadedThrough: LogIndex;
+  private loading: Promise<Redaction | undefined> | undefined;
+  private redaction: Redaction | undefined;
+
+  /** `onLoaded` receives the events of new erasures, without the expired ones. */
+  constructor(group: StreamGroup, stored: StoredPurge | undefined, onLoaded: HiddenEvents['onLoaded']) {
+    this.group = group;
+    this.stored = stored;
+    this.onLoaded = onLoaded;
+    this.loadedThrough = stored?.through ?? logIndex(0);
+  }
+
+  /** Covers every applied erasure. If its record cannot be read, this rejects, and so do all reads. */
+  current(): CurrentRedaction {
+    const { erasureIndex } = this.group.state.machine;
+    if (erasureIndex <= this.loadedThrough) return this.redaction;
+    this.stored?.noteErasure(erasureIndex);
+    if (this.loading === undefined) {
+      this.loading = this.load().finally(() => {
+        this.loading = undefined;
+      });
+      this.loading.catch(() => undefined);
+    }
+    return this.loading;
+  }
+
+  /** Returns the first record with a hidden event that is still retained, or infinity. */
+  async firstIndex(): Promise<number> {
+    const { firstCounter, index } = firstOf(this.group);
+    const first = (await this.current())?.counters.firstFrom(firstCounter) ?? Number.POSITIVE_INFINITY;
+    return first === Number.POSITIVE_INFINITY ? first : ((await this.group.indexOfCounter(counter(first))) ?? index);
+  }
+
+  /** Forgets the erasures up to a record, once no file or cache of this replica holds their events. */
+  purged(through: LogIndex): void {
+    this.loaded = this.loaded.filter((each) => each.through > through);
+    this.redaction = this.loaded.length === 0 ? undefined : new PendingPurge(this.loadedThrough, this.loaded);
+  }
+
+  private async load(): Promise<Redaction | undefined> {
+    const { group } = this;
+    while (group.state.machine.erasureIndex > this.loadedThrough) {
+      const through = group.state.machine.erasureIndex;
+      const sets: CounterSet[] = [];
+      let [previous, firstCounter] = [through, 1];
+      for await (const part of erasureRecords(group, through, this.loadedThrough)) {
+        sets.push(part.counters);
+        firstCounter = Math.max(firstCounter, part.firstCounter);
+        ({ previous } = part);
+      }
+      // The events of a deleted erasure record are gone from the log, but not necessarily from the index.
+      if (previous > this.loadedThrough) firstCounter = Math.max(firstCounter, group.begin.nextCounter);
+      const erased = CounterSet.union(sets);
+      this.loaded.push({ through, counters: CounterSet.union([erased, CounterSet.range(1, firstCounter - 1)]) });
+      this.loadedThrough = through;
+      this.redaction = new PendingPurge(through, this.loaded);
+      this.onLoaded(erased);
+    }
+    return this.redaction;
+  }
+}
+
+/** Purges records as they are read. It keeps the latest results, because encoding a large batch again is slow. */
+class PendingPurge implements Redaction {
+  readonly through: LogIndex;
+  readonly counters: CounterSet;
+  private readonly recent = new Map<LogIndex, LogRecord>();
+  private recentBytes = 0;
+
+  constructor(through: LogIndex, loaded: readonly Loaded[]) {
+    this.through = through;
+    this.counters = CounterSet.union(loaded.map(({ counters }) => counters));
+  }
+
+  apply(record: LogRecord): LogRecord {
+    const known = this.recent.get(record.index);
+    if (known !== undefined) return known;
+    const purged = purgeRecord(record, this);
+    if (purged === record) return record;
+    for (const [index, { bytes }] of this.recent) {
+      if (this.recentBytes + purged.bytes.byteLength <= LIMITS.hiddenRecordBytes) break;
+      this.recent.delete(index);
+      this.recentBytes -= bytes.byteLength;
+    }
+    this.recent.set(record.index, purged);
+    this.recentBytes += purged.bytes.byteLength;
+    return purged;
+  }
+}

@@ -1,0 +1,51 @@
+import { finish } from '../../base/index.js';
+import { ERASED_NAMESPACE, type Event, type EventId } from '../../event/index.js';
+import type { ErasureSelector, Filter } from '../../wire/index.js';
+import { PARKED_ROOT, parkedEventOf } from '../consumers/parked.js';
+import { DEAD_LETTERS } from '../event-checks.js';
+import { isDueNamespace, originalOf } from '../schedule/due-copies.js';
+
+/** Decides whether an erasure covers an event, either directly or as the copy of a selected event. */
+export class ErasureMatcher {
+  private readonly filter: Filter;
+  private readonly ids: ReadonlySet<string> | undefined;
+  private readonly end: number;
+
+  /** Events after the counter `end` are not selected, but they can be copies of selected ones. */
+  constructor({ ids, filter }: ErasureSelector, end: number) {
+    this.filter = filter;
+    this.ids = ids && new Set(ids.map(keyOf));
+    this.end = end;
+  }
+
+  selects(event: Event): boolean {
+    const { namespaces, condition } = this.filter;
+    const { id, namespace } = event;
+    if (id.counter > this.end || this.ids?.has(keyOf(id)) === false || namespace === ERASED_NAMESPACE) return false;
+    return namespaces.matches(namespace) && (condition === undefined || finish(condition(event)));
+  }
+
+  /** A consumer group can park a dead letter or another group's parked copy, so copies can be nested. */
+  isCopyOfSelected(event: Event): boolean {
+    const original = copiedEvent(event);
+    return original !== undefined && (this.selects(original) || this.isCopyOfSelected(original));
+  }
+}
+
+function keyOf({ counter, actor }: EventId): string {
+  return `${counter}.${actor}`;
+}
+
+export function isBelow(root: string, namespace: string): boolean {
+  return namespace === root || namespace.startsWith(`${root}/`);
+}
+
+/** Returns the event that a copy stands for, or undefined if this is not a copy. */
+function copiedEvent(event: Event): Event | undefined {
+  const { namespace, metadata } = event;
+  if (metadata === undefined) return undefined;
+  if (isDueNamespace(namespace)) return metadata.has('due-origin') ? originalOf(event) : undefined;
+  if (isBelow(PARKED_ROOT, namespace)) return metadata.has('parked-id') ? parkedEventOf(event).event : undefined;
+  const sentTo = isBelow(DEAD_LETTERS, namespace) ? metadata.get('dead-namespace') : undefined;
+  return sentTo === undefined ? undefined : { ...event, namespace: sentTo };
+}

@@ -1,0 +1,72 @@
+import { counter } from '../../base/index.js';
+import type { Event, NamespaceFilter } from '../../event/index.js';
+import type { CounterRange } from '../../machine/stream/index.js';
+import type { ErasureSelector, Filter } from '../../wire/index.js';
+import { type ScannedLog, scanLog } from '../consumers/log-scan.js';
+import { PARKED_ROOT } from '../consumers/parked.js';
+import { DEAD_LETTERS } from '../event-checks.js';
+import type { EventLookup, LastBatch } from '../event-lookup.js';
+import { dueCopiesOf } from '../schedule/due-copies.js';
+import { retryIfOvertaken } from '../stream-group.js';
+import { ErasureMatcher, isBelow } from './matcher.js';
+
+const EVENTS_PER_PAGE = 256;
+
+/** Finds the events that a selector covers. Erased events are not found again. */
+export class ErasureSelection {
+  private readonly log: ScannedLog;
+  private readonly lookup: EventLookup;
+  private readonly filter: Filter;
+  private readonly ids: ErasureSelector['ids'];
+  private readonly matcher: ErasureMatcher;
+  /** The last event that was committed when the erasure began. */
+  private readonly end: number;
+
+  constructor(log: ScannedLog, lookup: EventLookup, selector: ErasureSelector) {
+    this.log = log;
+    this.lookup = lookup;
+    this.filter = selector.filter;
+    this.ids = selector.ids;
+    this.end = log.group.state.machine.nextCounter - 1;
+    this.matcher = new ErasureMatcher(selector, this.end);
+  }
+
+  /** Yields the events that match themselves. */
+  async *events(): AsyncGenerator<readonly Event[], void, undefined> {
+    const { log, ids } = this;
+    if (ids === undefined) {
+      // A copy whose original matches too is counted as a copy.
+      for await (const { events } of scanLog(log, this.filter, [1, this.end]))
+        yield events.filter((event) => !this.matcher.isCopyOfSelected(event));
+      return;
+    }
+    const last: LastBatch = {};
+    const page: Event[] = [];
+    for (const sought of Float64Array.from(new Set(ids.map((id) => id.counter))).sort()) {
+      if (log.turns.isDue) await log.turns.next();
+      if (sought > this.end) break;
+      const event = await retryIfOvertaken(log.group, () => this.lookup.get(counter(sought), log.turns, last));
+      if (event === undefined || !this.matcher.selects(event) || this.matcher.isCopyOfSelected(event)) continue;
+      // The data is not needed, and would keep the event's record in memory.
+      if (page.push({ ...event, data: NO_DATA }) === EVENTS_PER_PAGE) yield page.splice(0);
+    }
+    yield page;
+  }
+
+  /** Yields the parked, dead and due copies in a range of counters whose originals match. */
+  async *copies(range: CounterRange): AsyncGenerator<readonly Event[], void, undefined> {
+    const { schedule, groups } = this.log.group.state.machine;
+    const places = [below(DEAD_LETTERS)];
+    if (!groups.isUntouched) places.push(below(PARKED_ROOT));
+    if (schedule !== undefined) places.push(dueCopiesOf(this.filter.namespaces));
+    for (const namespaces of places)
+      for await (const { events } of scanLog(this.log, { namespaces }, range))
+        yield events.filter((event) => this.matcher.isCopyOfSelected(event));
+  }
+}
+
+const NO_DATA = new Uint8Array(0);
+
+function below(root: string): NamespaceFilter {
+  return { prefixes: [root], matches: (name) => isBelow(root, name) };
+}

@@ -1,0 +1,127 @@
+import { asciiBytes, type CounterSet, counter, finish, type Work } from '../../base/index.js';
+import {
+  BATCH_HEADER_BYTES,
+  type BatchHeader,
+  DIGESTS_FLAG,
+  ERASED_NAMESPACE,
+  isCompressed,
+  type NewEvent,
+  NO_PRODUCER,
+  type OriginalDigest,
+  originalDigestsIn,
+  PROGRESS_FLAG,
+  plainChecksumOf,
+  plainLengthOf,
+  type StoredBatch,
+  writeBatchHeader,
+} from '../../event/index.js';
+import {
+  decodeProgress,
+  type Erased,
+  encodeProgress,
+  hashedCursors,
+  hasNames,
+  isPurgedSnapshot,
+  withoutResponse,
+} from '../../machine/stream/index.js';
+import { eventIn, openingStoredBatch } from './batch-events.js';
+import { compressBody } from './compressed-body.js';
+import { packBody } from './packed-body.js';
+import { type LogRecord, partsOf, withPurgedPayload } from './record.js';
+
+/**
+ * Removes erased events from a record, along with the derived data that may quote them. Returns the same object if it
+ * holds none. Applying the result yields the same state as the original, once the erasure is applied too (ADR 55).
+ */
+export function purgeRecord(record: LogRecord, erased: Erased): LogRecord {
+  return finish(purgingRecord(record, erased));
+}
+
+/** Like {@link purgeRecord}, but yields periodically. */
+export function* purgingRecord(record: LogRecord, { through, counters }: Erased): Work<LogRecord> {
+  const { kind, index, payload } = record;
+  if (index >= through) return record;
+  if (kind === 'aggregate-snapshot' || kind === 'attributed-snapshot')
+    return isPurgedSnapshot(payload)
+      ? record
+      : withPurgedPayload(record, [new Uint8Array(payload.byteLength)], through);
+  if (kind !== 'events') return record;
+
+  const parts = partsOf(record).filter(({ header }) => header.flags !== DIGESTS_FLAG);
+  const digests = new Map(originalDigestsIn(payload)?.map((digest) => [digest[0], digest]));
+  const pieces: Uint8Array[] = [];
+  let isChanged = false;
+  for (const part of parts) {
+    const { count, baseCounter, producer } = part.header;
+    const purged = count === 0 ? withoutEventContent(part) : yield* withBlanks(part, counters);
+    pieces.push(purged ?? part.bytes);
+    if (purged === undefined) continue;
+    isChanged = true;
+    if (count > 0 && producer !== 0 && !digests.has(baseCounter)) digests.set(baseCounter, digestOf(part));
+  }
+  const last = parts.at(-1)?.header;
+  if (!isChanged || last === undefined) return record;
+  const header = {
+    ...last,
+    ...NO_PRODUCER,
+    flags: DIGESTS_FLAG,
+    count: 0,
+    baseCounter: counter(last.baseCounter + last.count),
+  };
+  pieces.push(encodePart(header, asciiBytes(JSON.stringify([...digests.values()])), 0));
+  return withPurgedPayload(record, pieces, through);
+}
+
+const NO_DATA = new Uint8Array(0);
+const EVENTS_PER_YIELD = 512;
+
+/** Returns undefined if the batch has no erased event, or only blanks in their place. */
+function* withBlanks(batch: StoredBatch, counters: CounterSet): Work<Uint8Array | undefined> {
+  const { baseCounter, count } = batch.header;
+  const end = baseCounter + count;
+  let next = counters.firstFrom(baseCounter);
+  if (next >= end) return undefined;
+  const reader = yield* openingStoredBatch(batch);
+  while (next < end && reader.namespaceOf(next - baseCounter) === ERASED_NAMESPACE) next = counters.firstFrom(next + 1);
+  if (next >= end) return undefined;
+
+  const events: NewEvent[] = [];
+  for (let position = 0; position < count; position++) {
+    // The replicated schedule is derived from the delivery times, so blanks keep them too.
+    const { deliverAt, delayMs } = reader.scheduleOf(position);
+    const event = counters.has(baseCounter + position)
+      ? { namespace: ERASED_NAMESPACE, data: NO_DATA }
+      : eventIn(batch, reader, position);
+    events.push(reader.columns.schedules === undefined ? event : { ...event, deliverAt, delayMs });
+    if (events.length % EVENTS_PER_YIELD === 0) yield;
+  }
+  const plain = packBody(events);
+  yield;
+  const { body, checksum } = isCompressed(batch.body) ? compressBody(plain) : plain;
+  return encodePart(batch.header, body, checksum);
+}
+
+/** Returns undefined unless the part is a consumer group's progress with a webhook response or a namespace. */
+function withoutEventContent({ header, body }: StoredBatch): Uint8Array | undefined {
+  if (header.flags !== PROGRESS_FLAG) return undefined;
+  const progress = decodeProgress(body);
+  const { reports, deferred } = progress;
+  if (!hasNames(deferred) && reports?.some(({ attempt }) => attempt.answer !== '') !== true) return undefined;
+  const purged = {
+    ...progress,
+    ...(deferred && { deferred: hashedCursors(deferred) }),
+    ...(reports && { reports: reports.map((report) => ({ ...report, attempt: withoutResponse(report.attempt) })) }),
+  };
+  return encodePart(header, encodeProgress(purged), 0);
+}
+
+function digestOf({ header, body }: StoredBatch): OriginalDigest {
+  return [header.baseCounter, plainLengthOf(body), plainChecksumOf(body, header.bodyChecksum)];
+}
+
+function encodePart(header: BatchHeader, body: Uint8Array, bodyChecksum: number): Uint8Array {
+  const bytes = new Uint8Array(BATCH_HEADER_BYTES + body.byteLength);
+  writeBatchHeader(bytes, 0, { ...header, bodyLength: body.byteLength, bodyChecksum });
+  bytes.set(body, BATCH_HEADER_BYTES);
+  return bytes;
+}

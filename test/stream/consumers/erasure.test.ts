@@ -1,0 +1,47 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { consecutive, LIMITS, logIndex } from '../../../src/base/index.js';
+import { StreamMachine } from '../../../src/machine/stream/index.js';
+import type { Delivery } from '../../../src/stream/index.js';
+import { compileErasureSelector, type LogRecord } from '../../../src/wire/index.js';
+import { TestGroup } from './test-group.js';
+
+const isStuck = ({ event }: Delivery): boolean => event.namespace.startsWith('/stuck');
+
+async function erase(group: TestGroup, glob: string): Promise<void> {
+  const selector = compileErasureSelector({ filter: { globs: [glob] } });
+  const erasing = group.stream.erasures.erase({ selector, account: '', reason: '' });
+  await Promise.all([erasing, group.cluster.advance(500)]);
+}
+
+async function purgedLog({ stream }: TestGroup): Promise<LogRecord[]> {
+  const records: LogRecord[] = [];
+  const { appliedIndex } = stream.state;
+  while (records.length < appliedIndex)
+    records.push(...(await stream.group.read(logIndex(records.length + 1), appliedIndex, LIMITS.readChunkBytes)));
+  return records;
+}
+
+test('an erasure removes the name of a deferred namespace, and the other cursors survive a failover', async () => {
+  const group = await TestGroup.create();
+  group.stream.consumers['options'].budget.groupMemory.changed(LIMITS.groupsBytes);
+  for (const namespace of ['/stuck/ann', '/stuck/bob']) await group.append(new Array(150).fill(namespace), 8000);
+  await group.append(['/job']);
+  assert.deepEqual(await group.work(await group.join(), isStuck, 5000), [301]);
+  assert.deepEqual(group.state.deferred?.map(([name]) => name).sort(), ['/stuck/ann', '/stuck/bob']);
+
+  await erase(group, '/stuck/ann');
+  await group.failOver();
+  assert.equal((await group.figures()).backlog, 150);
+  const member = await group.join();
+  await group.cluster.advance(5000);
+  assert.deepEqual(await group.work(member), consecutive(151, 150));
+  assert.deepEqual([group.state.deferred, (await group.figures()).lag], [undefined, 0]);
+
+  const replayed = StreamMachine.initial();
+  for (const record of await purgedLog(group)) {
+    replayed.apply(record);
+    assert.ok(!Buffer.concat([record.bytes, replayed.encode()]).includes('/stuck/ann'), `record ${record.index}`);
+  }
+  assert.deepEqual(Buffer.from(replayed.encode()), Buffer.from(group.stream.state.encode()));
+});
