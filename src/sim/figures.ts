@@ -53,6 +53,15 @@ export function noFigures() {
     replays: 0,
     channelsChanged: 0,
     aggregateSnapshots: 0,
+    /** Completed erasures, and the disks that were searched after a purge. */
+    erasures: 0,
+    purges: 0,
+    ...noTimeChanges(),
+  };
+}
+
+function noTimeChanges() {
+  return {
     /** Wall-clock jumps, including corrections. */
     clocksSet: 0,
     /** Resets of log time. */

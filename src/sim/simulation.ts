@@ -16,6 +16,7 @@ import { ChannelChanges } from './workloads/channel-changes.js';
 import { Clients } from './workloads/clients.js';
 import { ConditionalClients } from './workloads/conditional-clients.js';
 import { Consumers } from './workloads/consumers.js';
+import { Erasures } from './workloads/erasures.js';
 import { GlobTails } from './workloads/glob-tails.js';
 import { Operators } from './workloads/operators.js';
 import { SnapshotSaves } from './workloads/snapshot-saves.js';
@@ -33,6 +34,9 @@ const LOSSES = 0x6c6f7373;
 const CHANNELS = 0x6368616e;
 const SNAPSHOT_SAVES = 0x736e6170;
 const STALE_FILES = 0x7374616c;
+const ERASURES = 0x65726173;
+/** The share of runs that have erasures. */
+const ERASURE_SHARE = 0.25;
 
 /** The number of events scheduled per event loop iteration. Promises settle after each one. */
 const EVENTS_PER_TURN = 256;
@@ -55,6 +59,7 @@ export class Simulation {
   private readonly globTails: GlobTails;
   private readonly groupMembers: Consumers;
   private readonly losses: ReplicaLosses | undefined;
+  private readonly erasures: Erasures | undefined;
 
   constructor({ seed, bug }: SimulationOptions) {
     this.random = seededRandom(seed);
@@ -102,12 +107,17 @@ export class Simulation {
     new SlowDisks(cluster, seededRandom(seed ^ SLOW_DISKS)).begin();
     new Outsiders(cluster, seededRandom(seed ^ OUTSIDERS), bug).begin();
     this.groupMembers = new Consumers(cluster, seededRandom(seed ^ GROUPS));
+    const erasureRandom = seededRandom(seed ^ ERASURES);
+    if (bug === undefined ? erasureRandom() < ERASURE_SHARE : bug.concernsErasure === true)
+      this.erasures = new Erasures(cluster, erasureRandom);
+    this.erasures?.begin();
     if (bug === undefined || bug.concernsClients === true) {
       new ConditionalClients(cluster, seededRandom(seed ^ CONDITIONS)).begin();
       this.groupMembers.begin();
       new ChannelChanges(cluster, seededRandom(seed ^ CHANNELS)).begin();
     }
-    if (bug === undefined) new SnapshotSaves(cluster, seededRandom(seed ^ SNAPSHOT_SAVES)).begin();
+    if (bug === undefined || bug.concernsErasure === true)
+      new SnapshotSaves(cluster, seededRandom(seed ^ SNAPSHOT_SAVES)).begin();
     cluster.clocks.begin();
   }
 
@@ -148,6 +158,12 @@ export class Simulation {
       [streamGroup, clusterGroup].every((group) => group.areLogsEqual(isLost)),
     );
     await this.within(50, 'all Raft configurations match the cluster membership', () => this.membersAreAgreed());
+    await this.within(
+      200,
+      'every replica purges erased events',
+      () => this.erasures?.arePurged(this.members) !== false,
+    );
+    this.erasures?.end();
     await this.readEverything();
     await this.within(50, 'filtered tails receive all committed matches', () => this.globTails.haveAll);
     this.globTails.end();
@@ -266,9 +282,10 @@ export class Simulation {
         next = stream.group.begin.index + 1;
         continue;
       }
+      const { appliedIndex } = stream.state;
       const found = await readOrRemoved(stream, logIndex(next));
       if (found === 'removed') continue;
-      this.clients.compare(host, logIndex(next), found);
+      this.clients.compare(host, logIndex(next), found, appliedIndex);
       next += found.length;
     }
   }

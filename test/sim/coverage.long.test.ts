@@ -36,6 +36,8 @@ const SHARES: Partial<Record<keyof Figures, number>> = {
   deliveries: 0.3,
   channelsChanged: 0.2,
   aggregateSnapshots: 0.2,
+  erasures: 0.15,
+  purges: 0.15,
   recordsRead: 0.9,
   retentions: 0.6,
   cuts: 0.6,

@@ -35,6 +35,16 @@ export class GroupHistory {
   /** The counters of matching events that are not settled. */
   private readonly open = new Set<number>();
   private firstCounter = 1;
+  private readonly isErased: (counter: number) => boolean;
+
+  constructor(isErased: GroupHistory['isErased']) {
+    this.isErased = isErased;
+  }
+
+  /** Whether retention or an erasure has removed an event, so that it needs no acknowledgement. */
+  private isRemoved(counter: number): boolean {
+    return counter < this.firstCounter || this.isErased(counter);
+  }
 
   get state(): ConsumerGroup | undefined {
     return this.groups.get(GROUP);
@@ -101,18 +111,19 @@ export class GroupHistory {
       this.parked.delete(copy);
       this.replayed.set(copy, id);
     }
-    // Copies removed by retention count as parked until a scan misses them. Those parked after the scan remain.
+    // Removed copies count as parked until a scan misses them. Those parked after the scan remain.
     for (const copy of this.parked.keys())
-      if (copy < this.firstCounter && this.parked.size > left) this.parked.delete(copy);
+      if (this.isRemoved(copy) && this.parked.size > left) this.parked.delete(copy);
   }
 
-  /** Checks that each matching event is settled by exactly one acknowledgement, unless retention removed it. */
+  /** Checks that each matching event is settled by exactly one acknowledgement, unless it was removed. */
   private requireAcknowledgements({ acknowledged, parked, replayed = [] }: GroupProgress): void {
     const settled = [...this.open].filter((each) => this.isSettled(each));
     for (const each of settled) this.open.delete(each);
     const answers = acknowledged + parked - replayed.length;
-    const kept = settled.filter((each) => each >= this.firstCounter);
-    if (answers < kept.length)
+    const kept = settled.filter((each) => !this.isRemoved(each));
+    const erasedReplays = replayed.filter(([, copy]) => this.isErased(copy));
+    if (answers + erasedReplays.length < kept.length)
       throw new Violation('consumer groups lose no events', `${answers} acknowledgements settled ${kept}`);
     if (answers > settled.length)
       throw new Violation(
@@ -129,7 +140,9 @@ export class GroupHistory {
       throw new Violation('acknowledged events are not redelivered', `${text} was delivered after it was settled`);
     if (this.answered.has(text))
       throw new Violation('response and acknowledgement are atomic', `${text} was redelivered after its response`);
-    const before = this.wanted.get(namespace)?.find((each) => each < id.counter && !this.isSettled(each));
+    const before = this.wanted
+      .get(namespace)
+      ?.find((each) => each < id.counter && !this.isSettled(each) && !this.isErased(each));
     if (before !== undefined && before >= this.firstCounter)
       throw new Violation(
         'consumer groups preserve namespace order',

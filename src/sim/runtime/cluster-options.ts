@@ -16,6 +16,8 @@ export interface PlantedBug {
   readonly concernsQuarantine?: true;
   /** Whether the bug needs stale files. Every seed then injects them and uses the journal. */
   readonly concernsStaleFiles?: true;
+  /** Enables erasures in every run. */
+  readonly concernsErasure?: true;
   /** Called before a node opens its storage. */
   readonly opening?: (options: StorageOptions) => Promise<StorageOptions>;
   /** Called after a stream is constructed and before it starts. */

@@ -16,6 +16,7 @@ import type { QuarantinePolicy } from '../../storage/index.js';
 import { DEFAULT_GROUP, type Stream } from '../../stream/index.js';
 import type { LogRecord, Membership } from '../../wire/index.js';
 import { AcknowledgementChecker } from '../checks/acknowledgement-checker.js';
+import { ErasureHistory } from '../checks/erasure-history.js';
 import { GroupHistory } from '../checks/group-history.js';
 import { ObservedGroup } from '../checks/observed-group.js';
 import { type ObservedReplica, observedStorage } from '../checks/observed-replica.js';
@@ -49,7 +50,8 @@ export class Cluster {
   readonly links: FaultyLinks;
   readonly hosts = new Map<ActorId, SimulatedHost>();
   readonly acknowledgements: AcknowledgementChecker;
-  readonly groupHistory = new GroupHistory();
+  readonly erasureHistory = new ErasureHistory();
+  readonly groupHistory = new GroupHistory((counter) => this.erasureHistory.isErased(counter));
   readonly clocks: ClockFaults;
   /** The stream's Raft group, and group 0. */
   readonly streamGroup: ObservedGroup;
@@ -337,6 +339,7 @@ export class Cluster {
     this.figures.committed++;
     this.acknowledgements.committed(record);
     this.groupHistory.committed(record);
+    this.erasureHistory.committed(record);
   }
 
   private clusterChanged(record: LogRecord): void {

@@ -92,11 +92,11 @@ export class Links {
 
   /** The source from which a process refetches records that its disk has lost. It tries each peer in order. */
   recordSourceOf(from: Process): RecordSource {
-    const fetch: RecordSource['fetch'] = async (group, first, last) => {
+    const fetch: RecordSource['fetch'] = async (...request) => {
       for (const { actor, stream } of this.hosts.values()) {
         if (actor === from.host.actor || stream === undefined) continue;
         try {
-          const records = await this.call(from, actor, ({ groups }) => groups?.onFetch(group, first, last));
+          const records = await this.call(from, actor, ({ groups }) => groups?.onFetch(...request));
           if (records.length > 0) return records;
         } catch (error) {
           if (!(error instanceof FlotillaError)) throw error;

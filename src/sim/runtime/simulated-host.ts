@@ -13,6 +13,7 @@ import {
 } from '../../storage/index.js';
 import { DEFAULT_GROUP } from '../../stream/index.js';
 import { type LogRecord, type Membership, SUPPORTED_VERSIONS } from '../../wire/index.js';
+import { isCopyOf } from '../checks/erasure-history.js';
 import { Violation } from '../checks/violation.js';
 import type { PlantedBug } from './cluster-options.js';
 import { SimulatedDisk } from './disk.js';
@@ -119,7 +120,7 @@ export class SimulatedHost extends Host {
     for (let index = firstIndexOf(header); index <= records.length; index++) {
       const bytes = values.get(index);
       const record = records[index - 1];
-      if (bytes !== undefined && record !== undefined && Buffer.compare(bytes, record.bytes) === 0) continue;
+      if (bytes !== undefined && record !== undefined && isCopyOf(bytes, record)) continue;
       throw new Violation(
         'a node does not start with a gap in its log',
         `node ${this.actor} started, but record ${index} in its open segment is ` +

@@ -2,6 +2,7 @@ import { FlotillaError, type LogIndex, logIndex } from '../../base/index.js';
 import type { Stream } from '../../stream/index.js';
 import { type LogRecord, type PackedBody, packBody } from '../../wire/index.js';
 import { requireFresh } from '../checks/acknowledgement-checker.js';
+import { eventsIn } from '../checks/erasure-history.js';
 import { Violation } from '../checks/violation.js';
 import type { Cluster } from '../runtime/cluster.js';
 import type { Process } from '../runtime/process.js';
@@ -95,8 +96,9 @@ export class Clients {
       const from = logIndex(
         cluster.random() < 0.5 ? cluster.between(1, index) : Math.max(1, index - cluster.between(0, 20)),
       );
+      const { appliedIndex } = stream.state;
       const records = await stream.group.read(from, index, READ_BYTES);
-      cluster.defer(() => this.compare(host, from, records));
+      cluster.defer(() => this.compare(host, from, records, appliedIndex));
     } catch (error) {
       if (error instanceof FlotillaError && (error.code !== 'DATA_LOSS' || host.condition !== 'whole')) return;
       cluster.defer(() => {
@@ -106,14 +108,22 @@ export class Clients {
   }
 
   /** Checks that the records that a node returned, starting at `from`, match the committed ones. */
-  compare({ actor }: SimulatedHost, from: LogIndex, records: readonly LogRecord[]): void {
+  compare({ actor }: SimulatedHost, from: LogIndex, records: readonly LogRecord[], appliedIndex: LogIndex): void {
+    const { erasureHistory } = this.cluster;
     const property = 'reads return committed records';
     if (records.length === 0) throw new Violation(property, `node ${actor} returned no records from index ${from}`);
     this.cluster.figures.recordsRead += records.length;
-    for (const [position, { index, bytes }] of records.entries()) {
+    for (const [position, record] of records.entries()) {
+      const { index, bytes, purgedBy } = record;
       const committed = this.cluster.streamGroup.history.records[index - 1];
-      if (index !== from + position || committed === undefined || Buffer.compare(committed.bytes, bytes) !== 0)
+      if (
+        index !== from + position ||
+        committed === undefined ||
+        (purgedBy === undefined && Buffer.compare(committed.bytes, bytes) !== 0)
+      )
         throw new Violation(property, `node ${actor} returned a record ${index} that differs from the committed one`);
+      if (purgedBy !== undefined) erasureHistory.requireNeighbours(actor, record, committed);
+      if (erasureHistory.lastIndex > 0) erasureHistory.requireHidden(actor, eventsIn(record), appliedIndex);
     }
   }
 }

@@ -136,8 +136,10 @@ class GroupMember {
   private take(host: SimulatedHost, stream: Stream, seat: ConsumerHandle, delivery: Delivery): void {
     const { cluster } = this;
     const { term } = stream.group;
+    const { appliedIndex } = stream.state;
     cluster.figures.deliveries++;
     cluster.defer(() => {
+      cluster.erasureHistory.requireDeliverable(host.actor, delivery.event, appliedIndex);
       // Skip deliveries from a stale leader, which cannot know what has been settled since.
       const { leader } = cluster.streamGroup;
       if (leader?.actor === host.actor && leader.group?.term === term) cluster.groupHistory.delivered(delivery);

@@ -122,20 +122,25 @@ class GlobTail {
       // Skip records that retention has deleted in the meantime.
       const from = logIndex(Math.max(this.next, stream.group.begin.index + 1));
       if (from > stream.group.commitIndex) return;
+      const { appliedIndex } = stream.state;
       const found = await reads.next(from, stream.group.commitIndex);
       if (signal.aborted) return;
       this.next = advanced(from, logIndex(found.through + 1), 'a filtered tail');
-      this.compare(host, from, found);
+      this.compare(host, from, found, appliedIndex);
     }
   }
 
-  private compare({ actor }: SimulatedHost, from: LogIndex, found: LogMatches): void {
-    const { figures } = this.cluster;
-    const given = this.eventsIn(found).map(textOf);
-    figures.globEvents += given.length;
+  private compare({ actor }: SimulatedHost, from: LogIndex, found: LogMatches, appliedIndex: LogIndex): void {
+    const { figures, erasureHistory } = this.cluster;
+    const events = this.eventsIn(found);
+    figures.globEvents += events.length;
     if (found.kind === 'events' || found.records.at(-1)?.index !== found.through) figures.indexAnswers++;
     this.cluster.defer(() => {
-      const expected = this.expected.between(from, found.through, this.glob);
+      erasureHistory.requireHidden(actor, events, appliedIndex);
+      // An erasure that the node had not applied may or may not have taken effect.
+      const isKept = (text: string): boolean => !erasureHistory.isErased(Number.parseInt(text, 10));
+      const given = events.map(textOf).filter(isKept);
+      const expected = this.expected.between(from, found.through, this.glob).filter(isKept);
       if (given.length === expected.length && given.every((text, at) => text === expected[at])) return;
       throw new Violation(
         PROPERTY,

@@ -1,0 +1,110 @@
+import type { ActorId, Random } from '../../base/index.js';
+import type { Stream } from '../../stream/index.js';
+import { compileErasureSelector, type PackedBody, packBody } from '../../wire/index.js';
+import type { Cluster } from '../runtime/cluster.js';
+import type { Inode } from '../runtime/disk-tree.js';
+import { SequencedClient } from './sequenced-client.js';
+
+const PEOPLE = 6;
+const SEARCH_INTERVAL_MS = 100;
+
+/** Appends batches that mix the events of several people, erases one person at a time, and searches the disks. */
+export class Erasures {
+  private readonly cluster: Cluster;
+  private readonly random: Random;
+  private readonly producer: SequencedClient;
+  /** The purge after which each node's disk was last searched. */
+  private readonly searched = new Map<ActorId, number>();
+  private markers = 0;
+  private isEnded = false;
+
+  constructor(cluster: Cluster, random: Random) {
+    this.cluster = cluster;
+    this.random = random;
+    this.producer = new SequencedClient(cluster, 'people', () => this.newBody());
+  }
+
+  begin(): void {
+    this.next();
+    this.watch();
+  }
+
+  /** Whether all intact replicas of these nodes have purged every committed erasure. */
+  arePurged(actors: readonly ActorId[]): boolean {
+    const { hosts, erasureHistory } = this.cluster;
+    return actors.every((actor) => {
+      const host = hosts.get(actor);
+      return host?.condition !== 'whole' || host.stream?.purge.progress.purgedThrough === erasureHistory.lastIndex;
+    });
+  }
+
+  end(): void {
+    this.isEnded = true;
+    this.searched.clear();
+    this.search();
+  }
+
+  private next(): void {
+    const { cluster } = this;
+    cluster.after(10 + this.below(80), () => {
+      if (cluster.calm) return;
+      this.next();
+      const erases = this.random() < 0.08;
+      cluster.turns.inputAfter(0, cluster.anyLeader(), ({ stream }) => {
+        if (stream !== undefined && erases) this.erase(stream);
+        else if (stream !== undefined) this.producer.act(stream);
+      });
+    });
+  }
+
+  private erase({ erasures }: Stream): void {
+    const selector = compileErasureSelector({ filter: { globs: [this.somebody()] } });
+    erasures
+      .erase({ selector, account: 'operator', reason: '' })
+      .then(() => void this.cluster.figures.erasures++, this.cluster.expectRefusal);
+  }
+
+  private watch(): void {
+    this.cluster.after(SEARCH_INTERVAL_MS, () => {
+      if (this.isEnded) return;
+      this.watch();
+      this.cluster.defer(() => this.search());
+    });
+  }
+
+  private search(): void {
+    const { hosts, erasureHistory, figures } = this.cluster;
+    for (const { actor, stream, disk, stalePaths } of hosts.values()) {
+      const through = stream?.purge.progress.purgedThrough ?? 0;
+      // A stale copy of a file can hold anything. It must not be served, which the reads check.
+      if (through === 0 || through === this.searched.get(actor) || stalePaths.length > 0) continue;
+      this.searched.set(actor, through);
+      figures.purges++;
+      for (const [path, bytes] of contentsOf('', disk.root)) erasureHistory.requirePurged(actor, path, bytes, through);
+    }
+  }
+
+  private newBody(): PackedBody {
+    const newEvent = () => ({ namespace: this.somebody(), data: Buffer.from(`<marker ${this.markers++}>`) });
+    return packBody(Array.from({ length: 1 + this.below(4) }, newEvent));
+  }
+
+  private somebody(): string {
+    return `/w/people/${this.below(PEOPLE)}`;
+  }
+
+  private below(count: number): number {
+    return Math.floor(this.random() * count);
+  }
+}
+
+/** Includes the overwritten values in write-ahead logs. */
+export function* contentsOf(path: string, inode: Inode): Generator<readonly [string, Uint8Array], void, void> {
+  if (inode.kind === 'file') yield [path, inode.content];
+  else if (inode.kind === 'directory')
+    for (const [name, child] of inode.entries) yield* contentsOf(`${path}/${name}`, child);
+  else {
+    for (const bytes of inode.tables.values()) yield [path, bytes];
+    for (const { entries } of inode.log) for (const { bytes } of entries) yield [path, bytes];
+  }
+}

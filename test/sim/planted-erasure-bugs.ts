@@ -1,0 +1,92 @@
+import { CounterSet } from '../../src/base/index.js';
+import { DIGESTS_FLAG } from '../../src/event/index.js';
+import type { PlantedBug } from '../../src/sim/index.js';
+import type { LevelStorage } from '../../src/storage/index.js';
+import type { GroupStore } from '../../src/storage/log/group-store.js';
+import { DEFAULT_GROUP, type StoredPurge } from '../../src/stream/index.js';
+import { partsOf, withPurgedPayload } from '../../src/wire/index.js';
+import type { Planted } from './planted-bug.js';
+
+const STEPS = 6000;
+
+/** Bugs that bring erased data back, lose its neighbors, or make replicas diverge. */
+export const PLANTED_ERASURE_BUGS: Readonly<Record<string, Planted>> = {
+  'erased events are not hidden before the purge': planted({
+    started({ group }) {
+      group.redaction = () => undefined;
+    },
+  }),
+  'a consumer group keeps erased events in memory': planted({
+    concernsClients: true,
+    started({ consumers }) {
+      consumers.erase = () => undefined;
+    },
+  }),
+  'a purge reports success without rewriting the segments': planted(
+    withPurge((purge) => {
+      purge.purgeLog = async () => undefined;
+    }),
+  ),
+  'a purge leaves erased events in the record cache': planted({
+    started({ group }) {
+      group.evictThrough = () => undefined;
+    },
+  }),
+  'a purge leaves erased events in the index': planted({
+    started({ index }) {
+      index.purge = async () => undefined;
+    },
+  }),
+  'a purge leaves a quarantined copy': planted({
+    concernsQuarantine: true,
+    ...withPurge((purge) => {
+      purge.deleteCopies = async () => [];
+    }),
+  }),
+  'a purge also removes the event after each erased one': planted(
+    withPurge((purge) => {
+      const purgeLog = purge.purgeLog.bind(purge);
+      purge.purgeLog = ({ through, counters }, pacing) => {
+        const wider = [...counters.ranges()].map(([first, last]) => CounterSet.range(first, last + 1));
+        return purgeLog({ through, counters: CounterSet.union(wider) }, pacing);
+      };
+    }),
+  ),
+  /** A replay of the purged log then remembers other digests for the producers' batches. */
+  'a purge drops the original digests': planted({
+    started(_, storage) {
+      const { repairs } = storeOf(storage).log;
+      const rewrite = repairs.rewrite.bind(repairs);
+      repairs.rewrite = (segment, rewriting) =>
+        rewrite(segment, {
+          rewrite: async (records) =>
+            (await rewriting.rewrite(records)).map((record) => {
+              if (record.purgedBy === undefined || record.kind !== 'events') return record;
+              const parts = partsOf(record).filter(({ header }) => header.flags !== DIGESTS_FLAG);
+              return withPurgedPayload(
+                record,
+                parts.map(({ bytes }) => bytes),
+                record.purgedBy,
+              );
+            }),
+        });
+    },
+  }),
+};
+
+function planted(bug: PlantedBug, foundWith = 1): Planted {
+  return { foundWith, steps: STEPS, bug: { concernsErasure: true, ...bug } };
+}
+
+function storeOf(storage: LevelStorage): GroupStore {
+  return storage.group(DEFAULT_GROUP) as GroupStore;
+}
+
+function withPurge(change: (purge: StoredPurge) => void): PlantedBug {
+  return {
+    started(_, storage) {
+      const { purge } = storeOf(storage);
+      if (purge !== undefined) change(purge);
+    },
+  };
+}
