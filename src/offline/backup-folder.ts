@@ -58,6 +58,9 @@ export interface BackupManifest {
   readonly begin: LogTail;
   readonly checkpoint: BackupFile;
   readonly files: readonly RecordsFile[];
+  /** The last erasure record that the files hold, and the last one that was applied to them. Absent if none. */
+  readonly erasureIndex?: number;
+  readonly purgedThrough?: number;
 }
 
 /**
@@ -67,6 +70,8 @@ export interface BackupManifest {
  *     checkpoint             the snapshot before the first record, in its wire format
  *     records-<from>-<to>    records; the first and last index have 16 digits each
  *     lock/                  locked while a backup is being written
+ *
+ * A file that an erasure has replaced has the start of its hash appended to its name.
  *
  * Files are never modified. Each is written under a temporary name, fsynced and renamed, and becomes part of the backup
  * once the manifest lists it. A crash therefore leaves a valid backup, either the previous one or a later one.
@@ -231,5 +236,10 @@ export async function lockBackupFolder(path: string): Promise<() => Promise<void
 
 /** Whether an interrupted first backup could have left a file with this name. */
 function isBackupFileName(name: string): boolean {
-  return name === LOCK || name === CHECKPOINT || name.startsWith(RECORDS_PREFIX) || name.endsWith('.tmp');
+  return (
+    name === LOCK ||
+    /^checkpoint(-[0-9a-f]{16})?$/.test(name) ||
+    name.startsWith(RECORDS_PREFIX) ||
+    name.endsWith('.tmp')
+  );
 }

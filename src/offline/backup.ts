@@ -9,6 +9,7 @@ import {
 } from '../machine/stream/index.js';
 import { guardedFor, guardFormatOf, replaceFile } from '../storage/disk/index.js';
 import { decodeCheckpoint, type LogRecord, type LogTail, tailAfter } from '../wire/index.js';
+import { purgeBackup } from './backup-erasure.js';
 import {
   BackupFolder,
   type BackupManifest,
@@ -21,7 +22,8 @@ import {
 } from './backup-folder.js';
 
 /** Summarizes a backup's contents. */
-export interface BackupSummary extends Omit<BackupManifest, 'format' | 'begin' | 'checkpoint' | 'files'> {
+export interface BackupSummary
+  extends Omit<BackupManifest, 'format' | 'begin' | 'checkpoint' | 'files' | 'erasureIndex' | 'purgedThrough'> {
   readonly directory: string;
   /** The first log index. `lastIndex` is the commit index at the time of the backup. */
   readonly firstIndex: number;
@@ -94,7 +96,9 @@ export async function backUp({ client, stream, directory, onProgress }: BackupOp
       onProgress?.({ bytes: addedBytes, index: part.records.at(-1)?.index ?? 0, through: run.start.throughIndex });
     }
     if (run === undefined) throw new FlotillaError('INTERNAL', 'the log transfer ended before any data arrived');
-    return { backup: summaryOf(path, await run.writer.finish(run.start.confirmed)), addedRecords, addedBytes };
+    await run.writer.finish(run.start.confirmed);
+    await purgeBackup(folder);
+    return { backup: summaryOf(path, folder.requireManifest()), addedRecords, addedBytes };
   } catch (error) {
     throw error instanceof FlotillaError ? withAdvice(error, path, manifest) : unwritable(error, path);
   } finally {
@@ -242,6 +246,7 @@ export class BackupWriter {
     if (this.used > 0 && this.used + bytes.byteLength > this.fileBytes)
       return this.flush(false).then(() => this.add(record));
     this.tail = tailAfter(record);
+    if (record.kind === 'erasure') this.manifest = { ...this.manifest, erasureIndex: record.index };
     if (bytes.byteLength > this.fileBytes) return this.writeFile(bytes, false);
     this.collect(bytes);
     return undefined;

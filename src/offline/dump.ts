@@ -2,9 +2,9 @@ import { copyFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Counter, counter, FlotillaError, type GroupId, type LogIndex, logIndex } from '../base/index.js';
 import { CLUSTER_GROUP } from '../cluster/index.js';
-import { DEFAULT_STREAM, type EventId, formatEventId } from '../event/index.js';
+import { DEFAULT_STREAM, ERASED_NAMESPACE, type Event, type EventId, formatEventId } from '../event/index.js';
 import { ClusterMachine, type ClusterState, isHeldBy, streamNamed } from '../machine/cluster/index.js';
-import { StreamMachine } from '../machine/stream/index.js';
+import { type Erased, StreamMachine } from '../machine/stream/index.js';
 import { needsMigration } from '../migrate/index.js';
 import { isOnlyVoter } from '../raft/index.js';
 import { groupsPathOf, newIdentity, readCurrentIdentity, readIdentity } from '../storage/directory/index.js';
@@ -13,6 +13,7 @@ import { nodeDisk, pathExists, withMirror } from '../storage/level/index.js';
 import { JOURNAL_NAMES, quarantineNotePath, readJournal } from '../storage/log/index.js';
 import { DEFAULT_GROUP, type StreamLog } from '../stream/index.js';
 import { batchesOf, type EventJson, eventsOf, eventToJson, type LogRecord } from '../wire/index.js';
+import { erasedBy } from './erased-data.js';
 import { type LockedNode, type StoppedNodeAddress, withLockedNode } from './locked-node.js';
 import { clusterStateIn, openFolder, recordsBetween } from './new-cluster-membership.js';
 
@@ -51,6 +52,7 @@ export async function dumpNode({ stream, through, ...node }: DumpOptions, sink: 
   return await withStoppedStream({ ...node, stream }, async (log, commitIndex) => {
     const { incarnation, begin, tail } = log.recovered;
     const firstCounter = await firstDelivered(log, commitIndex);
+    const erased = await unpurged(log);
     await sink.begin({ incarnation });
     let last: Counter = counter(firstCounter - 1);
     let beyondCommit = false;
@@ -58,7 +60,8 @@ export async function dumpNode({ stream, through, ...node }: DumpOptions, sink: 
       if (through !== undefined && last >= through.counter) break;
       if (record.kind !== 'events' || record.firstCounter + record.eventCount <= firstCounter) continue;
       beyondCommit ||= record.index > commitIndex;
-      if (!(await sink.events(eventsBetween(record, firstCounter, through)))) return { beyondCommit, leftOut: false };
+      if (!(await sink.events(eventsBetween(record, firstCounter, through, erased))))
+        return { beyondCommit, leftOut: false };
       last = counter(record.firstCounter + record.eventCount - 1);
     }
     requireReached(through, last);
@@ -137,6 +140,15 @@ async function firstDelivered(log: StreamLog, commitIndex: LogIndex): Promise<Co
   return state.begin.firstCounter;
 }
 
+/** Includes erasures past the known commit index, which can be older than the node's last acknowledgement. */
+function unpurged(log: StreamLog): Promise<Erased | undefined> {
+  const { begin, tail, state } = log.recovered;
+  const { erasureIndex, appliedIndex } = StreamMachine.decode(state);
+  const purgedThrough = log.purge?.through ?? 0;
+  const after = erasureIndex > purgedThrough ? Math.max(begin.index, purgedThrough) : appliedIndex;
+  return erasedBy(recordsBetween(log, logIndex(after), tail.index));
+}
+
 /** Throws if a dump ended before the requested event. */
 export function requireReached(through: DumpEnd | undefined, lastCounter: number): void {
   if (through === undefined || lastCounter >= through.counter) return;
@@ -146,11 +158,18 @@ export function requireReached(through: DumpEnd | undefined, lastCounter: number
   );
 }
 
-function eventsBetween(record: LogRecord, firstCounter: Counter, through: DumpEnd | undefined): EventJson[] {
+function eventsBetween(
+  record: LogRecord,
+  firstCounter: Counter,
+  through: DumpEnd | undefined,
+  erased?: Erased,
+): EventJson[] {
   const all = batchesOf(record).flatMap((batch) => eventsOf(batch).filter(({ id }) => id.counter >= firstCounter));
   const events = through === undefined ? all : all.filter(({ id }) => id.counter <= through.counter);
   for (const { id } of events) requireSameActor(through, id);
-  return events.map(eventToJson);
+  const isErased = ({ id, namespace }: Event): boolean =>
+    namespace === ERASED_NAMESPACE || erased?.counters.has(id.counter) === true;
+  return events.filter((event) => !isErased(event)).map(eventToJson);
 }
 
 /** Throws if the event's actor id differs from the requested one, which indicates a different history. */

@@ -9,6 +9,7 @@ export {
   listForBackup,
   type StreamBackup,
 } from './backup-all.js';
+export { type BackupErasureOptions, type ExportedErasure, eraseInBackup } from './backup-erasure.js';
 export { backupsIn, type ClusterBackupSummary, describeClusterBackup } from './backup-list.js';
 export type { Damage, Remedy } from './compat/deprecated-types.js';
 export {

@@ -1,10 +1,12 @@
 import { resolve } from 'node:path';
-import { invalidArgument } from '../base/index.js';
+import { invalidArgument, VERSION_5 } from '../base/index.js';
 import type { FlotillaClient } from '../client/index.js';
 import { checkpointFormatOf, encodeCheckpoint, type LogTail } from '../wire/index.js';
 import { summaryOf } from './backup.js';
+import { type ExportedErasure, erasedInRestore, requireApplicable } from './backup-erasure.js';
 import { BackupFolder } from './backup-folder.js';
 import { backupsIn } from './backup-list.js';
+import { purgeCheckpoint } from './erased-data.js';
 import { tailAfterAll } from './new-cluster-membership.js';
 import type { RestoredLog } from './restore.js';
 import { type RestorePoint, recordsThrough, requireWithin } from './restore-point.js';
@@ -18,6 +20,8 @@ export interface RestoreIntoOptions {
   readonly replicas?: number | undefined;
   /** Default: the end of the backup. */
   readonly point?: RestorePoint | undefined;
+  /** Erasures that the backup is too old to know of. Their events are not restored. */
+  readonly erasures?: readonly ExportedErasure[] | undefined;
   /** Called with the counter of the last event that is sent. */
   readonly onProgress?: (lastCounter: number) => void;
 }
@@ -37,18 +41,21 @@ export async function restoreInto(options: RestoreIntoOptions): Promise<Restored
   const backup = await BackupFolder.open(directory);
   const summary = summaryOf(backup.path, backup.requireManifest());
   requireWithin(backup, point);
-  const checkpoint = await backup.readCheckpoint();
+  requireApplicable([backup], options.erasures);
+  const erased = await erasedInRestore(backup, options.erasures);
+  const stored = await backup.readCheckpoint();
+  const checkpoint = erased === undefined ? stored : purgeCheckpoint(stored, erased);
   const { before } = checkpoint;
   let tail: LogTail = before;
   async function* records() {
     tail = before;
-    for await (const some of recordsThrough(backup, point)) {
+    for await (const some of recordsThrough(backup, point, erased)) {
       yield some;
       tail = tailAfterAll(tail, some);
       onProgress?.(tail.nextCounter - 1);
     }
   }
-  const format = checkpointFormatOf(await backup.requiredVersion());
+  const format = checkpointFormatOf(Math.max(await backup.requiredVersion(), erased === undefined ? 0 : VERSION_5));
   const copy = { checkpoint: encodeCheckpoint(checkpoint, format), records };
   const { incarnation } = await client.restoreLog(stream, copy, { replicas });
   return {

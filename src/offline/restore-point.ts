@@ -1,6 +1,7 @@
 import { FlotillaError, LIMITS } from '../base/index.js';
 import { type EventId, formatEventId, type StoredBatch } from '../event/index.js';
-import { type LogRecord, type LogTail, partsOf, sealRecord, tailAfter } from '../wire/index.js';
+import type { Erased } from '../machine/stream/index.js';
+import { type LogRecord, type LogTail, partsOf, purgeRecord, sealRecord, tailAfter } from '../wire/index.js';
 import { type BackupFolder, tailOf } from './backup-folder.js';
 
 /** The last event or time to restore. */
@@ -24,13 +25,15 @@ export function requireWithin(backup: BackupFolder, point: RestorePoint | undefi
 export async function* recordsThrough(
   backup: BackupFolder,
   point: RestorePoint | undefined,
+  erased?: Erased,
 ): AsyncGenerator<readonly LogRecord[], void, undefined> {
   const { begin } = backup.requireManifest();
   let tail = begin;
   for await (const records of backup.records()) {
     let waiting: LogRecord[] = [];
     let bytes = 0;
-    for (const record of records) {
+    for (const stored of records) {
+      const record = erased === undefined ? stored : purgeRecord(stored, erased);
       const cut = point === undefined ? undefined : cutRecord(record, tail, point);
       const kept = cut === undefined ? record : cut.kept;
       if (kept !== undefined) {

@@ -21,9 +21,11 @@ import { nodeDisk, pathExists } from '../storage/level/index.js';
 import { DEFAULT_GROUP, incarnationOf } from '../stream/index.js';
 import { EMPTY_LOG_TAIL, type LogRecord, type LogTail, sealRecord } from '../wire/index.js';
 import { type BackupSummary, summaryOf } from './backup.js';
+import { type ExportedErasure, erasedInRestore, requireApplicable } from './backup-erasure.js';
 import { BackupFolder, tailOf } from './backup-folder.js';
 import { type BackupList, type ClusterBackupSummary, readBackupList, summaryOfList } from './backup-list.js';
 import { type DeprecatedRestoredFields, deprecatedRestoredFields } from './compat/deprecated-fields.js';
+import { purgeCheckpoint } from './erased-data.js';
 import {
   beginNewCluster,
   openFolder,
@@ -46,6 +48,8 @@ export interface RestoreOptions {
   readonly address?: string | undefined;
   /** Default: the end of the backup. */
   readonly point?: RestorePoint | undefined;
+  /** Erasures that the backup is too old to know of. Their events are not restored. */
+  readonly erasures?: readonly ExportedErasure[] | undefined;
   /** Called with the counter of the last event that is written. */
   readonly onProgress?: (lastCounter: number) => void;
   /** The file system to write to. Default: {@link nodeDisk}. */
@@ -110,6 +114,10 @@ export async function restoreFrom(options: RestoreOptions): Promise<Restored> {
   const clusterId = randomBytes(16).toString('hex');
   const list = await readBackupList(options.backupDirectory);
   const contents = { sources: await sourcesIn(options, list, clusterId), accounts: list?.accounts };
+  requireApplicable(
+    contents.sources.map(({ backup }) => backup),
+    options.erasures,
+  );
   const parent = resolve(dataDir);
   const directory = nodePathOf(parent, actor);
   if (await pathExists(directory))
@@ -227,17 +235,19 @@ async function createClusterGroup(
 async function restoreStream(
   storage: LevelStorage,
   { backup, stream, group, incarnation }: Source,
-  { point, onProgress }: RestoreOptions,
+  { point, onProgress, erasures }: RestoreOptions,
 ): Promise<RestoredLog> {
   const manifest = backup.requireManifest();
-  const checkpoint = { ...(await backup.readCheckpoint()), incarnation };
+  const erased = await erasedInRestore(backup, erasures);
+  const stored = { ...(await backup.readCheckpoint()), incarnation };
+  const checkpoint = erased === undefined ? stored : purgeCheckpoint(stored, erased);
   const { before, membership } = checkpoint;
   await storage.createGroup({ group, incarnation, machine: STREAM_KIND.name, membership });
   const snapshot = before.index > 0 ? { snapshot: checkpoint } : {};
   const hardState = { term: tailOf(manifest).term, vote: undefined };
   await storage.persist([{ group, records: [], hardState, ...snapshot }]);
   let tail: LogTail = before;
-  for await (const records of recordsThrough(backup, point)) {
+  for await (const records of recordsThrough(backup, point, erased)) {
     await storage.persist([{ group, records }]);
     tail = tailAfterAll(tail, records);
     onProgress?.(tail.nextCounter - 1);

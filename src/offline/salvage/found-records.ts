@@ -3,7 +3,15 @@ import { readUint64, viewOf } from '../../base/index.js';
 import { readBatch, type StoredBatch } from '../../event/index.js';
 import { traitsOf } from '../../machine/index.js';
 import { piecesOfDatabase } from '../../storage/level/index.js';
-import { follows, type LogRecord, openRecord, RECORD_HEADER_BYTES, tailAfter } from '../../wire/index.js';
+import {
+  follows,
+  type LogRecord,
+  openRecord,
+  PURGED_RECORD_FORMAT,
+  RECORD_HEADER_BYTES,
+  TRAILER_BYTES,
+  tailAfter,
+} from '../../wire/index.js';
 
 /** A record found during salvage. If it is not intact, its headers are consistent but a batch body is corrupt. */
 export interface FoundRecord {
@@ -23,7 +31,8 @@ export function examineRecord(bytes: Uint8Array): FoundRecord | undefined {
   if (!consistentBatches(bytes)?.some((batch) => batch.header.count > 0 && !hasIntactBody(batch))) return undefined;
   const patched = Buffer.from(bytes);
   patched.writeUInt32LE(actual, CHECKSUM_AT);
-  return { record: { ...openRecord(patched), checksum: stored }, isIntact: false };
+  const record = openRecord(patched);
+  return { record: record.purgedBy === undefined ? { ...record, checksum: stored } : record, isIntact: false };
 }
 
 export function hasIntactBody({ header, body }: StoredBatch): boolean {
@@ -61,7 +70,7 @@ function continues(before: FoundRecord | undefined, { record }: FoundRecord): bo
 /** Skips the payload of each recognized record, because event data may itself contain records. */
 function* recordsIn(content: Uint8Array, first: number, last: number): Generator<FoundRecord> {
   const view = viewOf(content);
-  for (let at = 0; at !== -1; at = content.indexOf(1, at + 1)) {
+  for (let at = 0; at < content.byteLength; at++) {
     const length = lengthAt(content, at);
     if (length === undefined) continue;
     const index = readUint64(view, at + 8);
@@ -75,7 +84,8 @@ function* recordsIn(content: Uint8Array, first: number, last: number): Generator
 /** Returns the length of the record at this offset, or undefined if the fixed header bytes do not match. */
 function lengthAt(content: Uint8Array, at: number): number | undefined {
   if (at + RECORD_HEADER_BYTES > content.byteLength) return undefined;
-  if (content[at] !== 1 || content[at + 2] !== 0 || content[at + 3] !== 0) return undefined;
+  if ((content[at] !== 1 && content[at] !== PURGED_RECORD_FORMAT) || content[at + 2] !== 0 || content[at + 3] !== 0)
+    return undefined;
   const length = RECORD_HEADER_BYTES + viewOf(content).getUint32(at + 4, true);
   return at + length <= content.byteLength ? length : undefined;
 }
@@ -87,7 +97,8 @@ function consistentBatches(bytes: Uint8Array): StoredBatch[] | undefined {
   const firstCounter = readUint64(view, 24);
   const batches: StoredBatch[] = [];
   let count = 0;
-  for (let at = RECORD_HEADER_BYTES; at < bytes.byteLength; ) {
+  const end = bytes.byteLength - (bytes[0] === PURGED_RECORD_FORMAT ? TRAILER_BYTES : 0);
+  for (let at = RECORD_HEADER_BYTES; at < end; ) {
     const batch = readBatch(bytes, at);
     if (batch === undefined) return undefined;
     if (batch.header.count > 0 && batch.header.baseCounter !== firstCounter + count) return undefined;

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { resolve } from 'node:path';
 import { FlotillaError, type GroupId, groupId, invalidArgument } from '../../base/index.js';
+import { ERASED_NAMESPACE } from '../../event/index.js';
 import { type CatalogueEntry, streamNamed, streamOf } from '../../machine/cluster/index.js';
 import { batchesOf, type EventJson, encodeCheckpoint, eventsOf, eventToJson } from '../../wire/index.js';
 import { BackupWriter } from '../backup.js';
@@ -84,7 +85,10 @@ async function sendEvents(
     if (record.kind !== 'events') continue;
     const events = batchesOf(record)
       .flatMap((batch) => eventsOf(batch))
-      .filter(({ id, namespace }) => id.counter >= firstCounter && namespace !== LOST_NAMESPACE);
+      .filter(
+        ({ id, namespace }) =>
+          id.counter >= firstCounter && namespace !== LOST_NAMESPACE && namespace !== ERASED_NAMESPACE,
+      );
     if (events.length > 0 && !(await onEvents(events.map(eventToJson)))) return;
   }
 }

@@ -1,7 +1,8 @@
 import { actorId, LIMITS, term } from '../../base/index.js';
 import { readBatch } from '../../event/index.js';
-import type { CounterRange } from '../../machine/stream/index.js';
-import { batchesOf, follows, type LogRecord, type LogTail, partsOf, tailAfter } from '../../wire/index.js';
+import type { CounterRange, Erased } from '../../machine/stream/index.js';
+import { batchesOf, follows, type LogRecord, type LogTail, partsOf, purgeRecord, tailAfter } from '../../wire/index.js';
+import { erasedBy } from '../erased-data.js';
 import { type FoundRecord, hasIntactBody } from './found-records.js';
 import { placeholderRecord, resealed, withPlaceholders } from './placeholders.js';
 import type { LogStart, ReplicaCopy } from './replica-copy.js';
@@ -19,6 +20,7 @@ export class SalvagedLog {
   readonly best: ReplicaCopy;
   readonly start: LogStart;
   private readonly others: readonly ReplicaCopy[];
+  private erased: Promise<Erased | undefined> | undefined;
 
   private constructor(best: ReplicaCopy, others: readonly ReplicaCopy[], start: LogStart) {
     this.best = best;
@@ -50,6 +52,18 @@ export class SalvagedLog {
    * Yields an unbroken chain of records with their original indexes and counters. Placeholders fill the remaining gaps.
    */
   async *records(): AsyncGenerator<SalvagedRecord, void, undefined> {
+    // Any of the copies may be unpurged, so the erasures have to be found first.
+    this.erased ??= erasedBy(this.plainRecords());
+    const erased = await this.erased;
+    for await (const salvaged of this.unpurgedRecords())
+      yield erased === undefined ? salvaged : { ...salvaged, record: purgeRecord(salvaged.record, erased) };
+  }
+
+  private async *plainRecords(): AsyncGenerator<LogRecord, void, undefined> {
+    for await (const { record } of this.unpurgedRecords()) yield record;
+  }
+
+  private async *unpurgedRecords(): AsyncGenerator<SalvagedRecord, void, undefined> {
     // The original and the salvaged tail have different checksums after the first placeholder.
     let [original, tail] = [this.start.before, this.start.before];
     let actor = actorId(1);

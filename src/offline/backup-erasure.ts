@@ -1,0 +1,174 @@
+import { join, resolve } from 'node:path';
+import { CounterSet, invalidArgument, logIndex, VERSION_5 } from '../base/index.js';
+import { DEFAULT_STREAM } from '../event/index.js';
+import type { Erased } from '../machine/stream/index.js';
+import { guardedFor, replaceFile } from '../storage/disk/index.js';
+import { ErasureMatcher } from '../stream/index.js';
+import {
+  batchesOf,
+  compileErasureSelector,
+  type ErasureTerms,
+  encodeCheckpoint,
+  eventsOf,
+  type LogRecord,
+  purgeRecord,
+} from '../wire/index.js';
+import {
+  type BackupFile,
+  BackupFolder,
+  CHECKPOINT,
+  lockBackupFolder,
+  recordsFileName,
+  sha256Of,
+  tailOf,
+} from './backup-folder.js';
+import { backupsIn } from './backup-list.js';
+import { erasedBy, purgeCheckpoint } from './erased-data.js';
+
+/** The events of one erasure record, as `flotilla erasures export` writes them. */
+export interface ExportedErasure {
+  readonly incarnation: string;
+  /** Inclusive ranges of event counters. */
+  readonly ranges: readonly (readonly [first: number, last: number])[];
+}
+
+/** The erasures that a backup has copied but not applied to its files, because a run was interrupted. */
+async function pendingErasures(folder: BackupFolder): Promise<Erased | undefined> {
+  const { erasureIndex = 0, purgedThrough = 0 } = folder.requireManifest();
+  return erasureIndex <= purgedThrough ? undefined : await erasedBy(recordsAfter(folder, purgedThrough));
+}
+
+async function* recordsAfter(folder: BackupFolder, after: number): AsyncGenerator<LogRecord, void, undefined> {
+  const { begin, files } = folder.requireManifest();
+  for (const [at, file] of files.entries()) {
+    if (file.tail.index <= after) continue;
+    for (const record of await folder.readRecords(file, files[at - 1]?.tail ?? begin))
+      if (record.index > after) yield record;
+  }
+}
+
+/** Applies the erasures that a locked backup has copied to its older files. */
+export async function purgeBackup(folder: BackupFolder): Promise<void> {
+  const erased = await pendingErasures(folder);
+  if (erased === undefined) return;
+  await rewriteFiles(folder, erased);
+  await folder.writeManifest({ ...folder.requireManifest(), purgedThrough: erased.through });
+}
+
+/** Each replacement gets a new name and is listed before the old file is deleted, so the backup is always valid. */
+async function rewriteFiles(folder: BackupFolder, erased: Erased): Promise<void> {
+  const { begin, files, purgedThrough = 0 } = folder.requireManifest();
+  const write = async (stem: string, content: Uint8Array): Promise<BackupFile> => {
+    const sha256 = sha256Of(content);
+    const name = `${stem}-${sha256.slice(0, 16)}`;
+    await replaceFile(folder.disk, join(folder.path, name), content);
+    return { name, bytes: content.byteLength, sha256 };
+  };
+  const original = await folder.readCheckpoint();
+  const checkpoint = purgeCheckpoint(original, erased);
+  if (checkpoint !== original)
+    await folder.writeManifest({
+      ...guardedFor(folder.requireManifest(), VERSION_5),
+      checkpoint: await write(CHECKPOINT, encodeCheckpoint(checkpoint)),
+    });
+
+  for (const [at, file] of files.entries()) {
+    const { tail } = file;
+    const before = files[at - 1]?.tail ?? begin;
+    if (tail.index <= purgedThrough && !erased.counters.overlaps(before.nextCounter, tail.nextCounter - 1)) continue;
+    const records = await folder.readRecords(file, before);
+    const purged = records.map((record) => purgeRecord(record, erased));
+    if (purged.every((record, position) => record === records[position])) continue;
+    const stored = await write(
+      recordsFileName(before.index + 1, tail.index),
+      Buffer.concat(purged.map(({ bytes }) => bytes)),
+    );
+    const manifest = guardedFor(folder.requireManifest(), VERSION_5);
+    await folder.writeManifest({ ...manifest, files: manifest.files.with(at, { tail, ...stored }) });
+    await folder.removeLeftovers();
+  }
+  await folder.removeLeftovers();
+  await folder.disk.syncDirectory(folder.path);
+}
+
+/** Returns what a restore must leave out: the backup's own erasures, and those in `exported` that concern it. */
+export async function erasedInRestore(
+  folder: BackupFolder,
+  exported: readonly ExportedErasure[] = [],
+): Promise<Erased | undefined> {
+  const manifest = folder.requireManifest();
+  const pending = await pendingErasures(folder);
+  const later = exported.filter(({ incarnation }) => incarnation === manifest.incarnation);
+  if (later.length === 0) return pending;
+  const sets = later.flatMap(({ ranges }) => ranges.map(([first, last]) => CounterSet.range(first, last)));
+  return {
+    through: logIndex(tailOf(manifest).index + 1),
+    counters: CounterSet.union([pending?.counters ?? CounterSet.EMPTY, ...sets]),
+  };
+}
+
+/** Counters identify other events in another incarnation, so a list for the wrong stream must not be ignored. */
+export function requireApplicable(folders: readonly BackupFolder[], exported: readonly ExportedErasure[] = []): void {
+  const incarnations = new Set(folders.map((folder) => folder.requireManifest().incarnation));
+  if (exported.length === 0 || exported.some(({ incarnation }) => incarnations.has(incarnation))) return;
+  throw invalidArgument(
+    'erasures: the list is for another stream, or the stream was restored or recovered since the backup',
+  );
+}
+
+export interface BackupErasureOptions extends ErasureTerms {
+  /** The backup of one stream or of a whole cluster. */
+  readonly directory: string;
+  /** Required in a backup of all streams, unless it is `default`. */
+  readonly stream?: string | undefined;
+  /** Only count the events. */
+  readonly dryRun?: boolean | undefined;
+}
+
+/**
+ * Erases events and their copies from a backup, without contacting a cluster. If it is interrupted, run it again.
+ *
+ * @example
+ * const { events } = await eraseInBackup({ directory: '/backups/default', filter: { tags: ['customer:7'] } });
+ */
+export async function eraseInBackup(
+  options: BackupErasureOptions,
+): Promise<{ readonly events: number; readonly copies: number }> {
+  const selector = compileErasureSelector(options);
+  const path = await backupOf(resolve(options.directory), options.stream);
+  const release = await lockBackupFolder(path);
+  try {
+    const folder = await BackupFolder.open(path);
+    if (options.dryRun !== true) await purgeBackup(folder);
+    const tail = tailOf(folder.requireManifest());
+    const matcher = new ErasureMatcher(selector, tail.nextCounter - 1);
+    const counts = { events: 0, copies: 0 };
+    const sets: CounterSet[] = [];
+    for await (const records of folder.records()) {
+      const counters: number[] = [];
+      for (const batch of records.flatMap((record) => (record.kind === 'events' ? batchesOf(record) : [])))
+        for (const event of eventsOf(batch)) {
+          const isCopy = matcher.isCopyOfSelected(event);
+          if (!isCopy && !matcher.selects(event)) continue;
+          counts[isCopy ? 'copies' : 'events']++;
+          counters.push(event.id.counter);
+        }
+      sets.push(CounterSet.of(counters));
+    }
+    if (options.dryRun !== true)
+      await rewriteFiles(folder, { through: logIndex(tail.index + 1), counters: CounterSet.union(sets) });
+    return counts;
+  } finally {
+    await release();
+  }
+}
+
+async function backupOf(directory: string, stream: string | undefined): Promise<string> {
+  const all = await backupsIn(directory);
+  const wanted = (stream ?? DEFAULT_STREAM).toLowerCase();
+  for (const { path } of all ?? [{ path: directory }]) {
+    const manifest = (await BackupFolder.open(path)).requireManifest();
+    if (manifest.stream.toLowerCase() === wanted || (all === undefined && stream === undefined)) return path;
+  }
+  throw invalidArgument(`${directory} has no backup of stream ${stream ?? DEFAULT_STREAM}`);
+}
