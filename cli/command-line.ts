@@ -20,6 +20,8 @@ const DEFINITIONS: Readonly<Record<string, () => Promise<Command>>> = {
   trace: async () => (await import('./events/trace.js')).traceCommand(),
   export: async () => (await import('./events/export.js')).exportCommand(),
   import: async () => (await import('./events/import.js')).importCommand(),
+  erase: async () => (await import('./events/erase.js')).eraseCommand(),
+  erasures: async () => (await import('./events/erase.js')).erasuresCommand(),
   namespaces: async () => (await import('./events/namespaces.js')).namespacesCommand(),
   cluster: async () => (await import('./cluster/cluster.js')).clusterCommand(),
   doctor: async () => (await import('./cluster/doctor.js')).doctorCommand(),

@@ -1,11 +1,18 @@
 import type { Command } from 'commander';
-import { LIMITS } from '../../src/base/index.js';
+import { invalidArgument, LIMITS } from '../../src/base/index.js';
 import { checkStreamName, parseEventId } from '../../src/event/index.js';
 import { parseAddress } from '../../src/node/config/index.js';
-import type { BackupSummary, ClusterBackupSummary, Restored, RestorePoint } from '../../src/offline/index.js';
+import type {
+  BackupSummary,
+  ClusterBackupSummary,
+  ExportedErasure,
+  Restored,
+  RestorePoint,
+} from '../../src/offline/index.js';
 import { parsePointInTime } from '../../src/wire/index.js';
 import { actorIdOf, clientCommand, dataDirOf, Settings, withClient } from '../io/options.js';
 import { EXIT, printResult, sizeText, warn, withProgress } from '../io/output.js';
+import { readTextFile } from '../io/text-file.js';
 import { accountsText, eventsText, nonEmpty } from './backup.js';
 
 const HELP = `With --data-dir and --actor-id, creates the only member of a NEW cluster. Start it
@@ -39,6 +46,7 @@ export function restoreCommand(): Command {
       '--through <point>',
       'restore through the batch that contains this event (id or counter), or up to this time',
     )
+    .option('--erasures <file>', 'leave out the events in this output of "flotilla erasures export"')
     .option('--advertise <address>', 'deprecated: pass it to the server instead')
     .option('--verify-only', 'verify the backup without restoring it')
     .option('--json', 'print a JSON object');
@@ -96,12 +104,13 @@ function rejectWithInto(settings: Settings, name: string): void {
 
 async function restoreStream(backupDirectory: string, stream: string, settings: Settings): Promise<void> {
   const point = pointIn(settings);
+  const erasures = erasuresIn(settings);
   const replicas = settings.integer('replicas', 1, LIMITS.streamReplicas);
   const { restoreInto } = await import('../../src/offline/index.js');
   const restored = await withClient(settings, (client) =>
     withProgress('restoring', (say) => {
       const onProgress = (counter: number): void => say(`restoring: event ${counter}`);
-      return restoreInto({ client, backupDirectory, stream, replicas, point, onProgress });
+      return restoreInto({ client, backupDirectory, stream, replicas, point, erasures, onProgress });
     }),
   );
   const { backup, incarnation, ...held } = restored;
@@ -116,16 +125,42 @@ async function restoreStream(backupDirectory: string, stream: string, settings: 
 async function restore(backupDirectory: string, settings: Settings): Promise<void> {
   const actor = actorIdOf(settings) ?? settings.missing('actor-id', ': specify the node to create');
   const point = pointIn(settings);
+  const erasures = erasuresIn(settings);
   const dataDir = dataDirOf(settings);
   const address = settings.checkedText('advertise', parseAddress);
   const { restoreFrom } = await import('../../src/offline/index.js');
   const restored = await withProgress('restoring', (say) => {
     const onProgress = (counter: number): void => say(`restoring: event ${counter}`);
-    return restoreFrom({ backupDirectory, dataDir, actor, address, point, onProgress });
+    return restoreFrom({ backupDirectory, dataDir, actor, address, point, erasures, onProgress });
   });
   warnOfOmissions(restored.cluster);
   for (const { backup } of restored.streams) warnIfStale(backup);
   await printResult(settings.flag('json') ? { actorId: actor, ...restored } : reportOf(restored, dataDir, actor));
+}
+
+function erasuresIn(settings: Settings): ExportedErasure[] | undefined {
+  return settings.parsed('erasures', (path) =>
+    readTextFile(path, LIMITS.snapshotBytes)
+      .split('\n')
+      .flatMap((line, at) => (line.trim() === '' ? [] : [erasureOf(line, at + 1)])),
+  );
+}
+
+function erasureOf(line: string, number: number): ExportedErasure {
+  const isRange = (range: unknown): boolean =>
+    Array.isArray(range) &&
+    range.length === 2 &&
+    range.every(Number.isSafeInteger) &&
+    range[0] >= 1 &&
+    range[0] <= range[1];
+  try {
+    const { incarnation, ranges } = JSON.parse(line);
+    if (typeof incarnation === 'string' && Array.isArray(ranges) && ranges.every(isRange))
+      return { incarnation, ranges };
+  } catch {
+    // The error below covers text that is not JSON too.
+  }
+  throw invalidArgument(`erasures: line ${number} was not written by "flotilla erasures export"`);
 }
 
 function pointIn(settings: Settings): RestorePoint | undefined {

@@ -334,3 +334,17 @@ tests:
             exp_annotations:
               summary: Node a is dropping log lines.
               runbook_url: docs/operations/runbook.md#log-lines-dropped
+
+  - interval: 1m
+    input_series:
+      - series: flotilla_purge_pending_seconds{job="flotilla",instance="a"}
+        values: 0+60x80
+    alert_rule_test:
+      - { alertname: FlotillaPurgeOverdue, eval_time: 40m, exp_alerts: [] }
+      - alertname: FlotillaPurgeOverdue
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: flotilla, instance: a }
+            exp_annotations:
+              summary: Node a has not purged erased events for over an hour.
+              runbook_url: docs/operations/runbook.md#purge-overdue

@@ -182,6 +182,13 @@ groups:
           summary: Projection {{ $labels.projection }} of stream {{ $labels.stream }} has made no progress for 15 minutes.
           runbook_url: docs/operations/runbook.md#projection-stalled
 
+      - alert: FlotillaPurgeOverdue
+        expr: flotilla_purge_pending_seconds > 3600
+        labels: { severity: critical }
+        annotations:
+          summary: Node {{ $labels.instance }} has not purged erased events for over an hour.
+          runbook_url: docs/operations/runbook.md#purge-overdue
+
       - alert: FlotillaLogLinesDropped
         expr: increase(flotilla_log_lines_dropped_total[10m]) > 0
         labels: { severity: warning }

@@ -10,6 +10,7 @@ const ACTIONS: Readonly<Record<Action, string>> = {
   consume: 'Consume in groups',
   manage: 'Manage streams',
   monitor: 'Monitor the cluster',
+  erase: 'Erase events',
   admin: 'Administer everything',
 };
 

@@ -17,7 +17,11 @@ export interface Rights {
 export function useRights(): Rights {
   const { permissions } = useContext(Session);
   const granted = (action: Action) =>
-    permissions.filter(({ actions, groups }) => actions.includes(action) && (action === 'append' || !groups));
+    permissions.filter(
+      ({ actions, groups }) =>
+        (actions.includes(action) || (action === 'erase' && actions.includes('admin'))) &&
+        (action === 'append' || !groups),
+    );
   const covers = (names: readonly string[], wanted?: string): boolean =>
     names.length === 0 || names.some((name) => name.toLowerCase() === wanted?.toLowerCase());
   return {

@@ -22,6 +22,8 @@ export type Group = Get<'/v1/streams/{stream}/groups/{name}'>;
 export type Projection = Get<'/v1/streams/{stream}/projections/{name}'>;
 export type Webhook = Get<'/v1/streams/{stream}/webhooks/{name}'>;
 export type Attempt = Get<'/v1/streams/{stream}/webhooks/{name}/deliveries'>['deliveries'][number];
+export type Erasure = Get<'/v1/streams/{stream}/erasures'>['erasures'][number];
+export type ReplicaPurge = Get<'/v1/streams/{stream}/erasures/progress'>['replicas'][number];
 export type ReadQuery = NonNullable<paths['/v1/streams/{stream}/events']['get']['parameters']['query']>;
 
 /** Identifies a consumer group, a webhook, a projection or a channel. */

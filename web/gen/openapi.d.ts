@@ -528,6 +528,54 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/streams/{stream}/erasures": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: operations["listErasures"];
+        put?: never;
+        post: operations["erase"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/streams/{stream}/erasures/progress": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: operations["getPurgeProgress"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/streams/{stream}/erasures/export": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: operations["exportErasures"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/keys": {
         parameters: {
             query?: never;
@@ -3603,6 +3651,182 @@ export interface operations {
             default: components["responses"]["Failure"];
         };
     };
+    listErasures: {
+        parameters: {
+            query?: {
+                before?: number;
+            };
+            header?: never;
+            path: {
+                stream: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            400: components["responses"]["InvalidArgument"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["PermissionDenied"];
+            404: components["responses"]["NotFound"];
+            429: components["responses"]["TooManyRequests"];
+            "2XX": {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": {
+                        erasures: {
+                            id: number;
+                            lastIndex: number;
+                            time: string;
+                            account: string;
+                            reason: string;
+                            complete: boolean;
+                            events: number;
+                            copies: number;
+                        }[];
+                        next?: string;
+                    };
+                };
+            };
+            default: components["responses"]["Failure"];
+        };
+    };
+    erase: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                stream: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": {
+                    ids?: string[];
+                    filter?: {
+                        globs?: string[];
+                        exclude?: string[];
+                        types?: string[];
+                        tags?: string[];
+                        anyOf?: {
+                            globs?: string[];
+                            types?: string[];
+                            tags?: string[];
+                            subtrees?: string[];
+                            templates?: string[];
+                        }[];
+                        subtrees?: string[];
+                        templates?: string[];
+                        where?: string[];
+                        ignoreCase?: boolean;
+                    };
+                    reason?: string;
+                    dryRun?: boolean;
+                    incarnation?: string;
+                };
+            };
+        };
+        responses: {
+            400: components["responses"]["InvalidArgument"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["PermissionDenied"];
+            404: components["responses"]["NotFound"];
+            409: components["responses"]["Conflict"];
+            413: components["responses"]["TooLarge"];
+            429: components["responses"]["TooManyRequests"];
+            "2XX": {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": {
+                        events: number;
+                        copies: number;
+                        id?: number;
+                        lastIndex?: number;
+                        time?: string;
+                        account?: string;
+                        reason?: string;
+                        complete?: boolean;
+                    };
+                };
+            };
+            default: components["responses"]["Failure"];
+        };
+    };
+    getPurgeProgress: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                stream: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            400: components["responses"]["InvalidArgument"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["PermissionDenied"];
+            404: components["responses"]["NotFound"];
+            429: components["responses"]["TooManyRequests"];
+            "2XX": {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": {
+                        replicas: {
+                            actorId: number;
+                            reachable: boolean;
+                            hiddenThrough: number;
+                            purgedThrough: number;
+                            processedBytes: number;
+                            problem: string;
+                        }[];
+                    };
+                };
+            };
+            default: components["responses"]["Failure"];
+        };
+    };
+    exportErasures: {
+        parameters: {
+            query?: {
+                from?: number;
+                incarnation?: string;
+            };
+            header?: never;
+            path: {
+                stream: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            400: components["responses"]["InvalidArgument"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["PermissionDenied"];
+            404: components["responses"]["NotFound"];
+            429: components["responses"]["TooManyRequests"];
+            "2XX": {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": {
+                        incarnation: string;
+                        ranges: number[][];
+                        incomplete?: boolean;
+                        next?: string;
+                    };
+                };
+            };
+            default: components["responses"]["Failure"];
+        };
+    };
     listApiKeys: {
         parameters: {
             query?: {
@@ -3628,7 +3852,7 @@ export interface operations {
                         keys: {
                             name: string;
                             permissions: {
-                                actions: ("append" | "read" | "consume" | "manage" | "admin" | "monitor")[];
+                                actions: ("append" | "read" | "consume" | "manage" | "admin" | "monitor" | "erase")[];
                                 streams: string[];
                                 namespaces: string[];
                                 groups?: string[];
@@ -3655,7 +3879,7 @@ export interface operations {
                 "application/json": {
                     name: string;
                     permissions: {
-                        actions: ("append" | "read" | "consume" | "manage" | "admin" | "monitor" | "producer" | "consumer")[];
+                        actions: ("append" | "read" | "consume" | "manage" | "admin" | "monitor" | "erase" | "producer" | "consumer")[];
                         streams?: string[];
                         namespaces?: string[];
                         groups?: string[];
@@ -3679,7 +3903,7 @@ export interface operations {
                     "application/json": {
                         name: string;
                         permissions: {
-                            actions: ("append" | "read" | "consume" | "manage" | "admin" | "monitor")[];
+                            actions: ("append" | "read" | "consume" | "manage" | "admin" | "monitor" | "erase")[];
                             streams: string[];
                             namespaces: string[];
                             groups?: string[];
@@ -3717,7 +3941,7 @@ export interface operations {
                     "application/json": {
                         name: string;
                         permissions: {
-                            actions: ("append" | "read" | "consume" | "manage" | "admin" | "monitor")[];
+                            actions: ("append" | "read" | "consume" | "manage" | "admin" | "monitor" | "erase")[];
                             streams: string[];
                             namespaces: string[];
                             groups?: string[];
@@ -3830,7 +4054,7 @@ export interface operations {
                         users: {
                             name: string;
                             permissions: {
-                                actions: ("append" | "read" | "consume" | "manage" | "admin" | "monitor")[];
+                                actions: ("append" | "read" | "consume" | "manage" | "admin" | "monitor" | "erase")[];
                                 streams: string[];
                                 namespaces: string[];
                                 groups?: string[];
@@ -3857,7 +4081,7 @@ export interface operations {
                 "application/json": {
                     name: string;
                     permissions: {
-                        actions: ("append" | "read" | "consume" | "manage" | "admin" | "monitor" | "producer" | "consumer")[];
+                        actions: ("append" | "read" | "consume" | "manage" | "admin" | "monitor" | "erase" | "producer" | "consumer")[];
                         streams?: string[];
                         namespaces?: string[];
                         groups?: string[];
@@ -3882,7 +4106,7 @@ export interface operations {
                     "application/json": {
                         name: string;
                         permissions: {
-                            actions: ("append" | "read" | "consume" | "manage" | "admin" | "monitor")[];
+                            actions: ("append" | "read" | "consume" | "manage" | "admin" | "monitor" | "erase")[];
                             streams: string[];
                             namespaces: string[];
                             groups?: string[];
@@ -3919,7 +4143,7 @@ export interface operations {
                     "application/json": {
                         name: string;
                         permissions: {
-                            actions: ("append" | "read" | "consume" | "manage" | "admin" | "monitor")[];
+                            actions: ("append" | "read" | "consume" | "manage" | "admin" | "monitor" | "erase")[];
                             streams: string[];
                             namespaces: string[];
                             groups?: string[];
@@ -4052,7 +4276,7 @@ export interface operations {
                     user?: string;
                     password?: string;
                     permissions?: {
-                        actions: ("append" | "read" | "consume" | "manage" | "admin" | "monitor" | "producer" | "consumer")[];
+                        actions: ("append" | "read" | "consume" | "manage" | "admin" | "monitor" | "erase" | "producer" | "consumer")[];
                         streams?: string[];
                         namespaces?: string[];
                         groups?: string[];
@@ -4102,7 +4326,7 @@ export interface operations {
                 content: {
                     "application/json": {
                         permissions: {
-                            actions: ("append" | "read" | "consume" | "manage" | "admin" | "monitor")[];
+                            actions: ("append" | "read" | "consume" | "manage" | "admin" | "monitor" | "erase")[];
                             streams: string[];
                             namespaces: string[];
                             groups?: string[];

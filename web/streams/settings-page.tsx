@@ -1,5 +1,5 @@
 import type { VNode } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import { useRights } from '../access/session.js';
 import { api } from '../api/client.js';
 import type { Stream } from '../api/types.js';
@@ -7,11 +7,12 @@ import { lagOf } from '../overview/nodes-card.js';
 import { href, navigate } from '../state/route.js';
 import { FormButton } from '../ui/dialog.js';
 import { Loaded } from '../ui/feedback.js';
-import { Field } from '../ui/fields.js';
 import { formatBytes, formatCount, NO_VALUE, shortId } from '../ui/format.js';
 import { Badge, Card, Page, Stat } from '../ui/layout.js';
 import { type Column, Table } from '../ui/table.js';
 import { ChannelsCard } from './channels-card.js';
+import { Confirmation } from './confirmation.js';
+import { ErasuresCard } from './erasures-card.js';
 import { useStream } from './queries.js';
 import { RetentionCard } from './retention.js';
 import { SchemasCard } from './schemas-card.js';
@@ -29,7 +30,8 @@ const REPLICA_COLUMNS: readonly Column<Stream['replicas'][number]>[] = [
 
 export function SettingsPage({ stream }: { stream: string }): VNode {
   const query = useStream(stream);
-  const mayManage = useRights().all('manage', stream);
+  const rights = useRights();
+  const mayManage = rights.all('manage', stream);
   return (
     <Page
       title="Settings"
@@ -54,6 +56,7 @@ export function SettingsPage({ stream }: { stream: string }): VNode {
             <SchemasCard info={info} mayManage={mayManage} />
             <ChannelsCard stream={stream} mayManage={mayManage} />
             {mayManage && <SnapshotsCard stream={stream} />}
+            {rights.all('erase', stream) && <ErasuresCard stream={stream} />}
           </>
         )}
       </Loaded>
@@ -75,17 +78,5 @@ function DeleteStream({ stream }: { stream: string }): VNode {
       </p>
       <Confirmation onType={setTyped} />
     </FormButton>
-  );
-}
-
-function Confirmation({ onType }: { onType: (text: string) => void }): VNode {
-  // Closing the dialog withdraws the confirmation.
-  useEffect(() => () => onType(''), [onType]);
-  return (
-    <Field label="Type the stream's name to confirm" name="confirmation">
-      {(control) => (
-        <input {...control} required autocomplete="off" onInput={(event) => onType(event.currentTarget.value)} />
-      )}
-    </Field>
   );
 }

@@ -266,3 +266,40 @@ export const CLUSTER = object({
   activeVersion: COUNT,
   nodes: listOf(NODE),
 });
+
+// Erasures
+
+const ERASED_COUNTS = { events: COUNT, copies: count('parked, dead and due copies of the events') };
+const ERASURE_FIELDS = {
+  id: COUNT,
+  lastIndex: count('log index of its last record'),
+  time: TIME,
+  account: TEXT,
+  reason: TEXT,
+  complete: { ...FLAG, description: 'false if it is running or was interrupted' },
+};
+
+export const ERASED: Schema = {
+  ...object(ERASED_COUNTS, ERASURE_FIELDS),
+  description: 'a dry run has only the counts',
+};
+
+export const ERASURES = page('erasures', object({ ...ERASURE_FIELDS, ...ERASED_COUNTS }));
+
+export const PURGE_PROGRESS = object({
+  replicas: listOf(
+    object({
+      actorId: COUNT,
+      reachable: FLAG,
+      hiddenThrough: count('the replica hides every erasure whose lastIndex is at most this'),
+      purgedThrough: count('the same, for the erasures that are gone from its files'),
+      processedBytes: count('log bytes that the running purge has read or rewritten'),
+      problem: text('why the purge is delayed; empty if it is not'),
+    }),
+  ),
+});
+
+export const ERASED_RANGES = object(
+  { incarnation: INCARNATION, ranges: listOf({ ...listOf(COUNT), description: 'first and last event counter' }) },
+  { incomplete: { ...FLAG, description: 'retention has deleted the records of earlier erasures' }, next: NEXT },
+);

@@ -6,6 +6,7 @@ import { keyRoutes, tokenRoutes, userRoutes } from './access-routes.js';
 import { activityRoutes } from './activity-routes.js';
 import { clusterRoutes } from './cluster-routes.js';
 import { diagnosticsRoutes } from './diagnostics-routes.js';
+import { erasureRoutes } from './erasure-routes.js';
 import { eventRoutes } from './event-routes.js';
 import { channelRoutes, groupRoutes } from './group-routes.js';
 import { identityRoutes } from './identity-routes.js';
@@ -28,6 +29,7 @@ const ROUTES = [
   projectionRoutes,
   scheduleRoutes,
   snapshotRoutes,
+  erasureRoutes,
   keyRoutes,
   userRoutes,
   tokenRoutes,

@@ -67,6 +67,27 @@ describe('the console on a secured cluster', () => {
     await assert.rejects(client.produce(event), { code: 'NOT_FOUND' });
   });
 
+  it('erases events after a preview and a typed confirmation', async () => {
+    await clientOf().createStream('people');
+    const client = clientOf('people');
+    await client.append([{ namespace: '/a', tags: [MARKUP] }, { namespace: '/b' }]);
+    await using tab = await openAsAdmin('#/streams/people/settings');
+    await tab.submit('Erase events');
+    await tab.sees('an empty selector would erase everything', tab.dialog.getByRole('alert'));
+    await tab.submit(undefined, { Tags: MARKUP });
+    await tab.sees('permanently erases 1 event from people', tab.dialog);
+    await tab.sees(MARKUP, tab.dialog);
+    assert.ok(await tab.button('Erase', tab.dialog).isDisabled());
+    await tab.checkAccessibility();
+    await tab.submit(undefined, { Reason: MARKUP, "Type the stream's name to confirm": 'people' });
+    await tab.sees('Node 1: purged', tab.card('Erasures'));
+    await tab.sees(MARKUP, tab.card('Erasures'));
+    await tab.checkAccessibility();
+    await assert.rejects(client.get('1.1'), { code: 'NOT_FOUND' });
+    assert.equal((await client.get('2.1')).namespace, '/b');
+    await clientOf().deleteStream('people');
+  });
+
   it('replays and drops selected parked events, and resets a group', async () => {
     const client = clientOf();
     await client.produce({ namespace: '/unrelated' });

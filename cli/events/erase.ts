@@ -1,0 +1,198 @@
+import { Command } from 'commander';
+import { FlotillaError } from '../../src/base/index.js';
+import type { Erasure, ErasureSelector, FlotillaClient, ReplicaPurge } from '../../src/client/index.js';
+import { parseEventId } from '../../src/event/index.js';
+import { collect } from '../command-word.js';
+import { confirm } from '../io/confirm.js';
+import { warnOfList } from '../io/filter-options.js';
+import { clientCommand, Settings, withClient, withReader } from '../io/options.js';
+import { EXIT, Output, printResult, sizeText, tableOf, warn, withProgress } from '../io/output.js';
+import { writeToFile } from '../io/output-file.js';
+
+const HELP = `Permanently erases the selected events, with their parked, dead and due copies. They are
+hidden at once, and each replica then removes them from its files. An event must match
+every kind of option. Asks for confirmation on a terminal, and otherwise requires --yes.
+
+Examples:
+  $ flotilla erase -n '/customers/7/**' --dry-run
+  $ flotilla erase --tag customer:7 --reason 'request 481' --yes --wait
+  $ flotilla erase --id 481.2 --yes
+  $ flotilla erase --tag customer:7 --backup /backups/default --yes`;
+
+interface Counts {
+  readonly events: number;
+  readonly copies: number;
+}
+
+/** `flotilla erase`: erases events from a stream, or from a backup. */
+export function eraseCommand(): Command {
+  const command = clientCommand('erase', 'permanently erase events', HELP)
+    .option('-n, --namespace <glob>', 'erase matching namespaces; repeatable', collect)
+    .option('--tag <tag>', 'erase events that have this tag; repeat it to require several', collect)
+    .option('--type <type>', 'erase events of this type; repeatable', collect)
+    .option('--id <id>', 'erase the event with this id; repeatable', collect)
+    .option('--reason <text>', 'record why; it is stored and logged, so leave out personal data')
+    .option('--backup <dir>', 'erase from this backup instead of from the cluster')
+    .option('--dry-run', 'only count the events')
+    .option('-y, --yes', 'skip the confirmation prompt')
+    .option('--wait', 'wait until every replica has purged the events')
+    .option('--json', 'print the result as JSON');
+  return command.action(async () => {
+    const settings = new Settings(command);
+    const selector = await selectorOf(settings);
+    const directory = settings.text('backup');
+    for (const name of ['wait', 'reason'])
+      if (directory !== undefined && settings.isFlagGiven(name))
+        settings.reject(name, 'cannot be combined with --backup');
+    if (settings.flag('dry-run') && settings.isFlagGiven('wait'))
+      settings.reject('wait', 'cannot be combined with --dry-run');
+    if (!settings.flag('dry-run') && !settings.flag('yes') && !process.stdin.isTTY)
+      settings.missing('yes', ': erasure is permanent');
+    if (directory !== undefined) await eraseBackup(settings, directory, selector);
+    else await withClient(settings, (client) => eraseLive(settings, client, selector));
+  });
+}
+
+type Selector = Record<'glob' | 'tags' | 'types' | 'ids', readonly string[] | undefined>;
+
+async function selectorOf(settings: Settings): Promise<Selector> {
+  const { compileFilter } = await import('../../src/wire/index.js');
+  const [glob, tags, types, ids] = ['namespace', 'tag', 'type', 'id'].map((name) => settings.list(name));
+  if ([glob, tags, types, ids].every((values) => values === undefined))
+    settings.fail('specify the events to erase with -n, --tag, --type or --id');
+  settings.checked('namespace', () => compileFilter({ globs: glob }));
+  settings.checked('tag', () => compileFilter({ tags }));
+  for (const id of ids ?? []) settings.checked('id', () => parseEventId(id, 'id'));
+  for (const text of glob ?? []) warnOfList(text);
+  return { glob, tags, types, ids };
+}
+
+async function eraseLive(settings: Settings, client: FlotillaClient, selector: ErasureSelector): Promise<void> {
+  if (!(await mayErase(settings, () => client.erase(selector, { dryRun: true })))) return;
+  const erasure = await withProgress('erasing', () => client.erase(selector, { reason: settings.text('reason') }));
+  const [isJson, waits] = [settings.flag('json'), settings.flag('wait')];
+  if (!isJson) await printResult(`Erasure ${erasure.id} has hidden ${countText(erasure)}\n`);
+  if (waits) await waitForPurge(erasure);
+  if (isJson) await printResult({ ...erasure, purged: waits });
+  else
+    await printResult(waits ? 'Every replica has purged them\n' : 'Follow the purge with "flotilla erasures list"\n');
+}
+
+async function eraseBackup(
+  settings: Settings,
+  directory: string,
+  { glob: globs, ids, ...rest }: Selector,
+): Promise<void> {
+  const { eraseInBackup } = await import('../../src/offline/index.js');
+  const options = { directory, stream: settings.text('stream'), ids, filter: { globs, ...rest } };
+  if (!(await mayErase(settings, () => eraseInBackup({ dryRun: true, ...options })))) return;
+  const counts = await withProgress('erasing', () => eraseInBackup(options));
+  await printResult(settings.flag('json') ? counts : `Erased ${countText(counts)} from ${directory}\n`);
+}
+
+/** Returns false after a dry run. Rejects with CANCELLED if the user declines. */
+async function mayErase(settings: Settings, count: () => Promise<Counts>): Promise<boolean> {
+  const dryRun = settings.flag('dry-run');
+  if (!dryRun && settings.flag('yes')) return true;
+  const { events, copies } = await withProgress('counting', count);
+  const text = countText({ events, copies });
+  if (dryRun) await printResult(settings.flag('json') ? { events, copies, dryRun } : `Would erase ${text}\n`);
+  else if (!(await confirm(`Permanently erase ${text}?`))) throw new FlotillaError('CANCELLED', 'nothing was erased');
+  return !dryRun;
+}
+
+function waitForPurge(erasure: Erasure): Promise<void> {
+  const reported = new Set<number>();
+  return withProgress('purging', (say) =>
+    erasure.purged({
+      onProgress: (replicas) => {
+        say(`purging: ${replicas.map(progressText).join(', ')}`);
+        for (const { actorId, problem } of replicas) {
+          if (problem === '' || reported.has(actorId)) continue;
+          reported.add(actorId);
+          warn(`waiting for node ${actorId}: ${problem}`);
+        }
+      },
+    }),
+  );
+}
+
+function countText({ events, copies }: Counts): string {
+  const selected = `${events} ${events === 1 ? 'event' : 'events'}`;
+  return copies === 0 ? selected : `${selected} and ${copies} ${copies === 1 ? 'copy' : 'copies'}`;
+}
+
+function progressText({ actorId, state, processedBytes }: ReplicaPurge): string {
+  return `node ${actorId} ${state}${processedBytes > 0 ? ` (${sizeText(processedBytes)})` : ''}`;
+}
+
+/** `flotilla erasures …`: shows past erasures. */
+export function erasuresCommand(): Command {
+  return new Command('erasures')
+    .description('list and export erasures')
+    .addCommand(listCommand())
+    .addCommand(exportCommand());
+}
+
+function listCommand(): Command {
+  const help = 'Lists the newest first, as far as retention has kept them.\n\nExample:\n  $ flotilla erasures list';
+  const command = clientCommand('list', 'list erasures and the progress of their purges', help).option(
+    '--json',
+    'print a JSON array',
+  );
+  return command.action(async () => {
+    const settings = new Settings(command);
+    const listed = await withReader(settings, withReplicas);
+    if (settings.flag('json'))
+      return await printResult(listed.map(({ erasure, replicas }) => ({ ...erasure, replicas })));
+    const rows = listed.map(({ erasure: { id, time, events, copies, account, reason, complete }, replicas }) => {
+      const pending = replicas.filter(({ state }) => state !== 'purged');
+      const state = [
+        ...(complete ? [] : ['incomplete']),
+        ...(pending.length === 0 ? ['purged'] : pending.map(progressText)),
+      ];
+      return [String(id), time?.toISOString() ?? '', String(events), String(copies), account, state.join(', '), reason];
+    });
+    await printResult(tableOf([['ID', 'TIME', 'EVENTS', 'COPIES', 'ACCOUNT', 'STATE', 'REASON'], ...rows]));
+    for (const { actorId, problem } of listed[0]?.replicas ?? [])
+      if (problem !== '') warn(`node ${actorId}: ${problem}`);
+  });
+}
+
+/** Replicas purge in log order, so an erasure is purged wherever a newer one is. */
+async function withReplicas(client: FlotillaClient): Promise<{ erasure: Erasure; replicas: ReplicaPurge[] }[]> {
+  const listed: { erasure: Erasure; replicas: ReplicaPurge[] }[] = [];
+  for await (const erasure of client.erasures()) {
+    const newer = listed.at(-1)?.replicas;
+    const isKnown = newer?.every(({ state }) => state === 'purged' || state === 'unreachable') === true;
+    listed.push({ erasure, replicas: isKnown ? newer : await erasure.progress() });
+  }
+  return listed;
+}
+
+const EXPORT_HELP = `Writes the ids of all erased events as JSON lines. Pass the file to "flotilla restore
+--erasures" when you restore a backup that is older than an erasure.
+
+Example:
+  $ flotilla erasures export -o erasures.jsonl`;
+
+function exportCommand(): Command {
+  const command = clientCommand('export', 'write the list of erased events', EXPORT_HELP).option(
+    '-o, --output <file>',
+    'write to this file instead of stdout',
+  );
+  return command.action(async () => {
+    const settings = new Settings(command);
+    const write = (output: Output): Promise<number> =>
+      withReader(settings, async (client) => {
+        for await (const erased of client.exportErasures()) {
+          if (erased.incomplete) warn('retention has deleted the oldest erasures; keep your earlier exports too');
+          await output.write(`${JSON.stringify(erased)}\n`);
+        }
+        await output.flush();
+        return EXIT.success;
+      });
+    const path = settings.text('output');
+    await (path === undefined ? write(new Output()) : writeToFile(path, write));
+  });
+}

@@ -1,0 +1,107 @@
+import { CounterSet, invalidArgument } from '../../base/index.js';
+import type { Service } from '../../service/index.js';
+import type { proto } from '../../wire/index.js';
+import { JSON_TYPE } from '../events/json-texts.js';
+import * as answers from '../openapi/response-schemas.js';
+import type { Schema } from '../openapi/schema.js';
+import { FILTER } from './group-routes.js';
+import { apiRoute, json, type Route } from './route.js';
+
+const ERASURES = '/v1/streams/{stream}/erasures';
+
+/** The selector is often personal, so it goes in the body, which proxies do not log. */
+const ERASE = {
+  type: 'object',
+  properties: {
+    ids: { type: 'array', items: { type: 'string' }, description: 'with a filter, an event must match both' },
+    filter: FILTER,
+    reason: { type: 'string', description: 'stored and logged, so it must not hold personal data' },
+    dryRun: { type: 'boolean', description: 'count the events without erasing them' },
+    incarnation: { type: 'string', description: 'fail if the stream has a different incarnation' },
+  },
+  examples: [{ filter: { globs: ['/customers/7/**'] }, dryRun: true }],
+} as const satisfies Schema;
+
+const CURSOR = {
+  type: 'integer',
+  minimum: 0,
+  description: 'cursor from the "next" path of the previous page',
+} as const;
+
+export function erasureRoutes({ erasures }: Service): Route[] {
+  return [
+    apiRoute(
+      'POST',
+      ERASURES,
+      {
+        call: 'ErasureService/Erase',
+        summary: 'Permanently erase events',
+        answer: answers.ERASED,
+        body: { [JSON_TYPE]: ERASE },
+      },
+      async ({ caller, names: { stream = '' }, body }) => {
+        const { filter, ...request } = await body.json(ERASE);
+        requireEntries({ ids: request.ids, 'filter.globs': filter?.globs, 'filter.types': filter?.types });
+        const { erasure } = await erasures.erase(caller, { stream, filter, ...request });
+        const { events, copies } = erasure;
+        return json(200, request.dryRun === true ? { events, copies } : erasureToJson(erasure));
+      },
+    ),
+    apiRoute(
+      'GET',
+      ERASURES,
+      {
+        call: 'ErasureService/ListErasures',
+        summary: 'List erasures, newest first',
+        answer: answers.ERASURES,
+        query: { before: CURSOR },
+      },
+      async ({ caller, names: { stream = '' }, publicPath, signal }, { before }) => {
+        const page = await erasures.list(caller, { stream, before }, signal);
+        const next = page.more ? `${publicPath}?before=${page.erasures.at(-1)?.id}` : undefined;
+        return json(200, { erasures: page.erasures.map(erasureToJson), next });
+      },
+    ),
+    apiRoute(
+      'GET',
+      `${ERASURES}/progress`,
+      {
+        call: 'ErasureService/GetPurgeProgress',
+        summary: 'Get how far each replica has purged',
+        answer: answers.PURGE_PROGRESS,
+      },
+      async ({ caller, names: { stream = '' }, signal }) =>
+        json(200, { replicas: await erasures.progress(caller, { stream }, signal) }),
+    ),
+    apiRoute(
+      'GET',
+      `${ERASURES}/export`,
+      {
+        call: 'ErasureService/ExportErasures',
+        summary: 'List the erased events, for restoring older backups',
+        answer: answers.ERASED_RANGES,
+        query: { from: CURSOR, incarnation: ERASE.properties.incarnation },
+      },
+      async ({ caller, names: { stream = '' }, publicPath, signal }, query) => {
+        const page = await erasures.export(caller, { stream, from: 0, incarnation: '', ...query }, signal);
+        const { incarnation } = page;
+        return json(200, {
+          incarnation,
+          ranges: [...CounterSet.decode(page.deltas).ranges()],
+          incomplete: page.removed || undefined,
+          next: page.next === 0 ? undefined : `${publicPath}?from=${page.next}&incarnation=${incarnation}`,
+        });
+      },
+    ),
+  ];
+}
+
+/** An empty list would not narrow the selection. */
+function requireEntries(lists: Readonly<Record<string, readonly unknown[] | undefined>>): void {
+  for (const [field, list] of Object.entries(lists))
+    if (list?.length === 0) throw invalidArgument(`${field}: must not be an empty list`);
+}
+
+function erasureToJson({ timeMs, ...erasure }: proto.Erasure): object {
+  return { ...erasure, time: new Date(timeMs).toISOString() };
+}

@@ -1,0 +1,95 @@
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { api, dataOf } from '../api/client.js';
+import { refresh } from '../state/query.js';
+import { Button } from '../ui/button.js';
+import { Dialog } from '../ui/dialog.js';
+import { notify } from '../ui/feedback.js';
+import { TextArea, TextField } from '../ui/fields.js';
+import { Form, type Values } from '../ui/form.js';
+import { formatCount } from '../ui/format.js';
+import { Confirmation } from './confirmation.js';
+
+const ERASURES = '/v1/streams/{stream}/erasures';
+
+const FIELDS = [
+  { name: 'globs', label: 'Namespaces', hint: 'One glob per line. An event must match one of them.' },
+  { name: 'tags', label: 'Tags', hint: 'One per line. An event must have all of them.' },
+  { name: 'types', label: 'Types', hint: 'One per line. An event must have one of them.' },
+  { name: 'ids', label: 'Event ids', hint: 'One per line.' },
+] as const;
+
+type Selector = Partial<Record<(typeof FIELDS)[number]['name'], string[]>>;
+
+interface Counts {
+  readonly events: number;
+  readonly copies: number;
+}
+
+/** The selector cannot be edited once it is previewed, so the confirmation applies to what was counted. */
+type Step =
+  | { readonly name: 'closed' }
+  | { readonly name: 'select'; readonly selector: Selector }
+  | { readonly name: 'confirm'; readonly selector: Selector; readonly counts: Counts };
+
+export function EraseButton({ stream }: { stream: string }): VNode {
+  const [step, setStep] = useState<Step>({ name: 'closed' });
+  const [typed, setTyped] = useState('');
+  const close = (): void => setStep({ name: 'closed' });
+  const send = ({ ids, ...filter }: Selector, options: { dryRun?: boolean; reason?: string }): Promise<Counts> =>
+    dataOf(api.POST(ERASURES, { params: { path: { stream } }, body: { ids, filter, ...options } }));
+  const preview = async (values: Values): Promise<void> => {
+    const given = FIELDS.filter(({ name }) => values.lines(name).length > 0);
+    const selector = Object.fromEntries(given.map(({ name }) => [name, values.lines(name)]));
+    setStep({ name: 'confirm', selector, counts: await send(selector, { dryRun: true }) });
+  };
+  const erase = async (selector: Selector, values: Values): Promise<void> => {
+    notify(`Erased ${countText(await send(selector, { reason: values.text('reason') }).finally(refresh))}`);
+    close();
+  };
+  return (
+    <>
+      <Button label="Erase events" variant="danger" onClick={() => setStep({ name: 'select', selector: {} })} />
+      {step.name === 'select' && (
+        <Dialog title="Erase events" onClose={close}>
+          <Form submit="Preview" onSubmit={preview} footer={<Button label="Cancel" onClick={close} />}>
+            <p>An event is selected if it matches every field that you fill in.</p>
+            {FIELDS.map((field) => (
+              <TextArea key={field.name} defaultValue={step.selector[field.name]?.join('\n')} {...field} />
+            ))}
+          </Form>
+        </Dialog>
+      )}
+      {step.name === 'confirm' && (
+        <Dialog title="Confirm the erasure" onClose={close}>
+          <Form
+            submit="Erase"
+            isDangerous
+            canSubmit={typed === stream}
+            onSubmit={(values) => erase(step.selector, values)}
+            footer={<Button label="Back" onClick={() => setStep({ name: 'select', selector: step.selector })} />}
+          >
+            <p>
+              This permanently erases <strong>{countText(step.counts)}</strong> from <strong>{stream}</strong>, and any
+              matching events that were appended since this count.
+            </p>
+            <ul>
+              {FIELDS.filter(({ name }) => step.selector[name]).map(({ name, label }) => (
+                <li key={name}>
+                  {label}: <code>{step.selector[name]?.join(', ')}</code>
+                </li>
+              ))}
+            </ul>
+            <TextField label="Reason" name="reason" hint="It is stored and logged, so leave out personal data." />
+            <Confirmation onType={setTyped} />
+          </Form>
+        </Dialog>
+      )}
+    </>
+  );
+}
+
+function countText({ events, copies }: Counts): string {
+  const selected = `${formatCount(events)} ${events === 1 ? 'event' : 'events'}`;
+  return copies === 0 ? selected : `${selected} and ${formatCount(copies)} ${copies === 1 ? 'copy' : 'copies'}`;
+}

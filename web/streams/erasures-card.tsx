@@ -1,0 +1,78 @@
+import type { VNode } from 'preact';
+import { api, dataOf } from '../api/client.js';
+import type { Erasure, ReplicaPurge } from '../api/types.js';
+import { POLL_MS, useQuery } from '../state/query.js';
+import { Empty, Loaded } from '../ui/feedback.js';
+import { formatBytes, formatCount, formatTime, NO_VALUE } from '../ui/format.js';
+import { Badge, Card } from '../ui/layout.js';
+import { Table } from '../ui/table.js';
+import { EraseButton } from './erase-button.js';
+
+const ERASURES = '/v1/streams/{stream}/erasures';
+
+export function ErasuresCard({ stream }: { stream: string }): VNode {
+  const query = useQuery(
+    [stream],
+    async (signal) => {
+      const request = { params: { path: { stream } }, signal };
+      const { erasures, next } = await dataOf(api.GET(ERASURES, request));
+      const progress = erasures.length === 0 ? undefined : await dataOf(api.GET(`${ERASURES}/progress`, request));
+      return { erasures, hasMore: next !== undefined, replicas: progress?.replicas ?? [] };
+    },
+    POLL_MS,
+  );
+  const subtitle = 'Erased events are hidden at once. Each replica then purges them from its files.';
+  return (
+    <Card title="Erasures" subtitle={subtitle} actions={<EraseButton stream={stream} />}>
+      <Loaded query={query}>
+        {({ erasures, hasMore, replicas }) => (
+          <>
+            <Table
+              rows={erasures}
+              rowKey={({ id }) => String(id)}
+              empty={<Empty title="No erasures">Erase events to remove personal data or a leaked secret.</Empty>}
+              columns={[
+                { title: 'Time', class: 'lead', cell: ({ time }) => formatTime(time) },
+                { title: 'Events', class: 'number', cell: ({ events }) => formatCount(events) },
+                { title: 'Copies', class: 'number', cell: ({ copies }) => formatCount(copies) },
+                { title: 'Account', cell: ({ account }) => account },
+                { title: 'Reason', class: 'fill', cell: ({ reason }) => reason || NO_VALUE },
+                { title: 'Purge', cell: (erasure) => <Progress erasure={erasure} replicas={replicas} /> },
+              ]}
+            />
+            {hasMore && (
+              <p>
+                Run <code>flotilla erasures list</code> to see older erasures.
+              </p>
+            )}
+          </>
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+function Progress({ erasure, replicas }: { erasure: Erasure; replicas: readonly ReplicaPurge[] }): VNode {
+  return (
+    <>
+      {!erasure.complete && <Badge tone="warning">Incomplete</Badge>}
+      {replicas.map((replica) => {
+        const isPurged = replica.purgedThrough >= erasure.lastIndex;
+        return (
+          <div key={replica.actorId}>
+            <Badge tone={isPurged ? 'good' : replica.problem === '' ? 'info' : 'warning'}>
+              Node {replica.actorId}: {isPurged ? 'purged' : pendingText(erasure, replica)}
+            </Badge>{' '}
+            {!isPurged && replica.problem}
+          </div>
+        );
+      })}
+    </>
+  );
+}
+
+function pendingText({ lastIndex }: Erasure, { reachable, hiddenThrough, processedBytes }: ReplicaPurge): string {
+  if (!reachable) return 'unreachable';
+  if (hiddenThrough < lastIndex) return 'pending';
+  return processedBytes === 0 ? 'hidden' : `hidden, ${formatBytes(processedBytes)} processed`;
+}
