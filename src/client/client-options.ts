@@ -28,6 +28,11 @@ export interface ClientOptions extends AccessOptions, DeprecatedClientOptions {
    * option. Small and incompressible batches are sent as they are. Default: false.
    */
   readonly compression?: boolean | undefined;
+  /**
+   * The memory for the events of recently used aggregates. A command on a cached aggregate needs no read, and a load
+   * reads only new events. It changes no result. Each client from `forStream` has a cache of this size. Default: 0.
+   */
+  readonly aggregateCacheBytes?: number | undefined;
   /** How long a call may take, retries included. Default: 30 s. */
   readonly timeoutMs?: number | undefined;
   /** How long to wait for the first connection. Default: 5 s, capped at `timeoutMs`. */
@@ -40,6 +45,7 @@ const checkClientOptions = optionsCheck<ClientOptions>(
     stream: 'string',
     followLeader: 'boolean',
     compression: 'boolean',
+    aggregateCacheBytes: 'number',
     timeoutMs: 'any',
     connectTimeoutMs: 'any',
     ca: 'any',
@@ -61,6 +67,8 @@ export function contextOf(options: ClientOptions): Omit<ClientContext, 'closing'
   checkStreamName(stream, 'stream');
   const timeoutMs = positive(options.timeoutMs ?? LIMITS.clientTimeoutMs, 'timeoutMs');
   const connectTimeoutMs = positive(options.connectTimeoutMs ?? LIMITS.clientConnectTimeoutMs, 'connectTimeoutMs');
+  const { aggregateCacheBytes = 0 } = options;
+  if (aggregateCacheBytes !== 0) positive(aggregateCacheBytes, 'aggregateCacheBytes');
   const tokens = typeof options.token === 'function' ? new TokenSource(options.token, timeoutMs) : undefined;
   return {
     hosts: new Hosts(hosts),
@@ -69,6 +77,7 @@ export function contextOf(options: ClientOptions): Omit<ClientContext, 'closing'
     incarnation: new IncarnationPin(),
     followLeader,
     compression: options.compression === true,
+    aggregateCacheBytes,
     deprecated: deprecatedOptionsOf(options),
     timeoutMs,
     connectTimeoutMs: Math.min(connectTimeoutMs, timeoutMs),

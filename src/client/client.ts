@@ -2,7 +2,10 @@ import { setMaxListeners } from 'node:events';
 import { proto } from '../wire/index.js';
 import { Access } from './access.js';
 import { Administration } from './administration.js';
-import { Aggregate, type AggregateOptions, type Evolve } from './aggregates/aggregate.js';
+import { Aggregate } from './aggregates/aggregate.js';
+import type { CommandOptions, Decide } from './aggregates/command.js';
+import { type Aggregates, changeJointly, type JointReceipt, type StatesOf } from './aggregates/joint-change.js';
+import type { AggregateOptions, Evolve } from './aggregates/model.js';
 import type { AggregateScope } from './aggregates/scope.js';
 import { discardSnapshots } from './aggregates/snapshots.js';
 import { checkOptions, checkText } from './arguments.js';
@@ -176,7 +179,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
   }
 
   /**
-   * Returns an {@link Aggregate} that folds the events of a namespace subtree, or of globs, into a state.
+   * Returns an {@link Aggregate} that folds the events of a namespace subtree, of globs or of a query into a state.
    * @example
    * const account = client.aggregate('/accounts/ann', 0, (sum, event) => sum + Number(event.json()));
    */
@@ -186,7 +189,22 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
     evolve: Evolve<State, Event>,
     options?: AggregateOptions<State>,
   ): Aggregate<State, Event, EventInput> {
-    return new Aggregate(this, this.context, UNTYPED_FORM, { of, initial, evolve, options });
+    const form = UNTYPED_FORM;
+    return new Aggregate({ client: this, context: this.context, form }, { of, form, initial, evolve, options });
+  }
+
+  /**
+   * Like {@link Aggregate.change}, but decides on up to 16 aggregates of this stream. The events are appended only if
+   * none of them has changed. An array of aggregates gives an array of states.
+   * @example
+   * await client.change({ from, to }, ({ from }) => (from >= 80 ? [withdrawn, deposited] : []));
+   */
+  change<const Given extends Aggregates>(
+    aggregates: Given,
+    decide: Decide<StatesOf<Given>, EventInput>,
+    options: CommandOptions = {},
+  ): Promise<JointReceipt<Given> | undefined> {
+    return changeJointly({ client: this, context: this.context, form: UNTYPED_FORM }, aggregates, decide, options);
   }
 
   /**
@@ -236,8 +254,10 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
   }
 
   /** Returns a client that checks events at compile time and at run time. See {@link defineEvents}. */
-  typed<Schemas extends EventSchemas>(events: EventDefinitions<Schemas>): TypedClient<Schemas> {
-    return new TypedClient(this, this.context, events);
+  typed<Schemas extends EventSchemas, IsStrict extends boolean = boolean>(
+    events: EventDefinitions<Schemas, IsStrict>,
+  ): TypedClient<Schemas, IsStrict> {
+    return new TypedClient(this, this.context, this.members, events);
   }
 
   /** Lists the stream's consumer groups by name. */

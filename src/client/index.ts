@@ -32,7 +32,12 @@ export type {
   StreamSettings,
   StreamSummary,
 } from './admin.js';
-export { Aggregate, type AggregateOptions, type Evolve } from './aggregates/aggregate.js';
+export { Aggregate } from './aggregates/aggregate.js';
+export type { ChangeReceipt } from './aggregates/change-receipt.js';
+export type { ChangeOptions, CommandOptions, Decide } from './aggregates/command.js';
+export type { Aggregates, JointReceipt, StatesOf } from './aggregates/joint-change.js';
+export type { Loaded } from './aggregates/load.js';
+export type { AggregateOptions, Evolve } from './aggregates/model.js';
 export type { AggregateScope } from './aggregates/scope.js';
 export type { SnapshotOptions } from './aggregates/snapshots.js';
 export { Channel, type ChannelInfo } from './channel.js';
@@ -77,11 +82,16 @@ export type { ReadOptions, ReadStarted } from './read/read-options.js';
 export type { Trace, TracedEvent, TraceOptions } from './read/trace.js';
 export type { LogCopy, RestoreLogOptions } from './restore-log.js';
 export type { ScheduledOptions } from './schedule.js';
-export { defineEvents, EventDefinitions, type EventOf, type InputOf } from './typed/event-definitions.js';
+export { AggregateDefinition, type AggregateRules, type EntityScope } from './typed/aggregate-definition.js';
+export { defineEvents, EventDefinitions, type EventOf, type InputOf, type StateOf } from './typed/event-definitions.js';
+export type { EventDefinition } from './typed/event-kind.js';
 export type { EventSchemas, TypedEvent, TypedEventInput } from './typed/event-types.js';
 export type { StandardSchema } from './typed/standard-schema.js';
-export { TypedClient } from './typed/typed-client.js';
+export type { TagValues } from './typed/tag-values.js';
+export { type ClientOf, TypedClient } from './typed/typed-client.js';
 export { TypedEvents } from './typed/typed-events.js';
+export { TypedProducer } from './typed/typed-producer.js';
+export type { Upcast } from './typed/versions.js';
 export {
   type SecretOptions,
   Webhook,

@@ -105,7 +105,7 @@ test('the declarations accept events that match their definitions, and reject ot
   symlinkSync(join(ROOT, 'node_modules/valibot'), join(folder, 'node_modules/valibot'));
   mkdirSync(join(folder, 'typed'));
   write('typed/package.json', '{"type":"module"}');
-  const files = ['sample-program.ts', 'shop.ts'].map((name) => {
+  const files = ['sample-program.ts', 'strict-program.ts', 'shop.ts'].map((name) => {
     const source = readFileSync(join(ROOT, 'test/client/typed', name), 'utf8');
     return write(`typed/${name}`, source.replace('../../../src/client/index.js', 'flotilla/client'));
   });

@@ -20,7 +20,7 @@ const QUEUES = new WeakMap<ContenderContext, Map<string, Promise<void>>>();
  */
 export class Contender {
   private readonly context: ContenderContext;
-  private readonly globs: readonly string[];
+  private readonly key: string;
   private readonly signal: AbortSignal | undefined;
   private readonly deadlineMs: number;
   private conflicts = 0;
@@ -28,9 +28,9 @@ export class Contender {
   private endTurn: (() => void) | undefined;
   private timer: NodeJS.Timeout | undefined;
 
-  constructor(context: ContenderContext, globs: readonly string[], signal: AbortSignal | undefined) {
+  constructor(context: ContenderContext, key: string, signal: AbortSignal | undefined) {
     this.context = context;
-    this.globs = globs;
+    this.key = key;
     this.signal = signal;
     this.deadlineMs = performance.now() + context.timeoutMs;
   }
@@ -77,16 +77,12 @@ export class Contender {
     this.endTurn?.();
   }
 
-  private get key(): string {
-    return this.globs.join('\0');
-  }
-
   private get remainingMs(): number {
     return Math.max(0, this.deadlineMs - performance.now());
   }
 
   private timedOut(): FlotillaError {
-    const message = `${this.globs[0]} was contended for ${this.context.timeoutMs} ms; nothing was appended`;
+    const message = `${this.key} was contended for ${this.context.timeoutMs} ms; nothing was appended`;
     return new FlotillaError('CONDITION_FAILED', message, { cause: this.lastConflict });
   }
 }

@@ -1,51 +1,123 @@
-import { FlotillaError } from '../../base/index.js';
-import { proto } from '../../wire/index.js';
-import { streamInfoFrom } from '../admin.js';
-import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/retry-state.js';
-import { warnOnce } from '../warnings.js';
+import { actorId, counter } from '../../base/index.js';
+import { dueMsOf, type EventId, encodeSchedule, type NewEvent, sizeOf, withTags } from '../../event/index.js';
+import { Event, plainEvent } from '../read/event.js';
+import type { Selector } from './scope.js';
 
-/** Nodes older than 0.2.0 report retention only in a separate call. This limits how often it is made just to warn. */
-const CHECK_INTERVAL_MS = 1000;
+/** The approximate memory of a kept event besides its strings and data. */
+const EVENT_OVERHEAD_BYTES = 400;
 
-const lastCheckMs = new WeakMap<ClientContext, number>();
+export interface StoredSnapshot {
+  readonly bytes: Uint8Array;
+  /** The counters of the first and the last event that it summarizes. */
+  readonly firstCounter: number;
+  readonly lastCounter: number;
+}
 
 /**
- * Warns, or throws POSITION_REMOVED if `isRequired`, when retention may have removed some of an aggregate's events.
- * `reported` is the first retained counter, or 0 if the node did not report it.
+ * What the client has read of an aggregate. It is immutable and holds no state, so any number of states can be derived
+ * from it, whatever the application does to them.
  */
-export async function checkHistory(
-  context: ClientContext,
-  reported: number,
-  isRequired: boolean,
-  signal: AbortSignal | undefined,
-): Promise<void> {
-  const firstCounter = reported || (await (isRequired ? fetchFirstCounter : sampleFirstCounter)(context, signal));
-  if (firstCounter <= 1) return;
-  const problem = `retention has removed events from stream "${context.stream}", so an aggregate may be incomplete`;
-  if (isRequired) throw new FlotillaError('POSITION_REMOVED', problem);
-  const advice = "pass { history: 'complete' } to fail instead, or { history: 'partial' } to accept this";
-  warnOnce(`${problem}; ${advice}`, `retention ${context.incarnation.first}`);
+export interface History {
+  readonly selector: Selector;
+  readonly snapshot: StoredSnapshot | undefined;
+  /** The events after the snapshot. */
+  readonly events: readonly Event[];
+  /** The number of events, including those in the snapshot. */
+  readonly count: number;
+  /** The counter of the last event, or 0 if there is none. */
+  readonly lastCounter: number;
+  /** The history includes all matching events up to this id. */
+  readonly endId: string;
+  readonly incarnation: string;
+  /** Undefined before cluster version 5. */
+  readonly erasureGeneration: number | undefined;
 }
 
-async function fetchFirstCounter(context: ClientContext, signal: AbortSignal | undefined): Promise<number> {
-  const request = { stream: context.stream };
-  const response = await callWithRetry(context, proto.StreamServiceDefinition, 'getStream', request, {
-    signal,
-  });
-  const { nextCounter, events } = streamInfoFrom(response);
-  return nextCounter - events;
+/**
+ * Identifies the set of events. Appends change the last counter, and retention and erasure change the count. Events of
+ * other aggregates change nothing.
+ */
+export function positionOf({ incarnation, lastCounter, count }: History): string {
+  return `${incarnation.slice(0, 12)}-${lastCounter}-${count}`;
 }
 
-async function sampleFirstCounter(context: ClientContext, signal: AbortSignal | undefined): Promise<number> {
-  const nowMs = performance.now();
-  if (nowMs - (lastCheckMs.get(context) ?? Number.NEGATIVE_INFINITY) < CHECK_INTERVAL_MS) return 0;
-  lastCheckMs.set(context, nowMs);
-  try {
-    return await fetchFirstCounter(context, signal);
-  } catch (error) {
-    // This check only produces a warning, so its failure must not fail the load.
-    if (error instanceof FlotillaError && !error.retryable) lastCheckMs.set(context, Number.POSITIVE_INFINITY);
-    return 0;
+/** Whether a decision on one history, and the condition of its append, also hold for the other. */
+export function isSame(one: History, other: History): boolean {
+  return positionOf(one) === positionOf(other) && one.erasureGeneration === other.erasureGeneration;
+}
+
+/** The counter of the oldest event, or undefined if there is none. */
+export function oldestOf({ snapshot, events }: History): number | undefined {
+  return snapshot?.firstCounter ?? events[0]?.counter;
+}
+
+/**
+ * The `after` id for conditions and further reads. Uses the end of the read instead of the aggregate's last event,
+ * because retention removes it later, and the leader has less to search.
+ */
+export function afterIdOf({ count, endId }: History): string | undefined {
+  return count === 0 ? undefined : endId;
+}
+
+/** `added` must be all matching events between the end of `history` and `endId`. */
+export function extended(history: History, added: readonly Event[], endId: string): History {
+  return {
+    selector: history.selector,
+    snapshot: history.snapshot,
+    events: added.length === 0 ? history.events : history.events.concat(added),
+    count: history.count + added.length,
+    lastCounter: added.at(-1)?.counter ?? history.lastCounter,
+    endId: endId > history.endId ? endId : history.endId,
+    incarnation: history.incarnation,
+    erasureGeneration: history.erasureGeneration,
+  };
+}
+
+/** Returns the history as it was at an event after its snapshot. */
+export function truncated(history: History, lastCounter: number, endId: string): History {
+  const events = history.events.filter((event) => event.counter <= lastCounter);
+  const count = history.count - history.events.length;
+  const start = { ...history, events: [], count, lastCounter: history.snapshot?.lastCounter ?? 0, endId };
+  return extended(start, events, endId);
+}
+
+/** Lets `evolve` see a kept event without being able to change it. */
+export class ReplayedEvent extends Event {
+  constructor(event: Event) {
+    super(event.source, event.position, event.counter, event.actor, event.timestampMs);
   }
+
+  override get data(): Uint8Array {
+    return Buffer.from(super.data);
+  }
+
+  override get metadata(): ReadonlyMap<string, string> {
+    return new Map(super.metadata);
+  }
+
+  override get tags(): readonly string[] {
+    return [...super.tags];
+  }
+}
+
+/** Copies an event out of its message, which may be much larger. */
+export function detached({ source, position, counter: at, actor, timestampMs }: Event): Event {
+  const event = source.eventAt(position, { counter: counter(at), actor: actorId(actor) }, timestampMs);
+  return plainEvent({ ...event, data: new Uint8Array(event.data) });
+}
+
+/** Returns an appended event as readers will see it. */
+export function storedAs(event: NewEvent, id: EventId, timestampMs: number): Event {
+  const { namespace, parentId, type, contentType } = event;
+  const data = new Uint8Array(event.data);
+  const metadata = event.metadata && new Map(event.metadata);
+  const deliverAt = dueMsOf(encodeSchedule(event), timestampMs) || undefined;
+  const stored = { id, timestampMs, namespace, data, parentId, type, contentType, metadata, deliverAt };
+  return plainEvent(withTags(stored, event.tags && [...new Set(event.tags)].sort()));
+}
+
+export function memoryOf(events: readonly Event[]): number {
+  let bytes = 0;
+  for (const event of events) bytes += EVENT_OVERHEAD_BYTES + sizeOf(event as Omit<Event, 'parentId' | 'deliverAt'>);
+  return bytes;
 }

@@ -1,70 +1,124 @@
 import { invalidArgument } from '../../base/index.js';
-import { DEFAULT_GLOB, literalGlob } from '../../event/index.js';
+import {
+  type ConditionTerms,
+  compileQuery,
+  DEFAULT_GLOB,
+  literalGlob,
+  matchesQuery,
+  namespaceProblem,
+  type QueriedFields,
+  type Query,
+} from '../../event/index.js';
 import { checkTexts } from '../arguments.js';
 import { optionsCheck } from '../option-check.js';
+import { type FilterOptions, filterOf } from '../read/filter-options.js';
 import { warnOnce } from '../warnings.js';
 
-/** An aggregate's events: a namespace and its descendants, or the matches of globs. */
-export type AggregateScope = string | { readonly glob: string | readonly string[] };
+/** An aggregate's events: a namespace and its descendants, or the matches of globs or of a query. */
+export type AggregateScope = string | Pick<FilterOptions, 'glob' | 'subtree' | 'types' | 'tags' | 'anyOf'>;
 
-const checkScope = optionsCheck<Exclude<AggregateScope, string>>({ glob: 'any' });
+type QueryScope = Exclude<AggregateScope, string>;
+
+const checkScope = optionsCheck<QueryScope>({ glob: 'any', subtree: 'any', types: 'any', tags: 'any', anyOf: 'any' });
 
 /** Each level needs two globs, and a condition can have at most 16. */
 const DOTTED_LEVELS_MAX = 7;
 
+/** Selects an aggregate's events in reads and conditions. */
+export class Selector {
+  readonly filter: QueryScope;
+  readonly condition: ConditionTerms;
+  /** Whether the condition covers every event that the filter selects. */
+  readonly isExact: boolean;
+  /** Equal for equal filters. */
+  readonly key: string;
+  private query: Query | undefined;
+
+  constructor(filter: QueryScope, condition: ConditionTerms, isExact = true) {
+    this.filter = filter;
+    this.condition = condition;
+    this.isExact = isExact;
+    this.key = isExact ? JSON.stringify(condition) : JSON.stringify(filter);
+  }
+
+  /** Whether an event that a command appends belongs to the aggregate. */
+  matches(event: QueriedFields): boolean {
+    this.query ??= compileQuery(this.condition);
+    return matchesQuery(this.query, event);
+  }
+}
+
 /**
- * The globs of an aggregate. Wildcards skip components with a leading dot, so each such level below the namespace needs
- * more globs. Reads look one level further than has been seen. Conditions cover the levels that have been seen, because
- * only plain subtrees can share a batch.
+ * The selectors of an aggregate. Before cluster version 5, a subtree has to be selected with globs. Wildcards skip
+ * components with a leading dot, so each such level below the namespace needs more globs. Reads look one level further
+ * than has been seen. Conditions cover the levels that have been seen, which a restricted caller may be limited to.
  */
 export class Scope {
-  conditionGlobs: readonly string[];
-  readGlobs: readonly string[];
-  /** The namespace with a trailing slash. Undefined if the globs are fixed. */
-  private readonly path: string | undefined;
+  /** Undefined if the scope is not a namespace, or nodes would refuse it as a subtree. */
+  readonly subtree: Selector | undefined;
+  /** Names the aggregate in errors, and identifies it among the client's contended aggregates. */
+  readonly name: string;
+  /** Undefined if the scope is not a namespace. */
+  private readonly namespace: string | undefined;
+  private general: Selector | undefined;
   private dottedLevels = 0;
 
   constructor(of: AggregateScope) {
     if (typeof of !== 'string' || of === '/') {
-      this.conditionGlobs = of === '/' ? [DEFAULT_GLOB] : globsOf(of);
-      this.readGlobs = this.conditionGlobs;
+      this.general = querySelector(of === '/' ? { glob: DEFAULT_GLOB } : of);
+      this.name = this.general.condition.globs.join(', ') || JSON.stringify(of);
       return;
     }
-    if (of.includes('*'))
+    if (/\*|\/\{\w+\}(\/|$)/.test(of))
       warnOnce(`aggregate ${of}: a string is a literal namespace; for a pattern, pass { glob }`, '*');
-    const namespace = of.endsWith('/') ? of.slice(0, -1) : of;
-    const literal = literalGlob(namespace);
-    this.path = `${namespace}/`;
-    this.conditionGlobs = [literal, `${literal}/**`];
-    this.readGlobs = withDottedLevel(this.conditionGlobs);
+    if (of.endsWith('/'))
+      warnOnce(`aggregate ${of}: covers everything below this path; is an id missing? If not, omit the slash`, '/');
+    const root = of.endsWith('/') ? of.slice(0, -1) : of;
+    this.name = root;
+    this.namespace = root;
+    if (!root.endsWith('/') && namespaceProblem(root) === undefined)
+      this.subtree = new Selector({ subtree: root }, { globs: [], subtrees: [root] });
   }
 
-  /** Extends the globs to cover a namespace below the aggregate's. */
-  include(namespace: unknown): void {
-    const { path } = this;
-    if (path === undefined || typeof namespace !== 'string') return;
-    if (!namespace.includes('/.', path.length - 1) || !namespace.startsWith(path)) return;
-    const levels = namespace.slice(path.length - 1).split('/.').length - 1;
+  /** The selector to use if `subtree` cannot be. It is replaced when {@link include} finds a deeper dotted level. */
+  get fallback(): Selector {
+    this.general ??= dottedSelector(this.name, this.dottedLevels);
+    return this.general;
+  }
+
+  /** Extends the fallback to cover a namespace below the aggregate's. */
+  include(namespace: string): void {
+    const root = this.namespace;
+    if (root === undefined || !namespace.includes('/.', root.length) || !namespace.startsWith(`${root}/`)) return;
+    const levels = namespace.slice(root.length).split('/.').length - 1;
     if (levels > DOTTED_LEVELS_MAX)
       throw invalidArgument(
         `${namespace}: an aggregate covers at most ${DOTTED_LEVELS_MAX} components with a leading dot`,
       );
-    for (; this.dottedLevels < levels; this.dottedLevels++) {
-      this.conditionGlobs = this.readGlobs;
-      this.readGlobs = withDottedLevel(this.readGlobs);
-    }
+    if (levels <= this.dottedLevels) return;
+    this.dottedLevels = levels;
+    this.general = undefined;
   }
 }
 
-function withDottedLevel(globs: readonly string[]): string[] {
-  const below = globs.at(-1);
-  return [...globs, `${below}/.*`, `${below}/.*/**`];
+function dottedSelector(root: string, levels: number): Selector {
+  const literal = literalGlob(root);
+  const glob = [literal, `${literal}/**`];
+  for (let level = 0; level <= levels; level++) glob.push(`${glob.at(-1)}/.*`, `${glob.at(-1)}/.*/**`);
+  return new Selector({ glob }, { globs: glob.slice(0, -2) }, false);
 }
 
-function globsOf(of: Exclude<AggregateScope, string>): readonly string[] {
+function querySelector(of: QueryScope): Selector {
   checkScope(of, 'of');
-  const globs = typeof of.glob === 'string' ? [of.glob] : of.glob;
-  checkTexts(globs, 'glob');
-  if (globs.length === 0) throw invalidArgument('glob: at least one glob is required');
-  return globs;
+  const { glob, subtree, types, tags, anyOf } = of;
+  if ([subtree, types, tags, anyOf].every((term) => term === undefined)) {
+    const globs = typeof glob === 'string' ? [glob] : (glob ?? []);
+    checkTexts(globs, 'glob');
+    if (globs.length === 0) throw invalidArgument('glob: at least one glob is required, or tags, types or anyOf');
+    return new Selector({ glob: globs }, { globs });
+  }
+  const filter = { glob, subtree, types, tags, anyOf };
+  const terms = filterOf(filter);
+  const { globs, subtrees } = terms;
+  return new Selector(filter, { globs, subtrees, types: terms.types, tags: terms.tags, anyOf: terms.anyOf });
 }

@@ -4,12 +4,14 @@ import type { ClientContext } from '../connection/retry-state.js';
 import type { Event } from '../read/event.js';
 import { EventRead } from '../read/event-read.js';
 import type { ReadOptions } from '../read/read-options.js';
-import type { Coverage, Snapshots } from './snapshots.js';
+import type { StoredSnapshot } from './history.js';
+import type { Counted, Coverage, Snapshots } from './snapshots.js';
 
 /** A read of an aggregate's events that starts after its snapshot, if the node has a usable one. */
 export class SnapshotRead<State> extends EventRead {
   private readonly snapshots: Snapshots<State>;
-  private readonly onSnapshot: (state: State, counter: number) => void;
+  private readonly key: string;
+  private readonly onSnapshot: (restored: Counted<State>, stored: StoredSnapshot) => void;
   private readonly coverage: Coverage = {
     address: '',
     incarnation: '',
@@ -26,12 +28,14 @@ export class SnapshotRead<State> extends EventRead {
 
   constructor(
     context: Pick<ClientContext, 'stream' | 'incarnation'>,
-    options: Pick<ReadOptions, 'glob' | 'consistency' | 'onStarted' | 'signal'>,
+    options: ReadOptions,
     snapshots: Snapshots<State>,
+    key: string,
     onSnapshot: SnapshotRead<State>['onSnapshot'],
   ) {
     super(context, options);
     this.snapshots = snapshots;
+    this.key = key;
     this.onSnapshot = onSnapshot;
   }
 
@@ -41,7 +45,7 @@ export class SnapshotRead<State> extends EventRead {
     this.coverage.globs = filter?.globs ?? [];
     this.coverage.filter = filter && (needsVersion5(filter) || filter.types.length > 0) ? filter : undefined;
     // A resumed read keeps its original end, and another node's snapshot might be newer than that.
-    return this.coverage.incarnation === '' ? { ...request, snapshotKey: this.snapshots.key } : request;
+    return this.coverage.incarnation === '' ? { ...request, snapshotKey: this.key } : request;
   }
 
   override take(response: proto.ReadResponse, address: string): Event[] | undefined {
@@ -62,9 +66,9 @@ export class SnapshotRead<State> extends EventRead {
   }
 
   /** Saves the state after the whole read, if enough events were applied. */
-  saveIfDue(state: State): Promise<void> | undefined {
+  saveIfDue(state: Counted<State>): Promise<void> | undefined {
     const isDue = this.maySave && this.events >= this.snapshots.every;
-    return isDue ? this.snapshots.save(state, this.coverage, this.signal) : undefined;
+    return isDue ? this.snapshots.save(this.key, state, this.coverage, this.signal) : undefined;
   }
 
   private begin({ incarnation, snapshot, maySaveSnapshot, snapshotGeneration }: proto.ReadStarted): void {
@@ -81,6 +85,7 @@ export class SnapshotRead<State> extends EventRead {
     this.coverage.firstCounter = snapshot.firstCounter;
     // Like a checkpoint, a snapshot moves the position from which the read resumes.
     super.take({ content: { $case: 'checkpointId', value: lastId } }, this.coverage.address);
-    this.onSnapshot(decoded.state, parseEventId(lastId, 'snapshot.last_id').counter);
+    const lastCounter = parseEventId(lastId, 'snapshot.last_id').counter;
+    this.onSnapshot(decoded, { bytes: snapshot.state, firstCounter: snapshot.firstCounter, lastCounter });
   }
 }

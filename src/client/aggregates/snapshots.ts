@@ -1,3 +1,4 @@
+import { crc32 } from 'node:zlib';
 import { invalidArgument, LIMITS, messageOf, toFlotillaError } from '../../base/index.js';
 import { checkProjectionName } from '../../event/index.js';
 import { proto, unpackState } from '../../wire/index.js';
@@ -7,12 +8,13 @@ import type { ClientContext } from '../connection/retry-state.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import { optionsCheck } from '../option-check.js';
 import { warnOnce } from '../warnings.js';
+import { isObject } from './state-copy.js';
 import { encodeState } from './state-encoding.js';
 
 export interface SnapshotOptions<State = unknown> {
   /** Names the kind of state, such as `balance`. Aggregates that fold the same events differently need other names. */
   readonly name: string;
-  /** Change it whenever `initial` or `evolve` changes. Snapshots of other versions are ignored. */
+  /** Change it whenever `evolve` changes. Snapshots of another version or initial state are ignored. */
   readonly version: number | string;
   /** A load that applies at least this many events saves a snapshot. Default: 50. */
   readonly every?: number | undefined;
@@ -38,17 +40,24 @@ const OVER_LIMIT =
 /** The events that a state summarizes, and the node that served them. */
 export type Coverage = Omit<proto.SaveSnapshotRequest, 'stream' | 'snapshotKey' | 'state'> & { address: string };
 
+/** A state, and the number of events that it summarizes. */
+export interface Counted<State> {
+  readonly state: State;
+  readonly count: number;
+}
+
 /** The snapshot saves in flight per client. Stored here because aggregates are often created per command. */
 const SAVES = new WeakMap<ClientContext, { readonly running: Set<string>; pausedUntilMs: number }>();
 
 /** Decodes and saves the snapshots of one kind of state. Snapshots are a cache, so their failures only warn. */
 export class Snapshots<State> {
-  readonly key: string;
   readonly every: number;
+  private readonly label: string;
+  private readonly signature: string;
   private readonly context: ClientContext;
   private readonly options: SnapshotOptions<State>;
 
-  constructor(context: ClientContext, options: SnapshotOptions<State>) {
+  constructor(context: ClientContext, options: SnapshotOptions<State>, signature = '') {
     checkSnapshotOptions(options, 'snapshot');
     const { name, version, every = LIMITS.aggregateSnapshotEvents } = options;
     checkText(name, 'snapshot.name');
@@ -58,21 +67,29 @@ export class Snapshots<State> {
     if (!Number.isSafeInteger(every) || every < 1) throw invalidArgument('snapshot.every: must be a positive integer');
     if ((options.serialize === undefined) !== (options.deserialize === undefined))
       throw invalidArgument('snapshot: serialize and deserialize must be given together');
-    this.key = `${name}@${version}`;
+    this.label = `${name}@${version}`;
+    this.signature = signature;
     this.every = every;
     this.context = context;
     this.options = options;
   }
 
-  /** Returns undefined if the snapshot cannot be used. */
-  decode(bytes: Uint8Array): { readonly state: State } | undefined {
+  /** The key covers the initial state and the event definitions, so that changing them needs no new version. */
+  keyFor(initial: State): string {
+    return `${this.label}#${crc32(this.signature + this.describe(initial)).toString(36)}`;
+  }
+
+  /** Returns a new state on each call, or undefined if the snapshot cannot be used. */
+  decode(bytes: Uint8Array): Counted<State> | undefined {
     try {
-      const data = unpackState(bytes);
-      if (this.options.deserialize === undefined) return { state: data as State };
+      // Buffers in the state would otherwise be views of `bytes`.
+      const [count, data] = unpackState(Buffer.from(bytes)) as [unknown, unknown];
+      if (typeof count !== 'number') throw new Error('it has an unknown format');
+      if (this.options.deserialize === undefined) return { state: data as State, count };
       const state = this.options.deserialize(data);
       if (state instanceof Promise || (state === undefined && data !== undefined))
         throw new Error('snapshot.deserialize must return the state synchronously');
-      return { state };
+      return { state, count };
     } catch (error) {
       this.warn('was ignored', error);
       return undefined;
@@ -80,8 +97,13 @@ export class Snapshots<State> {
   }
 
   /** Makes one short attempt, and never rejects. */
-  async save(state: State, { address, ...coverage }: Coverage, signal: AbortSignal | undefined): Promise<void> {
-    const { context, key } = this;
+  async save(
+    key: string,
+    state: Counted<State>,
+    { address, ...coverage }: Coverage,
+    signal: AbortSignal | undefined,
+  ): Promise<void> {
+    const { context } = this;
     const saves = SAVES.get(context) ?? { running: new Set<string>(), pausedUntilMs: 0 };
     SAVES.set(context, saves);
     const id = JSON.stringify([key, coverage.filter ?? coverage.globs]);
@@ -103,11 +125,22 @@ export class Snapshots<State> {
     }
   }
 
-  private encode(state: State): Uint8Array | undefined {
+  private describe(initial: State): string {
+    try {
+      const data =
+        isObject(initial) && this.options.serialize !== undefined ? this.options.serialize(initial) : initial;
+      return JSON.stringify(data, describeValue);
+    } catch {
+      // The state is circular, or `serialize` expects one with events.
+      return '';
+    }
+  }
+
+  private encode({ state, count }: Counted<State>): Uint8Array | undefined {
     try {
       const data = this.options.serialize === undefined ? state : this.options.serialize(state);
       if (data === undefined && state !== undefined) throw new Error('snapshot.serialize returned undefined');
-      return encodeState(data);
+      return encodeState([count, data]);
     } catch (error) {
       this.warn('was not saved', error);
       return undefined;
@@ -115,9 +148,17 @@ export class Snapshots<State> {
   }
 
   private warn(outcome: string, error: unknown): void {
-    const subject = `aggregate snapshot ${this.key} ${outcome}`;
+    const subject = `aggregate snapshot ${this.label} ${outcome}`;
     warnOnce(`${subject}: ${messageOf(error)}`, subject);
   }
+}
+
+/** A replacer that keeps the values which JSON would lose. */
+function describeValue(this: Record<string, unknown>, key: string, value: unknown): unknown {
+  // An initial date is often the current time, which would give every load another key.
+  if (this[key] instanceof Date) return 'Date';
+  if (value instanceof Map || value instanceof Set) return [...value];
+  return isObject(value) ? value : `${typeof value} ${typeof value === 'function' ? '' : String(value)}`;
 }
 
 export async function discardSnapshots(context: ClientContext, options: CallOptions): Promise<void> {

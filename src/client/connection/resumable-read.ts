@@ -97,3 +97,12 @@ export async function* resumableRead<Response, Item>(
     read.onReconnect?.(failure);
   }
 }
+
+/** Passes each item of a read to `take`, which can return false to stop. An error that it throws ends the read. */
+export async function readEach<Response, Item>(
+  context: ClientContext,
+  read: ResumableRead<Response, Item>,
+  take: (item: Item) => unknown,
+): Promise<void> {
+  for await (const item of resumableRead(context, () => read)) if (take(item) === false) return;
+}

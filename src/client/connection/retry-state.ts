@@ -18,6 +18,7 @@ export interface ClientContext {
   readonly incarnation: IncarnationPin;
   readonly followLeader: boolean;
   readonly compression?: boolean;
+  readonly aggregateCacheBytes?: number;
   readonly deprecated?: DeprecatedClientOptions;
   /** A call fails after this long without progress. */
   readonly timeoutMs: number;

@@ -87,7 +87,11 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
   /** Changes the given settings. Running jobs keep their events unless the filter or the order changes. */
   async set(changes: Omit<GroupOptions, 'start'>, options: CallOptions = {}): Promise<GroupInfo> {
     checkGroupChanges(changes, 'changes', this.context.stream);
-    const request = { stream: this.context.stream, name: this.name, settings: settingsOf(changes) };
+    const request = {
+      stream: this.context.stream,
+      name: this.name,
+      settings: settingsOf(this.form.plainTerms?.(changes) ?? changes),
+    };
     return infoOf(await callWithRetry(this.context, GROUP, 'setGroup', request, { signal: signalOf(options) }));
   }
 

@@ -77,6 +77,10 @@ export class ConsumerSession {
     this.call = this.client.duplex('consume');
   }
 
+  get stream(): string {
+    return this.context.stream;
+  }
+
   get wasBlocked(): boolean {
     return this.watch?.wasBlocked ?? false;
   }
@@ -174,7 +178,7 @@ export class ConsumerSession {
 
   async respond({ id, event }: Delivered, inputs: readonly EventInput[], options?: AppendOptions): Promise<Receipt> {
     const events = toNewEvents(inputs, parseEventId(event.id, 'event.id'));
-    const sending = { stream: this.context.stream, cause: event };
+    const sending = { stream: this.context.stream, cause: event, keepsEvents: options !== undefined };
     return await traceSend(sending, events, (traced) => this.sendResponse(id, traced, options));
   }
 

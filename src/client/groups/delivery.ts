@@ -28,6 +28,7 @@ export type Nack = { readonly afterMs?: number; readonly error?: string } | { re
 
 /** The operations that settle or extend one delivery. */
 export interface DeliveryActions {
+  readonly stream: string;
   readonly signal: AbortSignal;
   acknowledge(): Promise<void>;
   refuse(refusal: Nack): Promise<void>;
@@ -109,8 +110,17 @@ export class Delivery<Out = Event, In = EventInput> {
    * await delivery.respond([{ namespace: '/invoices/7', data: { total: 42 } }]);
    */
   async respond(events: readonly In[], options?: AppendOptions): Promise<Receipt> {
-    const inputs = this.form.encode(events);
-    return await this.settle(() => this.answers.respond(inputs, options), options, checkAppendOptions);
+    return await this.respondEncoded(this.form.encode(events), this.form.plainTerms?.(options) ?? options);
+  }
+
+  /** @internal */
+  respondEncoded(inputs: readonly EventInput[], options?: AppendOptions): Promise<Receipt> {
+    return this.settle(() => this.answers.respond(inputs, options), options, checkAppendOptions);
+  }
+
+  /** @internal */
+  get origin(): { readonly stream: string; readonly eventId: string } {
+    return { stream: this.answers.stream, eventId: this.source.id };
   }
 
   private async settle<Result>(

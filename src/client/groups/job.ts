@@ -35,6 +35,10 @@ export class Job implements DeliveryActions {
     return this.controller.signal;
   }
 
+  get stream(): string {
+    return this.membership.stream;
+  }
+
   get isOpen(): boolean {
     return this.lost === undefined && this.answer === 'none';
   }

@@ -38,10 +38,6 @@ export interface AppendConditions {
   readonly after?: string | undefined;
   /** Requires that these events are still the last in their namespaces. */
   readonly expectLast?: ExpectedLast | readonly ExpectedLast[] | undefined;
-  /** @internal See `ConditionTerms`. Both need another condition. */
-  readonly erasureGeneration?: number | undefined;
-  /** @internal */
-  readonly retainedFrom?: number | undefined;
 }
 
 export interface AppendOptions extends AppendConditions, CallOptions {
@@ -65,10 +61,11 @@ export interface AppendTerms {
 
 export const NO_TERMS: AppendTerms = { conditions: [], idempotencyKey: '' };
 
+/** The key of further conditions in the options of an append. A command has one for each of its aggregates. */
+export const CONDITION_TERMS = Symbol.for('flotilla.conditionTerms');
+
 export const checkAppendOptions = optionsCheck<AppendOptions>({
   expectNone: 'any',
-  erasureGeneration: 'any',
-  retainedFrom: 'any',
   after: 'string',
   expectLast: 'any',
   idempotencyKey: 'string',
@@ -95,7 +92,7 @@ export function termsOf(options: AppendOptions | undefined, stream?: string): Ap
 export function conditionsOf(options: AppendConditions, stream?: string): ConditionTerms[] {
   checkAppendOptions(options, 'options', stream);
   const { expectNone, after, expectLast = [] } = options;
-  const conditions: ConditionTerms[] = [];
+  const conditions: ConditionTerms[] = [...(Reflect.get(options, CONDITION_TERMS) ?? [])];
   if (expectNone !== undefined) {
     const { globs, anyOf } = queryOf(expectNone);
     conditions.push({
@@ -106,9 +103,7 @@ export function conditionsOf(options: AppendConditions, stream?: string): Condit
   } else if (after !== undefined) throw invalidArgument('after: requires expectNone');
   for (const last of isList(expectLast) ? expectLast : [expectLast]) conditions.push(conditionOf(last));
   compileConditions(conditions);
-  const { erasureGeneration, retainedFrom } = options;
-  if (erasureGeneration === undefined) return conditions;
-  return conditions.map((terms) => ({ erasureGeneration, retainedFrom, ...terms }));
+  return conditions;
 }
 
 /** A query has no globs at the top level, so that an older node rejects it instead of ignoring the items. */

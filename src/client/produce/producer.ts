@@ -132,7 +132,11 @@ export class Producer implements AsyncDisposable {
       const terms = termsOf(options, this.context.stream);
       const signal = options?.signal;
       if (registeredTelemetry() === undefined) return this.send(events, terms, signal);
-      const sending = { stream: this.context.stream, unresolved: this.unresolved };
+      const sending = {
+        stream: this.context.stream,
+        unresolved: this.unresolved,
+        keepsEvents: terms.conditions.length > 0,
+      };
       return traceSend(sending, events, (traced) => this.send(traced, terms, signal));
     } catch (error) {
       return Promise.reject(error);

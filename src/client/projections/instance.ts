@@ -84,6 +84,11 @@ export class Instance<Out, Transaction> {
     if (signal?.aborted !== true) throw clientClosed();
   }
 
+  /** Stores the projection and its filter. A lease that this acquires is released at once. */
+  async register(): Promise<void> {
+    await (await this.acquire())?.release();
+  }
+
   private async loop(): Promise<void> {
     const { signal } = this.stop;
     while (!signal.aborted) {

@@ -3,7 +3,7 @@ import { checkProjectionName, formatEventId, parseEventId } from '../../event/in
 import { checkText, wordOf } from '../arguments.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/retry-state.js';
-import { type CallOptions, signalOf } from '../connection/signals.js';
+import { abortable, type CallOptions, signalOf, throwIfAborted } from '../connection/signals.js';
 import type { Event } from '../read/event.js';
 import { FILTER_KINDS, filterOf } from '../read/filter-options.js';
 import type { Definition } from './epoch.js';
@@ -36,6 +36,16 @@ export class Projection<Out = Event> {
     this.name = name;
     const filter = hasFilter ? filterOf(options) : undefined;
     this.definition = { context, name, form, filter, growFilter: hasFilter && options.growFilter === true };
+  }
+
+  /**
+   * Creates the projection or grows its filter, as `run()` does when it starts. Await it before appending a new kind of
+   * event, so that a running older instance cannot skip that event.
+   */
+  async create(options: CallOptions = {}): Promise<void> {
+    const signal = signalOf(options);
+    throwIfAborted(signal);
+    await abortable(new Instance(this.definition, () => undefined, {}).register(), signal, 'OUTCOME_UNKNOWN');
   }
 
   /**

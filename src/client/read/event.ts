@@ -34,7 +34,6 @@ export type EventSource = Pick<
   | 'eventAt'
 >;
 
-const NO_METADATA: ReadonlyMap<string, string> = new Map();
 /** `ignoreBOM` preserves a leading U+FEFF, which the decoder would otherwise strip from the producer's data. */
 const utf8 = new TextDecoder('utf-8', { ignoreBOM: true });
 
@@ -46,8 +45,10 @@ export class Event {
   readonly actor: number;
   /** Unix milliseconds, set by the stream's leader. Not monotonic. */
   readonly timestampMs: number;
-  private readonly source: EventSource;
-  private readonly position: number;
+  /** @internal */
+  readonly source: EventSource;
+  /** @internal */
+  readonly position: number;
 
   /** @internal */
   constructor(source: EventSource, position: number, eventCounter: number, actor: number, timestampMs: number) {
@@ -111,7 +112,7 @@ export class Event {
   }
 
   get metadata(): ReadonlyMap<string, string> {
-    return this.source.metadataOf(this.position) ?? NO_METADATA;
+    return this.source.metadataOf(this.position) ?? new Map();
   }
 
   /** Decodes the data as UTF-8. Invalid bytes become U+FFFD. */

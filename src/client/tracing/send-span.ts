@@ -11,11 +11,20 @@ interface Sending {
   readonly stream: string;
   /** The event being responded to. */
   readonly cause?: object | undefined;
+  /** Whether the caller may ask for {@link tracedEventsOf}. */
+  readonly keepsEvents?: boolean;
   /** Set for a named producer. */
   readonly unresolved?: UnresolvedSends | undefined;
 }
 
 type Send<Result> = (events: readonly NewEvent[]) => Promise<Result>;
+
+const TRACED = new WeakMap<Receipt, readonly NewEvent[]>();
+
+/** The events of a receipt as they were sent, with their trace context. Undefined if tracing was off. */
+export function tracedEventsOf(receipt: Receipt): readonly NewEvent[] | undefined {
+  return TRACED.get(receipt);
+}
 
 /** Calls `send` synchronously. If tracing is on, records a span and adds its context to the events. */
 export function traceSend<Result>(sending: Sending, events: readonly NewEvent[], send: Send<Result>): Promise<Result> {
@@ -26,18 +35,23 @@ export function traceSend<Result>(sending: Sending, events: readonly NewEvent[],
 /** The span is never made active, because connections and timers that this call starts would inherit it. */
 async function sendInSpan<Result>(
   telemetry: Telemetry,
-  { stream, cause, unresolved }: Sending,
+  { stream, cause, unresolved, keepsEvents }: Sending,
   events: readonly NewEvent[],
   send: Send<Result>,
 ): Promise<Result> {
   const kind = events.every(hasContext) ? SPAN_KIND.client : SPAN_KIND.producer;
   const options = { kind, attributes: attributesOf(events), links: linksOf(telemetry, events) };
   const [span, context] = telemetry.start('send', stream, options, parentOfSend(telemetry, cause));
-  const sendWith = (carrier: Carrier): Promise<Result> => send(withContext(events, carrier));
+  let sent = events;
+  const sendWith = (carrier: Carrier): Promise<Result> => {
+    sent = withContext(events, carrier);
+    return send(sent);
+  };
   try {
     const carrier = telemetry.inject(context);
     const result = await (unresolved?.send(events, carrier, sendWith) ?? sendWith(carrier));
     if (result instanceof Receipt && result.count === 1) span.setAttribute('messaging.message.id', result.id);
+    if (result instanceof Receipt && keepsEvents) TRACED.set(result, sent);
     span.end();
     return result;
   } catch (error) {

@@ -1,95 +1,115 @@
-import { FlotillaError, invalidArgument, messageOf } from '../../base/index.js';
-import { excerpt } from '../../event/index.js';
-import { decodePayload, invalidPayload } from '../../wire/index.js';
+import { invalidArgument } from '../../base/index.js';
 import { checkOptions, checkText } from '../arguments.js';
-import { checkEventKeys, type EventInput } from '../produce/event-input.js';
+import type { EventInput } from '../produce/event-input.js';
 import type { Event } from '../read/event.js';
-import { warnOnce } from '../warnings.js';
+import {
+  AggregateDefinition,
+  type AggregateRules,
+  type CheckedEntityScope,
+  type EntityScope,
+  type KeyNames,
+} from './aggregate-definition.js';
+import { EventCatalog } from './event-catalog.js';
 import type { EventForm } from './event-form.js';
-import type { EventAt, EventSchemas, InputAt, TypedEvent } from './event-types.js';
-import { NamespaceTemplate } from './namespace-template.js';
-import { isSchema, type StandardSchema, validate } from './standard-schema.js';
-import { storedData } from './stored-data.js';
+import { type EventDefinition, EventKind, type SchemaOrNone } from './event-kind.js';
+import type { CheckedGlob, DataArguments, EventAt, EventSchemas, InputAt, TemplateOf } from './event-types.js';
+import type { NamespaceOf, ParameterNames, Values } from './namespace-template.js';
+import type { StandardSchema } from './standard-schema.js';
+import { globOf } from './template-globs.js';
 
-const DEFAULT_TYPE = 'application/json';
-
-interface Definition {
-  readonly template: NamespaceTemplate;
-  readonly schema: StandardSchema;
-}
-
-/** A set of event types, created by {@link defineEvents} for {@link FlotillaClient.typed}. */
-export class EventDefinitions<Schemas extends EventSchemas> implements EventForm<EventAt<Schemas>, InputAt<Schemas>> {
+/**
+ * A set of event types, created by {@link defineEvents} for {@link FlotillaClient.typed}. `IsStrict` is true unless all
+ * definitions are bare schemas.
+ */
+export class EventDefinitions<Schemas extends EventSchemas, IsStrict extends boolean = boolean>
+  implements EventForm<EventAt<Schemas>, InputAt<Schemas>>
+{
   /** Globs that match the defined events. */
   readonly globs: readonly string[];
-  private readonly definitions: readonly Definition[];
+  /** Whether any definition is more than a bare schema. If so, a glob that matches no definition does not compile. */
+  readonly isStrict: IsStrict;
+  /** @internal */
+  readonly catalog: EventCatalog;
 
   /** @internal */
-  constructor(schemas: Schemas) {
-    checkOptions(schemas, {}, 'schemas');
-    this.definitions = Object.entries(schemas).map(([text, schema]) => {
-      if (!isSchema(schema)) throw invalidArgument(`${text}: the schema must implement Standard Schema`);
-      return { template: new NamespaceTemplate(text), schema };
-    });
-    this.globs = this.definitions.map(({ template }) => template.glob);
-    for (const [position, { template }] of this.definitions.entries()) {
-      const other = this.definitions.slice(0, position).find((earlier) => earlier.template.overlaps(template));
-      if (other === undefined) continue;
-      throw invalidArgument(
-        `${other.template.text} and ${template.text} can match the same namespace; change one of them`,
-      );
-    }
+  constructor(kinds: readonly EventKind[]) {
+    this.catalog = new EventCatalog(kinds);
+    this.globs = kinds.map(({ template }) => template.glob);
+    this.isStrict = this.catalog.isStrict as IsStrict;
+    this.event = this.event.bind(this);
+  }
+
+  /**
+   * Creates an event to append, and escapes its parameters. The function also works detached from this object.
+   * @example
+   * shop.event('/orders/{id}/paid', { id }, { by: 'card' });
+   */
+  event<Template extends TemplateOf<Schemas>>(
+    template: Template,
+    params: Values<ParameterNames<Template>>,
+    ...[data, options = {}]: DataArguments<Schemas[Template]>
+  ): InputAt<Schemas> {
+    const kind = this.catalog.kindOf(template, 'template');
+    checkOptions(options, {});
+    const namespace = kind.template.fill((name) => kind.componentOf(params, name));
+    return kind.describe(Object.assign({}, options, { namespace, data }) as EventInput, template) as InputAt<Schemas>;
+  }
+
+  /**
+   * Converts a pattern with parameters to a glob. A parameter that is not in `params` matches any value.
+   * @example
+   * shop.glob('/orders/{id}/*', { id });
+   */
+  glob<const Pattern extends string>(
+    pattern: CheckedGlob<Schemas, true, Pattern>,
+    params: Partial<Values<ParameterNames<Pattern>>> = {},
+  ): NamespaceOf<Pattern> {
+    checkText(pattern, 'pattern');
+    checkOptions(params, {}, 'params');
+    // A misnamed key would leave a wildcard in place of the value.
+    for (const name of Object.keys(params))
+      if (!pattern.includes(`{${name}}`)) throw invalidArgument(`params.${name}: is not a parameter of ${pattern}`);
+    return globOf(this.catalog, pattern, params) as NamespaceOf<Pattern>;
+  }
+
+  /**
+   * Defines a kind of aggregate, which {@link TypedClient.aggregate} binds to one entity.
+   * @example
+   * const Account = bank.aggregate('/accounts/{owner}', {
+   *   initial: () => 0,
+   *   evolve: {
+   *     '/accounts/{owner}/deposited': (balance, { data }) => balance + data.amount,
+   *     '/accounts/{owner}/withdrawn': (balance, { data }) => balance - data.amount,
+   *   },
+   * });
+   */
+  aggregate<const Scope extends EntityScope, State>(
+    scope: CheckedEntityScope<Schemas, Scope>,
+    rules: AggregateRules<Schemas, Scope, State>,
+  ): AggregateDefinition<KeyNames<Scope>, State> {
+    return new AggregateDefinition(this.catalog, scope, rules);
+  }
+
+  /**
+   * Returns the definitions of both sets, so that each module of an application can define its own events.
+   * @example
+   * const shop = orders.merge(customers).merge(stock);
+   */
+  merge<Others extends EventSchemas, AreStrict extends boolean>(
+    others: EventDefinitions<Others, AreStrict>,
+  ): EventDefinitions<Schemas & Others, [IsStrict] extends [true] ? true : AreStrict> {
+    if (others?.catalog === undefined) throw invalidArgument('others: must be a result of defineEvents');
+    return new EventDefinitions([...this.catalog.kinds, ...others.catalog.kinds]);
   }
 
   /** Converts typed inputs to plain ones, validating the data in the form in which readers will see it. */
   encode(inputs: readonly InputAt<Schemas>[]): EventInput[] {
-    if (!Array.isArray(inputs)) throw invalidArgument('events: must be an array');
-    return inputs.map((input: EventInput, position) => {
-      const field = `events[${position}]`;
-      checkEventKeys(input, field);
-      const { namespace, data: value, contentType = DEFAULT_TYPE } = input;
-      checkText(namespace, `${field}.namespace`);
-      const { schema, template } = this.find(namespace, `${field}.namespace`);
-      try {
-        const { data, isStable } = storedData(schema, value, contentType);
-        if (!isStable)
-          warnOnce(
-            `the schema of ${template.text} gives a different value on each read; pass generated values in data`,
-          );
-        return { ...input, data, contentType: data && contentType };
-      } catch (error) {
-        throw invalidPayload(`${field}.data`, error);
-      }
-    });
+    return this.catalog.encode(inputs as readonly EventInput[]);
   }
 
-  /** Converts an event to its typed form. Throws UNEXPECTED_EVENT if it matches no definition. */
+  /** Converts an event to its typed form and current version. Throws UNEXPECTED_EVENT if it matches no definition. */
   decode(event: Event): EventAt<Schemas> {
-    const { id, namespace, type, parentId, timestamp, metadata, contentType = DEFAULT_TYPE } = event;
-    try {
-      const { template, schema, params } = this.find(namespace, 'namespace');
-      const isEmpty = event.data.byteLength === 0 && event.contentType === undefined;
-      const data = validate(schema, isEmpty ? undefined : decodePayload(event.data, contentType));
-      const typed: TypedEvent = {
-        ...{ id, template: template.text, params, namespace, data },
-        ...{ type, parentId, timestamp, metadata },
-        ...(event.deliverAt && { deliverAt: event.deliverAt }),
-      };
-      return typed as EventAt<Schemas>;
-    } catch (error) {
-      const message = `event ${id} in ${excerpt(namespace)} does not match its definition: ${messageOf(error)}`;
-      throw new FlotillaError('UNEXPECTED_EVENT', message, { cause: error });
-    }
-  }
-
-  private find(namespace: string, field: string): Definition & { readonly params: Record<string, string> } {
-    const parts = namespace.split('/');
-    for (const definition of this.definitions) {
-      const params = definition.template.match(parts);
-      if (params !== undefined) return { ...definition, params };
-    }
-    const templates = this.definitions.map(({ template }) => template.text).join(', ');
-    throw invalidArgument(`${field}: ${excerpt(namespace)} does not match any of ${templates}`);
+    return this.catalog.decode(event) as EventAt<Schemas>;
   }
 }
 
@@ -99,17 +119,29 @@ export type EventOf<Definitions> = Definitions extends EventDefinitions<infer Sc
 /** The union of events that a typed client can append. */
 export type InputOf<Definitions> = Definitions extends EventDefinitions<infer Schemas> ? InputAt<Schemas> : never;
 
+/** The state of a kind of aggregate: `type Cart = StateOf<typeof Cart>`. */
+export type StateOf<Definition> = Definition extends AggregateDefinition<string, infer State> ? State : never;
+
 /**
- * Defines the data type of each namespace, using any Standard Schema library, such as Zod, Valibot, ArkType or Effect.
- * A parameter in braces matches one path component.
+ * Defines the events of each namespace template, using any Standard Schema library, such as Zod, Valibot, ArkType or
+ * Effect. A parameter in braces matches one path component. Each value is an {@link EventDefinition} or a bare schema.
  *
  * @example
  * const shop = defineEvents({
- *   '/orders/{id}/placed': z.object({ total: z.number() }),
- *   '/orders/{id}/paid': z.object({ by: z.string() }),
+ *   '/orders/{id}/placed': { data: z.object({ customer: z.string() }), tags: ({ data }) => ({ customer: data.customer }) },
+ *   '/orders/{id}/shipped': {},
  * });
- * await client.typed(shop).produce({ namespace: '/orders/7/placed', data: { total: 42 } });
+ * await client.typed(shop).produce(shop.event('/orders/{id}/placed', { id: 7 }, { customer: 'ann' }));
  */
-export function defineEvents<const Schemas extends EventSchemas>(schemas: Schemas): EventDefinitions<Schemas> {
-  return new EventDefinitions(schemas);
+export function defineEvents<const Schemas extends EventSchemas>(schemas: Schemas): EventDefinitions<Schemas>;
+export function defineEvents<Schemas>(
+  definitions: {
+    readonly [Template in keyof Schemas]:
+      | (Schemas[Template] & StandardSchema)
+      | EventDefinition<Template & string, Schemas[Template]>;
+  },
+): EventDefinitions<{ readonly [Template in keyof Schemas]: SchemaOrNone<Schemas[Template]> }, true>;
+export function defineEvents(definitions: object): unknown {
+  checkOptions(definitions, {}, 'schemas');
+  return new EventDefinitions(Object.entries(definitions).map(([text, given]) => new EventKind(text, given)));
 }

@@ -9,6 +9,12 @@ export interface EventForm<Out, In> {
   encode(inputs: readonly In[]): readonly EventInput[];
   /** False if the event must wait for a newer deployment of the application. Without this method, none must. */
   knows?(event: Event): boolean;
+  /** False if no definition matches the namespace. Without this method, every event is defined. */
+  defines?(event: Event): boolean;
+  /** Converts the templates and tag values in the options of a filter or a condition. */
+  plainTerms?<Options>(options: Options): Options;
+  /** Changes when a definition is added or removed, or gets another version. */
+  readonly signature?: string;
 }
 
 export const UNTYPED_FORM: EventForm<Event, EventInput> = {

@@ -18,6 +18,8 @@ export interface TypedEvent<Template extends string = string, Data = unknown> {
   readonly namespace: NamespaceOf<Template>;
   readonly data: Data;
   readonly type: string | undefined;
+  /** Always set by the client. It is optional so that events built in tests can omit it. */
+  readonly tags?: readonly string[];
   /** Id of the event that caused this one. */
   readonly parentId: string | undefined;
   /** Set by the stream's leader; not monotonic. */
@@ -35,7 +37,7 @@ export type TypedEventInput<Template extends string = string, Data = unknown> = 
     ? { readonly data?: Data }
     : { readonly data: Data });
 
-type TemplateOf<Schemas extends EventSchemas> = keyof Schemas & string;
+export type TemplateOf<Schemas extends EventSchemas> = keyof Schemas & string;
 
 /** The defined events that a glob can match, or all of them if no glob is given. */
 export type EventAt<Schemas extends EventSchemas, Glob extends string = string> = {
@@ -48,3 +50,35 @@ export type EventAt<Schemas extends EventSchemas, Glob extends string = string> 
 export type InputAt<Schemas extends EventSchemas> = {
   [Template in TemplateOf<Schemas>]: TypedEventInput<Template, SchemaInput<Schemas[Template]>>;
 }[TemplateOf<Schemas>];
+
+/** The fields of an event besides its namespace and data. */
+export type EventOptions = Omit<EventInput, 'namespace' | 'data'>;
+
+/** The arguments of `event()` after the parameters. The data is optional if the schema accepts undefined. */
+export type DataArguments<Schema extends StandardSchema> =
+  undefined extends SchemaInput<Schema>
+    ? [data?: SchemaInput<Schema>, options?: EventOptions]
+    : [data: SchemaInput<Schema>, options?: EventOptions];
+
+/**
+ * The glob itself, or a message for the compiler to show if it matches no defined event. Definitions that consist of
+ * bare schemas are not strict, because programs written for 0.2.0 must still compile.
+ */
+export type CheckedGlob<
+  Schemas extends EventSchemas,
+  IsStrict extends boolean,
+  Glob extends string,
+  Below extends string = never,
+> = [IsStrict] extends [true]
+  ? Glob extends unknown
+    ? true extends MaySelectAny<Glob | `${Glob}${Below}`, TemplateOf<Schemas>>
+      ? Glob
+      : `no defined event matches ${Glob}`
+    : never
+  : Glob;
+
+type MaySelectAny<Glob extends string, Template extends string> = Glob extends Template
+  ? true
+  : Template extends unknown
+    ? MaySelect<Glob, Template>
+    : never;

@@ -1,10 +1,14 @@
 import { invalidArgument } from '../../base/index.js';
 import { excerpt } from '../../event/index.js';
+import { checkOptions } from '../arguments.js';
 
 /** The parameters of a template, such as `id` for `/orders/{id}`. */
 export type ParametersOf<Template extends string> = { readonly [Name in ParameterNames<Template>]: string };
 
-type ParameterNames<Template extends string> = Template extends `${string}{${infer Name}}${infer Rest}`
+/** Values for the named parameters or tags. Readers get a number back as a string. */
+export type Values<Name extends string> = { readonly [Key in Name]: string | number };
+
+export type ParameterNames<Template extends string> = Template extends `${string}{${infer Name}}${infer Rest}`
   ? Name | ParameterNames<Rest>
   : never;
 
@@ -31,7 +35,7 @@ export type MaySelect<Glob extends string, Template extends string> = string ext
 /** Whether one path component of a glob can match one of a template. */
 type MayMatchComponent<Part extends string, Other extends string> = string extends Part
   ? true
-  : Part extends `${string}${'*' | '?' | '['}${string}`
+  : Part extends `${string}${'*' | '?' | '['}${string}` | `{${string}}`
     ? true
     : Other extends `{${string}}` | Part
       ? true
@@ -45,6 +49,7 @@ type Part = { readonly literal: string } | { readonly parameter: string };
  */
 export class NamespaceTemplate {
   readonly text: string;
+  readonly parameters: readonly string[];
   private readonly parts: readonly Part[];
 
   constructor(text: string) {
@@ -52,11 +57,27 @@ export class NamespaceTemplate {
     this.parts = text.split('/').map((part) => partOf(part, text));
     const names = this.parts.flatMap((part) => ('parameter' in part ? [part.parameter] : []));
     if (new Set(names).size < names.length) throw invalidTemplate(text, 'a parameter appears twice');
+    this.parameters = names;
+  }
+
+  /** The template up to its first parameter, such as `/orders/{id}`. Undefined if it has no parameters. */
+  get entity(): string | undefined {
+    return this.parameters.length === 0 ? undefined : this.text.slice(0, this.text.indexOf('}') + 1);
+  }
+
+  /** The literal components joined by dots, such as `orders.placed`. */
+  get dottedName(): string {
+    return this.parts.flatMap((part) => ('literal' in part && part.literal !== '' ? [part.literal] : [])).join('.');
+  }
+
+  /** Builds a namespace from the path component of each parameter. */
+  fill(componentOf: (parameter: string) => string): string {
+    return this.parts.map((part) => ('parameter' in part ? componentOf(part.parameter) : part.literal)).join('/');
   }
 
   /** The glob that matches the template's namespaces. */
   get glob(): string {
-    return this.parts.map((part) => ('parameter' in part ? '*' : part.literal)).join('/');
+    return this.fill(() => '*');
   }
 
   /** Whether any namespace matches both templates. */
@@ -85,8 +106,24 @@ export class NamespaceTemplate {
   }
 }
 
+/** The name in a path component such as `{id}`, or undefined if the component is not a parameter. */
+export function parameterOf(component: string): string | undefined {
+  return /^\{([A-Za-z]\w*)\}$/.exec(component)?.[1];
+}
+
+/** Returns one of the {@link Values} that a caller passed. An empty one is refused, because it names no entity. */
+export function parameterValue(params: unknown, name: string): string {
+  checkOptions(params, {}, 'params');
+  return textOfValue(Reflect.get(params as object, name), `params.${name}`);
+}
+
+export function textOfValue(value: unknown, field: string): string {
+  if ((typeof value === 'string' && value !== '') || Number.isSafeInteger(value)) return String(value);
+  throw invalidArgument(`${field}: must be a string that is not empty, or an integer`);
+}
+
 function partOf(text: string, template: string): Part {
-  const parameter = /^\{([A-Za-z]\w*)\}$/.exec(text)?.[1];
+  const parameter = parameterOf(text);
   if (parameter !== undefined) return { parameter };
   if (!/[{}*?[]/.test(text)) return { literal: text };
   throw invalidTemplate(

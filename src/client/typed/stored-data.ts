@@ -4,6 +4,8 @@ import { type StandardSchema, validate } from './standard-schema.js';
 
 export interface StoredData {
   readonly data: Uint8Array | undefined;
+  /** The value that readers will get. */
+  readonly output: unknown;
   /** False if the schema gives a different value on each read. */
   readonly isStable: boolean;
 }
@@ -18,13 +20,13 @@ export function storedData(schema: StandardSchema, value: unknown, contentType: 
   const decode = (data: Uint8Array | undefined): unknown => data && decodePayload(data, contentType);
   const input = encode(value);
   const output = validate(schema, decode(input));
-  const unchanged = { data: input, isStable: true };
+  const unchanged = { data: input, output, isStable: true };
 
   const attempt = (candidate: () => unknown): StoredData | undefined => {
     try {
       const data = encode(candidate());
       if (data !== undefined && input !== undefined && Buffer.compare(data, input) === 0) return unchanged;
-      return isDeepStrictEqual(validate(schema, decode(data)), output) ? { data, isStable: true } : undefined;
+      return isDeepStrictEqual(validate(schema, decode(data)), output) ? { data, output, isStable: true } : undefined;
     } catch {
       // The candidate has no encoding, or is not valid input for the schema.
       return undefined;
@@ -34,7 +36,7 @@ export function storedData(schema: StandardSchema, value: unknown, contentType: 
   // Class instances can differ in private fields that no comparison sees, so an output with any is not stored.
   const stored =
     attempt(() => (hasInstance(output) ? value : output)) ?? attempt(() => withKeysOf(output, decode(input)));
-  return stored ?? { data: input, isStable: isDeepStrictEqual(validate(schema, decode(input)), output) };
+  return stored ?? { data: input, output, isStable: isDeepStrictEqual(validate(schema, decode(input)), output) };
 }
 
 function isPlain(value: unknown): value is Record<string, unknown> {

@@ -1,27 +1,38 @@
-import { Aggregate, type AggregateOptions, type Evolve } from '../aggregates/aggregate.js';
+import { invalidArgument } from '../../base/index.js';
+import { Aggregate } from '../aggregates/aggregate.js';
+import type { CommandOptions, CommandTarget, Decide } from '../aggregates/command.js';
+import { type Aggregates, changeJointly, type JointReceipt, type StatesOf } from '../aggregates/joint-change.js';
+import type { AggregateOptions, Evolve, Model } from '../aggregates/model.js';
 import type { AggregateScope } from '../aggregates/scope.js';
-import { discardSnapshots } from '../aggregates/snapshots.js';
+import { checkOptions } from '../arguments.js';
+import type { MemberDiscovery } from '../connection/member-discovery.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import type { CallOptions } from '../connection/signals.js';
+import type { EraseOptions, Erasure, ErasureSelector } from '../erasure.js';
 import { ConsumerGroup } from '../groups/consumer-group.js';
 import { checkGroupOptions, type GroupOptions } from '../groups/group-options.js';
 import type { OptionsCheck } from '../option-check.js';
 import type { AppendOptions } from '../produce/append-options.js';
-import type { EventInput } from '../produce/event-input.js';
 import type { Receipt } from '../produce/receipt.js';
 import { Projection } from '../projections/projection.js';
 import { checkProjectionOptions, type ProjectionOptions } from '../projections/projection-options.js';
-import type { Event, EventIterator } from '../read/event.js';
+import { countOf } from '../read/bounds.js';
+import type { FilterOptions } from '../read/filter-options.js';
+import type { NamespaceSummary, NamespacesOptions } from '../read/namespaces.js';
 import { checkReadOptions, type ReadOptions } from '../read/read-options.js';
+import type { ScheduledOptions } from '../schedule.js';
+import type { AggregateDefinition } from './aggregate-definition.js';
+import type { EventCatalog } from './event-catalog.js';
 import type { EventDefinitions } from './event-definitions.js';
 import type { EventForm } from './event-form.js';
-import type { EventAt, EventSchemas, InputAt } from './event-types.js';
+import type { CheckedGlob, EventAt, EventSchemas, InputAt, TypedEvent } from './event-types.js';
+import { ForwardedCalls } from './forwarded-calls.js';
+import type { Values } from './namespace-template.js';
+import { globOf } from './template-globs.js';
 import { TypedEvents } from './typed-events.js';
-
-/** Options whose glob narrows the event type. Without a glob, all defined events are selected. */
-type WithGlob<Options, Glob extends string> = Omit<Options, 'glob'> & {
-  readonly glob?: Glob | readonly Glob[] | undefined;
-};
+import { knowledgeOf, type Selection, selectionOf, type TypedFilter } from './typed-filter.js';
+import { TypedProducer } from './typed-producer.js';
+import type { UntypedClient } from './untyped-client.js';
 
 type GlobOf<Scope extends AggregateScope> = Scope extends string
   ? Scope | `${Scope}/**`
@@ -29,30 +40,52 @@ type GlobOf<Scope extends AggregateScope> = Scope extends string
     ? Glob extends readonly string[]
       ? Glob[number]
       : Glob
-    : never;
+    : string;
 
-/** The FlotillaClient methods that a typed client delegates to. */
-interface UntypedClient {
-  append(events: readonly EventInput[], options?: AppendOptions): Promise<Receipt>;
-  publish(events: readonly EventInput[], options?: CallOptions): Promise<number>;
-  read(options?: ReadOptions): EventIterator;
-  get(id: string, options?: CallOptions): Promise<Event>;
-}
+/** The scope itself, or a type that makes the compiler name the part that matches no defined event. */
+type CheckedScope<Schemas extends EventSchemas, IsStrict extends boolean, Scope extends AggregateScope> = [
+  IsStrict,
+] extends [true]
+  ? [Scope] extends [string]
+    ? CheckedGlob<Schemas, true, Scope & string, '/**'>
+    : Scope & Mismatch<Exclude<CheckedGlob<Schemas, true, GlobOf<Scope>>, GlobOf<Scope>>>
+  : Scope;
+
+type Mismatch<Message> = [Message] extends [never] ? unknown : Message;
+
+/** The typed client for some definitions: `function checkOut(shop: ClientOf<typeof events>)`. */
+export type ClientOf<Definitions> =
+  Definitions extends EventDefinitions<infer Schemas, infer IsStrict> ? TypedClient<Schemas, IsStrict> : never;
 
 /**
- * A typed view of a {@link FlotillaClient} that shares its connections. Events that match no definition fail to compile
- * and are rejected before they are sent.
+ * A typed view of a {@link FlotillaClient} that shares its connections and has all of its calls. Events that match no
+ * definition fail to compile and are rejected before they are sent. Templates are accepted wherever globs are.
  */
-export class TypedClient<Schemas extends EventSchemas> {
-  private readonly client: UntypedClient;
-  private readonly context: ClientContext;
-  private readonly events: EventDefinitions<Schemas>;
+export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean = boolean> extends ForwardedCalls {
+  /** See {@link EventDefinitions.event}. */
+  readonly event: EventDefinitions<Schemas>['event'];
+  private readonly events: EventDefinitions<Schemas, IsStrict>;
+  private readonly catalog: EventCatalog;
+  private readonly target: CommandTarget<InputAt<Schemas>>;
 
   /** @internal Created by FlotillaClient. */
-  constructor(client: UntypedClient, context: ClientContext, events: EventDefinitions<Schemas>) {
-    this.client = client;
-    this.context = context;
+  constructor(
+    client: UntypedClient,
+    context: ClientContext,
+    members: MemberDiscovery,
+    events: EventDefinitions<Schemas, IsStrict>,
+  ) {
+    super(client, context, members);
+    if (events?.catalog === undefined) throw invalidArgument('events: must be a result of defineEvents');
+    this.event = events.event;
     this.events = events;
+    this.catalog = events.catalog;
+    this.target = { client, context, form: events };
+  }
+
+  /** Returns a typed client for another stream. Close it separately. See {@link FlotillaClient.forStream}. */
+  forStream(stream: string): TypedClient<Schemas, IsStrict> {
+    return this.client.forStream(stream).typed(this.events as never) as this;
   }
 
   /** Appends one event. See {@link FlotillaClient.produce}. */
@@ -62,7 +95,16 @@ export class TypedClient<Schemas extends EventSchemas> {
 
   /** Appends events as one atomic batch, optionally with conditions. See {@link FlotillaClient.append}. */
   async append(events: readonly InputAt<Schemas>[], options?: AppendOptions): Promise<Receipt> {
-    return await this.client.append(this.events.encode(events), options);
+    return await this.client.append(this.events.encode(events), this.catalog.plainTerms(options));
+  }
+
+  /** Appends events with `event` as their parent. See {@link FlotillaClient.respond}. */
+  async respond(
+    event: { readonly id: string },
+    events: readonly InputAt<Schemas>[],
+    options?: AppendOptions,
+  ): Promise<Receipt> {
+    return await this.client.respond(event, this.events.encode(events), this.catalog.plainTerms(options));
   }
 
   /** Sends non-durable events. See {@link FlotillaClient.publish}. */
@@ -70,17 +112,39 @@ export class TypedClient<Schemas extends EventSchemas> {
     return await this.client.publish(this.events.encode(events), options);
   }
 
+  /** Opens a named producer. See {@link FlotillaClient.openProducer}. */
+  async openProducer(name: string, options?: CallOptions): Promise<TypedProducer<InputAt<Schemas>>> {
+    return new TypedProducer(await this.client.openProducer(name, options), this.formOf());
+  }
+
   /**
    * Reads the defined events, or those that match a glob. See {@link FlotillaClient.read}. An event that does not match
    * its definition ends the read with UNEXPECTED_EVENT.
    *
    * @example
-   * for await (const event of client.typed(shop).read()) console.log(event.template, event.data);
+   * for await (const { params, data } of shop.read({ glob: '/orders/{id}/placed' })) console.log(params.id, data);
    */
   read<const Glob extends string = string>(
-    options: WithGlob<ReadOptions, Glob> = {},
+    options?: TypedFilter<ReadOptions, Schemas, IsStrict, Glob>,
   ): TypedEvents<EventAt<Schemas, Glob>> {
-    return new TypedEvents(this.client.read(this.withDefaultGlob(options, checkReadOptions)), this.formOf<Glob>());
+    return new TypedEvents(this.client.read(this.select(options, checkReadOptions).options), this.formOf<Glob>());
+  }
+
+  /** Like {@link read}, but continues with new events as they are committed. */
+  tail<const Glob extends string = string>(
+    options?: TypedFilter<Omit<ReadOptions, 'tail'>, Schemas, IsStrict, Glob>,
+  ): TypedEvents<EventAt<Schemas, Glob>> {
+    const { options: filter } = this.select(options, checkReadOptions);
+    return new TypedEvents(this.client.read({ ...filter, tail: true }), this.formOf<Glob>());
+  }
+
+  /** Like {@link read}, but yields arrays of events. */
+  async *readBatches<const Glob extends string = string>(
+    options?: TypedFilter<ReadOptions, Schemas, IsStrict, Glob>,
+  ): AsyncGenerator<EventAt<Schemas, Glob>[], void, undefined> {
+    const form = this.formOf<Glob>();
+    for await (const events of this.client.readBatches(this.select(options, checkReadOptions).options))
+      yield events.map((event) => form.decode(event));
   }
 
   /** Returns an event by id. See {@link FlotillaClient.get}. */
@@ -88,60 +152,128 @@ export class TypedClient<Schemas extends EventSchemas> {
     return this.events.decode(await this.client.get(id, options));
   }
 
+  /** Lists the defined events that are not yet due, or those that match a glob. See {@link FlotillaClient.scheduled}. */
+  async *scheduled<const Glob extends string = string>(
+    options?: TypedFilter<ScheduledOptions, Schemas, IsStrict, Glob>,
+  ): AsyncGenerator<EventAt<Schemas, Glob>, void, undefined> {
+    const given = this.catalog.plainTerms((options ?? {}) as ScheduledOptions);
+    checkOptions(given, {});
+    const form = this.formOf<Glob>();
+    // The listing takes only a few globs, so undefined events are skipped here and must not count towards the limit.
+    const selectsAll = given.glob === undefined;
+    let left = (selectsAll && countOf(given.limit, 'limit')) || Number.POSITIVE_INFINITY;
+    for await (const event of this.client.scheduled(selectsAll ? { ...given, limit: undefined } : given)) {
+      if (selectsAll && !this.catalog.defines(event)) continue;
+      yield form.decode(event);
+      if (--left === 0) return;
+    }
+  }
+
+  /** Lists the namespaces that match a glob or template. See {@link FlotillaClient.namespaces}. */
+  namespaces(glob?: string, options?: NamespacesOptions): AsyncGenerator<NamespaceSummary, void, undefined> {
+    return this.client.namespaces(typeof glob === 'string' ? globOf(this.catalog, glob) : glob, options);
+  }
+
   /**
-   * Returns a consumer group for the defined events, or those that match a glob. See {@link FlotillaClient.group}. A
-   * delivery's `event` throws UNEXPECTED_EVENT if it does not match its definition. As with any handler error, the
-   * event is redelivered and eventually parked.
+   * Returns a consumer group for the defined events, or those that match a glob. See {@link FlotillaClient.group}.
+   *
+   * A new group delivers the events of each entity in order. If `glob` is omitted or lists templates, the group's filter
+   * grows with each deployment. An event that this program does not know waits for a consumer that does. If an event has
+   * invalid data, the delivery's `event` throws UNEXPECTED_EVENT, so it is redelivered and eventually parked.
    */
   group<const Glob extends string = string>(
     name: string,
-    options: WithGlob<GroupOptions, Glob> = {},
+    options?: TypedFilter<GroupOptions, Schemas, IsStrict, Glob>,
   ): ConsumerGroup<EventAt<Schemas, Glob>, InputAt<Schemas>> {
-    return new ConsumerGroup(this.context, name, this.withDefaultGlob(options, checkGroupOptions), this.formOf<Glob>());
+    const { options: settings, kinds } = this.select<GroupOptions>(options, checkGroupOptions);
+    return new ConsumerGroup(this.context, name, settings, this.formOf<Glob>(kinds));
   }
 
   /**
-   * Returns a projection of the defined events, or those that match a glob. See {@link FlotillaClient.projection}. An
-   * event that does not match its definition ends the run with UNEXPECTED_EVENT.
+   * Returns a projection of the defined events, or those that match a glob. See {@link FlotillaClient.projection}.
+   *
+   * If `glob` is omitted or lists templates, the projection's filter grows with each deployment. At an event that this
+   * program does not know, an instance gives way to one that does. Invalid data ends the run with UNEXPECTED_EVENT.
    */
   projection<const Glob extends string = string>(
     name: string,
-    options: WithGlob<ProjectionOptions, Glob> = {},
+    options?: TypedFilter<ProjectionOptions, Schemas, IsStrict, Glob>,
   ): Projection<EventAt<Schemas, Glob>> {
-    return new Projection(
-      this.context,
-      name,
-      this.withDefaultGlob(options, checkProjectionOptions),
-      this.formOf<Glob>(),
-    );
+    const { options: filter, kinds } = this.follow<ProjectionOptions>(options, checkProjectionOptions);
+    return new Projection(this.context, name, filter, this.formOf<Glob>(kinds));
   }
 
+  /**
+   * Returns one aggregate of a kind that {@link EventDefinitions.aggregate} has defined.
+   * @example
+   * const order = await shop.aggregate(Order, { id }).read();
+   */
+  aggregate<Key extends string, State>(
+    definition: AggregateDefinition<Key, State>,
+    params: Values<NoInfer<Key>>,
+  ): Aggregate<State, TypedEvent, InputAt<Schemas>>;
   /** Returns an aggregate over typed events. See {@link FlotillaClient.aggregate}. */
   aggregate<const Scope extends AggregateScope, State>(
-    of: Scope,
+    of: CheckedScope<Schemas, IsStrict, Scope>,
     initial: State,
     evolve: Evolve<State, EventAt<Schemas, GlobOf<Scope>>>,
     options?: AggregateOptions<State>,
-  ): Aggregate<State, EventAt<Schemas, GlobOf<Scope>>, InputAt<Schemas>> {
-    return new Aggregate(this.client, this.context, this.formOf<GlobOf<Scope>>(), { of, initial, evolve, options });
+  ): Aggregate<State, EventAt<Schemas, GlobOf<Scope>>, InputAt<Schemas>>;
+  aggregate(given: unknown, initial: unknown, evolve?: unknown, options?: unknown): unknown {
+    if (typeof given === 'object' && given !== null && 'modelOf' in given)
+      return new Aggregate(this.target, (given as AggregateDefinition<string, unknown>).modelOf(initial));
+    const of = this.catalog.plainTerms(given);
+    return new Aggregate(this.target, { of, form: this.catalog, initial, evolve, options } as Model<unknown, unknown>);
   }
 
-  /** Invalidates all aggregate snapshots of the stream. See {@link FlotillaClient.discardSnapshots}. */
-  discardSnapshots(options: CallOptions = {}): Promise<void> {
-    return discardSnapshots(this.context, options);
+  /**
+   * Runs one command on several aggregates. See {@link FlotillaClient.change}.
+   * @example
+   * await shop.change({ order, stock }, ({ order, stock }) => reserve(order, stock), { delivery });
+   */
+  change<const Given extends Aggregates>(
+    aggregates: Given,
+    decide: Decide<StatesOf<Given>, InputAt<Schemas>>,
+    options: CommandOptions = {},
+  ): Promise<JointReceipt<Given> | undefined> {
+    return changeJointly(this.target, aggregates, decide, options);
   }
 
-  private withDefaultGlob<Options extends object>(
-    options: Options & { readonly glob?: unknown },
-    check: OptionsCheck,
-  ): Options {
+  /**
+   * Erases the selected events, including undefined ones. See {@link FlotillaClient.erase}.
+   * @example
+   * await shop.erase({ tags: { customer } }, { reason: 'request 481' });
+   */
+  async erase<const Glob extends string = string>(
+    selector: TypedFilter<ErasureSelector, Schemas, IsStrict, Glob>,
+    options?: EraseOptions,
+  ): Promise<Erasure> {
+    return await this.client.erase(this.catalog.plainTerms(selector as ErasureSelector), options);
+  }
+
+  private select<Options extends FilterOptions = ReadOptions>(given: unknown, check: OptionsCheck): Selection<Options> {
+    const options = given === undefined ? {} : given;
     // Check before adding the default glob, which would make a misspelled `glob` key look redundant.
     check(options, 'options', this.context.stream);
-    return { ...options, glob: options.glob ?? this.events.globs };
+    return selectionOf(this.catalog, options as object);
+  }
+
+  /** Like {@link select}, for a filter that the stream stores. */
+  private follow<Options extends FilterOptions>(given: unknown, check: OptionsCheck): Selection<Options> {
+    const { options, kinds } = this.select<Options>(given, check);
+    return { options: kinds === undefined ? options : { growFilter: true, ...options }, kinds };
   }
 
   /** The cast is safe because the glob filters out all other event types. */
-  private formOf<Glob extends string>(): EventForm<EventAt<Schemas, Glob>, InputAt<Schemas>> {
-    return this.events as unknown as EventForm<EventAt<Schemas, Glob>, InputAt<Schemas>>;
+  private formOf<Glob extends string>(
+    kinds?: Selection<never>['kinds'],
+  ): EventForm<EventAt<Schemas, Glob>, InputAt<Schemas>> {
+    const { catalog, events } = this;
+    return {
+      decode: (event) => catalog.decode(event) as EventAt<Schemas, Glob>,
+      encode: (inputs) => events.encode(inputs),
+      knows: knowledgeOf(catalog, kinds),
+      plainTerms: (options) => catalog.plainTerms(options),
+    };
   }
 }

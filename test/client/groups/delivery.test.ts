@@ -14,6 +14,7 @@ function delivered(sent: string[]): Delivery {
     return new Promise<never>(() => undefined);
   };
   const answers = {
+    stream: 'default',
     signal: new AbortController().signal,
     acknowledge: silent('acknowledge'),
     refuse: silent('refuse'),

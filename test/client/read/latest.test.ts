@@ -18,6 +18,7 @@ test("a `latest` tail restarts until it has caught up, and then resumes after th
             snapshot: undefined,
             maySaveSnapshot: false,
             snapshotGeneration: 0,
+            erasureGeneration: 0,
           },
         },
       },

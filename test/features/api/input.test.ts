@@ -105,7 +105,7 @@ test("an aggregate starts from a fresh state and covers its namespace's whole su
     state.seen.get('all')?.push(namespace);
     return state;
   };
-  const plain = client.aggregate('/cart/', { ...new Cart() }, evolve);
+  const plain = client.aggregate('/cart', { ...new Cart() }, evolve);
   const cloned = client.aggregate('/cart', new Cart(), evolve, { clone: () => new Cart() });
   for (const cart of [plain, plain, cloned, cloned]) assert.deepEqual((await cart.read()).seen.get('all'), namespaces);
   await assert.rejects(
@@ -115,6 +115,8 @@ test("an aggregate starts from a fresh state and covers its namespace's whole su
   assert.equal(warnings.length, 0);
   assert.ok((await client.aggregate('/cart/a', new Cart(), evolve).read()) instanceof Cart);
   assert.match(String(warnings), /modified a class instance/);
+  assert.equal(await client.aggregate('/cart/', 0, (count) => count + 1).read(), namespaces.length);
+  assert.match(String(warnings), /is an id missing/);
 });
 
 test('a decision that modifies the state does not affect its retry', async () => {

@@ -10,7 +10,8 @@ const PASSWORD = 'long enough';
 
 /** Saves a snapshot whose count is 1,000 too high. */
 function forge(client: FlotillaClient): Promise<number> {
-  return client.aggregate('/a/1', 1000, (count) => count + 1, { snapshot: { ...SNAPSHOT, every: 1 } }).read();
+  const snapshot = { ...SNAPSHOT, every: 1, serialize: (count: number) => count + 1000, deserialize: Number };
+  return client.aggregate('/a/1', 0, (count) => count + 1, { snapshot }).read();
 }
 
 test(

@@ -63,9 +63,9 @@ test(
   withStream(async ({ client }) => {
     await fill(client, '/a/1/.x/.y', 1);
     await fill(client, '/a/1', 5);
-    assert.equal(await load(client), '5 of 5');
+    assert.equal(await load(client), '6 of 6');
     await fill(client, '/a/1/.x', 1);
-    assert.deepEqual([await load(client), await load(client)], ['7 of 7', '0 of 7']);
+    assert.equal(await load(client), '1 of 7');
   }),
 );
 

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { AppendOptions, FlotillaClient } from '../../../src/client/index.js';
+import type { FlotillaClient } from '../../../src/client/index.js';
+import { CONDITION_TERMS } from '../../../src/client/produce/append-options.js';
 import { toArray } from '../../cluster/compat/to-array.js';
 import { until } from '../../support/until.js';
 import { fill, restoredCopy, securedNode } from '../derived/fixture.js';
@@ -127,8 +128,8 @@ test(
 test(
   'an erased name can be claimed again, but not by a command that read it before the erasure',
   withStream(async ({ client }) => {
-    const claim = (options?: AppendOptions) =>
-      client.append([{ namespace: '/names/ann' }], { expectNone: '/names/*', ...options });
+    const claim = (basis?: { erasureGeneration: number }) =>
+      client.append([{ namespace: '/names/ann' }], { [CONDITION_TERMS]: [{ globs: ['/names/*'], ...basis }] } as object);
     await claim({ erasureGeneration: 1 });
     await assert.rejects(claim(), { code: 'CONDITION_FAILED' });
     await client.erase({ glob: '/names/ann' });

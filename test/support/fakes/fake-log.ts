@@ -78,6 +78,8 @@ export class FakeLog {
       term: 1,
       logIndex: this.batches.length,
       replicas: 0,
+      isDuplicate: false,
+      timestampMs: header.timestampMs,
       incarnation: this.incarnation,
     };
   }

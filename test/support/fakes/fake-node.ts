@@ -252,6 +252,7 @@ export class FakeNode {
           snapshot: undefined,
           maySaveSnapshot: false,
           snapshotGeneration: 0,
+          erasureGeneration: 0,
           incarnation: this.log.incarnation,
           endId: log.lastId,
           confirmed: this.confirmed,

@@ -1,0 +1,246 @@
+import { type ErrorCode, FlotillaError, invalidArgument } from '../../base/index.js';
+import { type NewEvent, parseEventId } from '../../event/index.js';
+import type { ClientContext } from '../connection/retry-state.js';
+import type { CallOptions } from '../connection/signals.js';
+import type { Delivery } from '../groups/delivery.js';
+import { type AppendOptions, CONDITION_TERMS } from '../produce/append-options.js';
+import { type EventInput, toNewEvents } from '../produce/event-input.js';
+import { findReceipt } from '../produce/find-receipt.js';
+import type { Receipt } from '../produce/receipt.js';
+import { tracedEventsOf } from '../tracing/send-span.js';
+import type { EventForm } from '../typed/event-form.js';
+import { Contender } from './contention.js';
+import { isSame, positionOf } from './history.js';
+import type { HistoryReader } from './history-reader.js';
+import { Load } from './load.js';
+
+export interface CommandOptions extends CallOptions {
+  /**
+   * Of all calls with this key, by one account on one stream, at most one appends. The others get its receipt, whatever
+   * `decide` would return. A call that appends nothing does not use up the key.
+   */
+  readonly idempotencyKey?: string | undefined;
+  /**
+   * Acknowledges this delivery atomically with the append, and makes its event the parent of the new ones. If `decide`
+   * returns no events, the delivery is only acknowledged.
+   */
+  readonly delivery?: Pick<Delivery, 'attempt' | 'acknowledge'> | undefined;
+}
+
+export interface ChangeOptions extends CommandOptions {
+  /** Rejects with CONDITION_FAILED, without retrying, unless the aggregate is still at this position of a load. */
+  readonly expectPosition?: string | undefined;
+}
+
+/** The client that appends a command's events. */
+export interface CommandTarget<In> {
+  readonly client: { append(events: readonly EventInput[], options?: AppendOptions): Promise<Receipt> };
+  readonly context: ClientContext;
+  readonly form: Pick<EventForm<unknown, In>, 'encode'>;
+}
+
+export type Decide<State, In> = (state: State) => readonly In[] | Promise<readonly In[]>;
+
+/** The result of a command that has appended events, now or in an earlier call with its key. */
+export interface Outcome {
+  readonly receipt: Receipt;
+  /** Returns the aggregates as of the receipt. Throws if they could not be read. */
+  readonly loads: () => readonly Load<unknown>[];
+}
+
+/** Append errors that mean that the stream has changed since the load. */
+const CONFLICTS: ReadonlySet<ErrorCode> = new Set(['CONDITION_FAILED', 'POSITION_REMOVED']);
+
+/** Errors caused by the events themselves, possibly because they were decided from a stale state. */
+const REJECTIONS: ReadonlySet<ErrorCode> = new Set([
+  'INVALID_ARGUMENT',
+  'SCHEMA_VIOLATION',
+  'MESSAGE_TOO_LARGE',
+  'SEQUENCE_REUSED',
+]);
+
+type Attempt =
+  | { readonly kind: 'appended'; readonly outcome: Outcome }
+  | { readonly kind: 'outdated' }
+  | { readonly kind: 'declined' }
+  | { readonly kind: 'failed'; readonly error: unknown };
+
+/** Decides on the states of some aggregates, and appends the events on the condition that none of them has changed. */
+export class Command<In> {
+  private readonly target: CommandTarget<In>;
+  private readonly loads: readonly Load<unknown>[];
+  private readonly decide: Decide<unknown[], In>;
+  private readonly options: ChangeOptions;
+  private readonly delivery: Delivery | undefined;
+  private readonly contender: Contender;
+
+  constructor(
+    target: CommandTarget<In>,
+    readers: readonly HistoryReader<unknown>[],
+    decide: Decide<unknown[], In>,
+    options: ChangeOptions,
+  ) {
+    const { context } = target;
+    const delivery = options.delivery as Delivery | undefined;
+    if (delivery !== undefined && delivery.origin?.stream !== context.stream)
+      throw invalidArgument(`delivery: must come from a consumer group of the stream "${context.stream}"`);
+    this.target = target;
+    this.loads = readers.map((reader) => new Load(reader, options.signal));
+    this.decide = decide;
+    this.options = options;
+    this.delivery = delivery;
+    this.contender = new Contender(context, readers.map(({ scope }) => scope.name).join(', '), options.signal);
+  }
+
+  /** Resolves with undefined if `decide` returned no events. */
+  async run(): Promise<Outcome | undefined> {
+    try {
+      const earlier = await this.begin();
+      if (earlier !== undefined) return await this.repeated(earlier);
+      for (;;) {
+        const attempt = await this.attempt();
+        if (attempt.kind === 'appended') return attempt.outcome;
+        if (attempt.kind === 'outdated' || (await this.isStale())) continue;
+        // A concurrent call with the same key may have appended the events that caused this refusal.
+        const receipt = await this.findReceipt();
+        if (receipt !== undefined) return await this.repeated(receipt);
+        if (attempt.kind === 'failed') throw attempt.error;
+        await this.delivery?.acknowledge({ signal: this.options.signal });
+        return undefined;
+      }
+    } finally {
+      this.contender.leave();
+    }
+  }
+
+  /** Loads the aggregates. Returns the receipt of the idempotency key instead, if it has been used. */
+  private async begin(): Promise<Receipt | undefined> {
+    if (this.contender.isContended) await this.contender.takeTurn();
+    const minId = this.delivery?.origin.eventId ?? '';
+    const finding = this.findReceipt();
+    const loading = Promise.allSettled(this.loads.map((load) => load.begin(minId)));
+    const [receipt, results] = await Promise.all([finding, loading]);
+    if (receipt !== undefined) return receipt;
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
+    const { incarnation } = this.target.context;
+    // The aggregates may have been read by another client, and the conditions refer to the ids that it saw.
+    for (const { history } of this.loads) incarnation.observe(history.incarnation);
+    return undefined;
+  }
+
+  private async attempt(): Promise<Attempt> {
+    let inputs: readonly EventInput[];
+    let events: readonly NewEvent[];
+    try {
+      this.checkPosition();
+      const decided = await this.decide(this.loads.map((load) => load.takeState()));
+      if (!Array.isArray(decided)) throw invalidArgument('decide: must return an array of events, which may be empty');
+      if (decided.length === 0) return { kind: 'declined' };
+      inputs = this.target.form.encode(decided);
+      events = toNewEvents(inputs, this.delivery && parseEventId(this.delivery.origin.eventId, 'event.id'));
+    } catch (error) {
+      return { kind: 'failed', error };
+    }
+    const narrow = this.loads.filter((load) => !load.covers(events));
+    if (narrow.length > 0) {
+      await refresh(narrow, undefined);
+      return { kind: 'outdated' };
+    }
+    let receipt: Receipt;
+    try {
+      receipt = await this.append(inputs, events);
+    } catch (error) {
+      if (!(error instanceof FlotillaError) || REJECTIONS.has(error.code)) return { kind: 'failed', error };
+      await this.afterConflict(error);
+      return { kind: 'outdated' };
+    }
+    this.contender.leave();
+    return { kind: 'appended', outcome: await this.outcomeOf(receipt, tracedEventsOf(receipt) ?? events) };
+  }
+
+  private checkPosition(): void {
+    const { expectPosition } = this.options;
+    if (expectPosition === undefined || this.loads.every(({ history }) => positionOf(history) === expectPosition))
+      return;
+    throw new FlotillaError('CONDITION_FAILED', 'expectPosition: the aggregate has changed; nothing was appended');
+  }
+
+  private append(inputs: readonly EventInput[], events: readonly NewEvent[]): Promise<Receipt> {
+    const { idempotencyKey, signal } = this.options;
+    const options = { [CONDITION_TERMS]: this.loads.map(({ condition }) => condition), idempotencyKey, signal };
+    // The data is passed on in its encoded form, so that the stored bytes are those that the history gets.
+    const encoded = inputs.map((input, at) => {
+      const { data, contentType } = events[at] ?? input;
+      return Object.getPrototypeOf(input) === Object.prototype
+        ? Object.assign({}, input, { data, contentType })
+        : input;
+    });
+    return this.delivery?.respondEncoded(encoded, options) ?? this.target.client.append(encoded, options);
+  }
+
+  /** Brings the aggregates up to date. Rethrows the error of the append if another attempt cannot help. */
+  private async afterConflict(error: FlotillaError): Promise<void> {
+    // A cached history can be from before a restore, which a read would have noticed.
+    const wasCached = this.loads.some(({ origin }) => origin === 'cache');
+    if (!CONFLICTS.has(error.code) && !(wasCached && error.code === 'POSITION_MISMATCH')) throw error;
+    if (this.options.expectPosition === undefined) await this.contender.lost(error);
+    const hasChanged = await refresh(this.loads, 'confirmed');
+    // The conflicting event is not readable by this caller, so a retry would fail again.
+    if (error.code === 'CONDITION_FAILED' && !hasChanged) throw error;
+  }
+
+  /**
+   * Without an append, no condition has confirmed the states, so a read must. Several aggregates are then rewound to
+   * the earliest end of those reads. This gives states that all existed at one moment, however busy the aggregates are.
+   */
+  private async isStale(): Promise<boolean> {
+    const { loads } = this;
+    const isConfirmed = () => loads.every(({ origin }) => origin === 'quorum') && isOneMoment(loads);
+    const decidedOn = loads.map(({ history }) => history);
+    while (!isConfirmed()) {
+      await refresh(loads, undefined);
+      const [endId = ''] = loads.map(({ history }) => history.endId).sort();
+      for (const load of loads) load.rewind(endId);
+    }
+    return loads.some(({ history }, at) => !isSame(history, decidedOn[at] ?? history));
+  }
+
+  private findReceipt(): Promise<Receipt | undefined> | undefined {
+    const { idempotencyKey, signal } = this.options;
+    return idempotencyKey === undefined ? undefined : findReceipt(this.target.context, idempotencyKey, signal);
+  }
+
+  private async repeated(receipt: Receipt): Promise<Outcome> {
+    this.contender.leave();
+    await this.delivery?.acknowledge({ signal: this.options.signal });
+    return await this.outcomeOf(receipt, undefined);
+  }
+
+  /** Never rejects, because the events have been appended. */
+  private async outcomeOf(receipt: Receipt, events: readonly NewEvent[] | undefined): Promise<Outcome> {
+    const { loads } = this;
+    const { timestampMs, isDuplicate, deadLetters } = receipt;
+    try {
+      if (events !== undefined && timestampMs !== undefined && !isDuplicate && deadLetters.length === 0)
+        for (const load of loads) load.appended(events, receipt, timestampMs);
+      else await Promise.all(loads.map((load) => load.readThrough(receipt)));
+      return { receipt, loads: () => loads };
+    } catch (error) {
+      return {
+        receipt,
+        loads: () => {
+          throw error;
+        },
+      };
+    }
+  }
+}
+
+function isOneMoment(loads: readonly Load<unknown>[]): boolean {
+  return new Set(loads.map(({ history }) => `${history.endId} ${history.erasureGeneration}`)).size === 1;
+}
+
+/** Returns whether any of the aggregates has changed. */
+async function refresh(loads: readonly Load<unknown>[], consistency: 'confirmed' | undefined): Promise<boolean> {
+  return (await Promise.all(loads.map((load) => load.refresh(consistency)))).includes(true);
+}

@@ -1,0 +1,65 @@
+import { type History, memoryOf } from './history.js';
+
+/** The approximate memory of an entry besides its key and events. */
+const ENTRY_OVERHEAD_BYTES = 800;
+
+/** After another writer was seen, this many uses in a row must find nothing new before commands stop reading first. */
+const QUIET_USES = 3;
+
+export interface CachedHistory {
+  readonly history: History;
+  readonly eventBytes: number;
+  /** While this is above 0, a command reads first, which costs less than a conflict. */
+  readonly readsFirst: number;
+}
+
+/** The events of recently used aggregates. The least recently used ones are evicted first. */
+export class HistoryCache {
+  readonly limitBytes: number;
+  private readonly entries = new Map<string, CachedHistory>();
+  private bytes = 0;
+
+  constructor(limitBytes: number) {
+    this.limitBytes = limitBytes;
+  }
+
+  get(key: string): CachedHistory | undefined {
+    return this.entries.get(key);
+  }
+
+  /**
+   * Stores a history and marks it as recently used. `found` says whether the read that produced it had new events,
+   * which other writers must have appended. It is undefined if there was no read.
+   */
+  put(key: string, history: History, found?: 'nothing' | 'events'): void {
+    const earlier = this.entries.get(key);
+    const isComparable = earlier !== undefined && earlier.history.erasureGeneration === history.erasureGeneration;
+    // A concurrent call has stored a newer history.
+    if (isComparable && earlier.history.endId > history.endId) return;
+    const known = earlier?.history.events ?? [];
+    const isExtension = known.length > 0 && history.events[known.length - 1] === known.at(-1);
+    const eventBytes = isExtension
+      ? (earlier?.eventBytes ?? 0) + memoryOf(history.events.slice(known.length))
+      : memoryOf(history.events);
+    const pending = Math.max(0, (earlier?.readsFirst ?? 0) - Number(found === 'nothing'));
+    this.delete(key);
+    if (sizeOf(key, eventBytes) > this.limitBytes) return;
+    this.entries.set(key, { history, eventBytes, readsFirst: found === 'events' ? QUIET_USES : pending });
+    this.bytes += sizeOf(key, eventBytes);
+    for (const oldest of this.bytes > this.limitBytes ? this.entries.keys() : []) {
+      this.delete(oldest);
+      if (this.bytes <= this.limitBytes) break;
+    }
+  }
+
+  delete(key: string): void {
+    const entry = this.entries.get(key);
+    if (entry === undefined) return;
+    this.entries.delete(key);
+    this.bytes -= sizeOf(key, entry.eventBytes);
+  }
+}
+
+function sizeOf(key: string, eventBytes: number): number {
+  return ENTRY_OVERHEAD_BYTES + 2 * key.length + eventBytes;
+}

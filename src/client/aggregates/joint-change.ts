@@ -1,0 +1,90 @@
+import { invalidArgument, LIMITS } from '../../base/index.js';
+import { checkOptions } from '../arguments.js';
+import { signalOf } from '../connection/signals.js';
+import { optionsCheck } from '../option-check.js';
+import { UNTYPED_FORM } from '../typed/event-form.js';
+import type { Aggregate } from './aggregate.js';
+import { type ChangeReceipt, changeReceipt } from './change-receipt.js';
+import { Command, type CommandOptions, type CommandTarget, type Decide } from './command.js';
+import { positionOf } from './history.js';
+import type { Loaded } from './load.js';
+
+interface Loadable<State = unknown> {
+  load(): Promise<Loaded<State>>;
+}
+
+/** The aggregates that one command decides on, by name. */
+export interface Aggregates {
+  readonly [name: string]: Loadable | readonly Loadable[];
+}
+
+/** The state of each aggregate, under the same name. */
+export type StatesOf<Given extends Aggregates> = {
+  -readonly [Name in keyof Given]: Given[Name] extends Loadable<infer State>
+    ? State
+    : Given[Name] extends readonly Loadable<infer State>[]
+      ? State[]
+      : never;
+};
+
+export type PositionsOf<Given extends Aggregates> = {
+  readonly [Name in keyof Given]: Given[Name] extends Loadable ? string : string[];
+};
+
+export type JointReceipt<Given extends Aggregates> = ChangeReceipt<StatesOf<Given>, PositionsOf<Given>>;
+
+type AnyAggregate<In> = Aggregate<unknown, unknown, In>;
+
+const checkCommandOptions = optionsCheck<CommandOptions>(
+  { idempotencyKey: 'string', delivery: 'object', signal: 'signal' },
+  { refused: /^expect/ },
+);
+
+/** Runs one command on several aggregates. */
+export async function changeJointly<Given extends Aggregates, In>(
+  target: CommandTarget<In>,
+  aggregates: Given,
+  decide: Decide<StatesOf<Given>, In>,
+  options: CommandOptions,
+): Promise<JointReceipt<Given> | undefined> {
+  checkOptions(aggregates, {}, 'aggregates');
+  if (typeof decide !== 'function') throw invalidArgument('decide: must be a value of type function');
+  signalOf(options, checkCommandOptions);
+  const entries = Object.entries(aggregates);
+  const members = entries.flatMap(([name, value]) => [value].flat().map((each) => memberOf(each, name, target)));
+  if (members.length < 1 || members.length > LIMITS.appendConditions)
+    throw invalidArgument(`aggregates: a command takes 1 to ${LIMITS.appendConditions}, not ${members.length}`);
+  const sizes = entries.map(([name, value]) => [name, Array.isArray(value) ? value.length : undefined] as const);
+  const byName = <Result>(values: unknown[]): Result =>
+    Object.fromEntries(
+      sizes.map(([name, size]) => [name, size === undefined ? values.shift() : values.splice(0, size)]),
+    ) as Result;
+
+  const readers = members.map(({ reader }) => reader);
+  const command = new Command(encoderOf(target, members), readers, (states) => decide(byName(states)), options);
+  const outcome = await command.run();
+  if (outcome === undefined) return undefined;
+  return changeReceipt(
+    outcome.receipt,
+    () => byName(outcome.loads().map((load) => load.takeState())),
+    () => byName(outcome.loads().map(({ history }) => positionOf(history))),
+  );
+}
+
+function memberOf<In>(value: unknown, name: string, { context }: CommandTarget<In>): AnyAggregate<In> {
+  // `flotilla` and `flotilla/client` each bundle the class, so `instanceof` would refuse some aggregates.
+  const aggregate = value as AnyAggregate<In> | undefined;
+  const own = aggregate?.reader?.context;
+  if (aggregate === undefined || own === undefined) throw invalidArgument(`aggregates.${name}: must be an aggregate`);
+  const [first, ownFirst] = [context.incarnation.first, own.incarnation.first];
+  if (own.stream !== context.stream || (first !== '' && ownFirst !== '' && first !== ownFirst))
+    throw invalidArgument(`aggregates.${name}: must belong to this client's stream "${context.stream}"`);
+  return aggregate;
+}
+
+/** If an untyped client is given aggregates of one typed client, the events still have to match their definitions. */
+function encoderOf<In>(target: CommandTarget<In>, members: readonly AnyAggregate<In>[]): CommandTarget<In> {
+  const [form, ...others] = new Set(members.map((member) => member.target.form));
+  const isUntyped = (target.form as unknown) === UNTYPED_FORM;
+  return isUntyped && form !== undefined && others.length === 0 ? { ...target, form } : target;
+}

@@ -1,0 +1,184 @@
+import { counter } from '../../base/index.js';
+import { type ConditionTerms, type NewEvent, parseEventId } from '../../event/index.js';
+import type { ClientContext } from '../connection/retry-state.js';
+import type { Receipt } from '../produce/receipt.js';
+import { afterIdOf, extended, type History, isSame, oldestOf, positionOf, storedAs, truncated } from './history.js';
+import { HistoryCache } from './history-cache.js';
+import type { HistoryReader, Reading } from './history-reader.js';
+
+/** An aggregate's state, and a value that changes whenever its events do. */
+export interface Loaded<State> {
+  readonly state: State;
+  /** An opaque string for `expectPosition`. Between double quotes, it is a valid ETag. */
+  readonly position: string;
+}
+
+const CACHES = new WeakMap<ClientContext, HistoryCache>();
+
+function cacheOf(context: ClientContext): HistoryCache | undefined {
+  if (!context.aggregateCacheBytes) return undefined;
+  const cache = CACHES.get(context) ?? new HistoryCache(context.aggregateCacheBytes);
+  CACHES.set(context, cache);
+  return cache;
+}
+
+/** One call's view of an aggregate. It keeps the history, and hands out each state only once. */
+export class Load<State> {
+  /** `cache`: not checked with any node. `local`: read without a quorum. Both may be stale. */
+  origin: 'cache' | 'local' | 'quorum' = 'quorum';
+  private readonly reader: HistoryReader<State>;
+  private readonly signal: AbortSignal | undefined;
+  private readonly cache: HistoryCache | undefined;
+  /** Part of the cache key, because another token may have other permissions. */
+  private token = '';
+  private current: History | undefined;
+  /** The state that the read produced, until it is handed out. */
+  private unseen: { readonly state: State } | undefined;
+  private isCacheable = true;
+
+  constructor(reader: HistoryReader<State>, signal: AbortSignal | undefined) {
+    this.reader = reader;
+    this.signal = signal;
+    this.cache = cacheOf(reader.context);
+  }
+
+  get history(): History {
+    if (this.current === undefined) throw new Error('the aggregate has not been loaded');
+    return this.current;
+  }
+
+  /** The condition that holds as long as the aggregate is unchanged. */
+  get condition(): ConditionTerms {
+    const { history } = this;
+    const after = afterIdOf(history);
+    const oldest = this.reader.fold.history === 'complete' ? 1 : oldestOf(history);
+    return {
+      after: after === undefined ? undefined : parseEventId(after, 'after'),
+      erasureGeneration: history.erasureGeneration,
+      // A read would have noticed if retention had removed some of the events.
+      retainedFrom: this.origin === 'cache' ? oldest : undefined,
+      ...history.selector.condition,
+    };
+  }
+
+  /** Returns a state that no other code has seen. */
+  takeState(): State {
+    const { unseen } = this;
+    this.unseen = undefined;
+    return unseen === undefined ? this.reader.replay(this.history) : unseen.state;
+  }
+
+  /** Loads the aggregate with a default read, and keeps no more events than the cache can hold. */
+  async read(): Promise<Loaded<State>> {
+    if (this.cache !== undefined) await this.restore();
+    await this.update(undefined, this.cache?.limitBytes ?? 0);
+    return { state: this.takeState(), position: positionOf(this.history) };
+  }
+
+  /** Loads the aggregate for a command, as cheaply as possible. If it is read, it includes the events up to `minId`. */
+  async begin(minId: string): Promise<void> {
+    const { first, lastAcknowledgedId } = this.reader.context.incarnation;
+    const needsRead = this.cache === undefined || (await this.restore());
+    if (!needsRead && this.history.endId >= minId) return;
+    // The first read pins the stream's incarnation, which a stale node might get wrong.
+    await this.update(first === '' ? undefined : 'local');
+    const { endId } = this.history;
+    if (this.origin === 'local' && (endId < lastAcknowledgedId || endId < minId)) await this.update(undefined);
+  }
+
+  /** Reads what is new, and returns whether a decision on the earlier history is outdated. */
+  async refresh(consistency: Reading['consistency']): Promise<boolean> {
+    const earlier = this.history;
+    await this.update(consistency);
+    return !isSame(this.history, earlier);
+  }
+
+  /** Moves the history back to an earlier end, unless its snapshot includes later events. */
+  rewind(endId: string): void {
+    const { history } = this;
+    const lastCounter = endId === '' ? 0 : parseEventId(endId, 'endId').counter;
+    if (history.endId === endId || (history.snapshot?.lastCounter ?? 0) > lastCounter) return;
+    this.current = truncated(history, lastCounter, endId);
+    this.unseen = undefined;
+  }
+
+  /** Returns whether the history was read with a selector that also covers these new events. */
+  covers(events: readonly NewEvent[]): boolean {
+    const { selector } = this.history;
+    if (!selector.isExact) for (const { namespace } of events) this.reader.scope.include(namespace);
+    return this.reader.isCurrent(selector);
+  }
+
+  /** Adds the events that were appended under {@link condition}. */
+  appended(events: readonly NewEvent[], { eventId, lastId }: Receipt, timestampMs: number): void {
+    const { history } = this;
+    const added = events.flatMap((event, at) => {
+      const id = { counter: counter(eventId.counter + at), actor: eventId.actor };
+      return history.selector.matches(event) ? [storedAs(event, id, timestampMs)] : [];
+    });
+    this.current = extended(history, added, lastId);
+    this.unseen = undefined;
+    if (history.selector.isExact) this.store();
+  }
+
+  /** Moves the history to the end of a receipt's events by reading them. */
+  async readThrough({ eventId, count, lastId }: Receipt): Promise<void> {
+    const lastCounter = eventId.counter + count - 1;
+    if (this.current !== undefined && (this.origin === 'cache' || this.current.endId < lastId))
+      await this.update('confirmed');
+    if (this.current === undefined || (this.current.snapshot?.lastCounter ?? 0) > lastCounter) {
+      const reading = { consistency: 'confirmed', endAt: lastId, signal: this.signal } as const;
+      const replayed = await this.reader.readAll(reading, Number.POSITIVE_INFINITY);
+      this.current = replayed.history;
+      this.unseen = replayed;
+    }
+    this.rewind(lastId);
+  }
+
+  /** Takes the history from the cache, and returns whether a command should still read first. */
+  private async restore(): Promise<boolean> {
+    const { context, selector } = this.reader;
+    const { tokens } = context.cluster;
+    if (tokens !== undefined) this.token = (await tokens.get()).authorization;
+    const cached = this.cache?.get(selector.key + this.token);
+    if (cached === undefined || !this.suitsCache(cached.history)) return true;
+    this.current = cached.history;
+    this.origin = 'cache';
+    // Before cluster version 5, a condition cannot detect that retention has removed events.
+    return cached.readsFirst > 0 || !selector.isExact || cached.history.erasureGeneration === undefined;
+  }
+
+  private async update(consistency: Reading['consistency'], keepBytes = Number.POSITIVE_INFINITY): Promise<void> {
+    const reading = { consistency, signal: this.signal };
+    const earlier = this.current;
+    let history = earlier && (await this.reader.readNew(earlier, reading));
+    if (history === undefined) {
+      if (earlier !== undefined) this.cache?.delete(earlier.selector.key + this.token);
+      const replayed = await this.reader.readAll(reading, keepBytes);
+      history = replayed.history;
+      this.unseen = replayed;
+      this.isCacheable = replayed.isKept;
+    } else if (history.count !== earlier?.count) this.unseen = undefined;
+    this.current = history;
+    this.origin = consistency === 'local' ? 'local' : 'quorum';
+    this.store(earlier !== undefined && history.lastCounter > earlier.lastCounter ? 'events' : 'nothing');
+  }
+
+  private store(found?: 'nothing' | 'events'): void {
+    const { cache, history } = this;
+    if (cache === undefined || !this.isCacheable) return;
+    const key = history.selector.key + this.token;
+    if (this.suitsCache(history)) cache.put(key, history, found);
+    else cache.delete(key);
+  }
+
+  /**
+   * Only a node can tell whether a snapshot is still trusted, so none is cached. An aggregate with snapshots uses them
+   * instead of the cache once one is due.
+   */
+  private suitsCache({ snapshot, count, incarnation }: History): boolean {
+    const { context, snapshots } = this.reader;
+    const isDue = snapshots !== undefined && count >= snapshots.every;
+    return snapshot === undefined && !isDue && incarnation === context.incarnation.first;
+  }
+}

@@ -1,0 +1,93 @@
+import { invalidArgument } from '../../base/index.js';
+import { wordOf } from '../arguments.js';
+import type { KindsOf } from '../option-check.js';
+import { optionsCheck } from '../option-check.js';
+import type { Event } from '../read/event.js';
+import type { EventForm } from '../typed/event-form.js';
+import { warnOnce } from '../warnings.js';
+import type { AggregateScope } from './scope.js';
+import type { SnapshotOptions } from './snapshots.js';
+import { copyOfState } from './state-copy.js';
+
+export interface AggregateOptions<State = unknown> {
+  /**
+   * What to do if retention has removed events from the stream. `complete` rejects with POSITION_REMOVED, and `partial`
+   * uses the retained events. By default, the retained events are used and the process emits one warning.
+   */
+  readonly history?: 'complete' | 'partial' | undefined;
+  /** Copies the initial state for each replay. The default copies plain data deeply, and warns about class instances. */
+  readonly clone?: ((initial: State) => State) | undefined;
+  /** Stores snapshots of the state in the stream, so that a load reads only the events since the last one. */
+  readonly snapshot?: SnapshotOptions<State> | undefined;
+  /**
+   * What a typed aggregate does with an event whose namespace has no definition. `fail` (the default) rejects with
+   * UNEXPECTED_EVENT. A defined event with invalid data or a newer version is never ignored.
+   */
+  readonly unknownEvents?: 'fail' | 'ignore' | undefined;
+}
+
+export const AGGREGATE_KINDS: KindsOf<AggregateOptions> = {
+  history: 'any',
+  clone: 'function',
+  snapshot: 'any',
+  unknownEvents: 'any',
+};
+
+const checkAggregateOptions = optionsCheck<AggregateOptions>(AGGREGATE_KINDS);
+
+/** Returns the state after an event. It may modify the previous state and return that. */
+export type Evolve<State, Out> = (state: State, event: Out) => State;
+
+/** What the application says about an aggregate. */
+export interface Model<State, Out> {
+  readonly of: AggregateScope;
+  readonly form: EventForm<Out, never>;
+  readonly initial: State;
+  readonly evolve: Evolve<State, Out>;
+  readonly options?: AggregateOptions<State> | undefined;
+}
+
+const NO_STATE = "an aggregate's evolve returned undefined or a promise; it must return the next state synchronously";
+
+/** Runs the application's `initial` and `evolve`. */
+export class Fold<State> {
+  readonly history: AggregateOptions['history'];
+  private readonly model: Model<State, unknown>;
+  private readonly ignoresUnknown: boolean;
+
+  constructor(model: Model<State, unknown>, stream: string) {
+    const { evolve, options = {} } = model;
+    if (typeof evolve !== 'function') throw invalidArgument('evolve: must be a value of type function');
+    checkAggregateOptions(options, 'options', stream);
+    this.history = wordOf(options.history, ['complete', 'partial'], 'history');
+    this.ignoresUnknown = wordOf(options.unknownEvents, ['fail', 'ignore'], 'unknownEvents') === 'ignore';
+    this.model = model;
+  }
+
+  /** Returns an initial state that no other replay has. */
+  begin(): State {
+    const { initial, options } = this.model;
+    return options?.clone === undefined ? copyOfState(initial, warnOfSharing) : (options.clone(initial) ?? initial);
+  }
+
+  apply(state: State, event: Event): State {
+    const { form, evolve } = this.model;
+    if (this.ignoresUnknown && form.defines?.(event) === false) return state;
+    return evolve(state, form.decode(event));
+  }
+
+  /** Warns if `evolve` has failed to return a state, and returns whether it did return one. */
+  check(state: State): boolean {
+    const isMissing = state instanceof Promise || (state === undefined && this.model.initial !== undefined);
+    if (isMissing) warnOnce(NO_STATE);
+    return !isMissing;
+  }
+}
+
+function warnOfSharing(instance: object): void {
+  warnOnce(
+    `an aggregate's initial state contains an instance of ${instance.constructor?.name}, which all loads share, so ` +
+      'they are wrong once evolve or decide has modified a class instance; pass the clone option, or ' +
+      '{ clone: (state) => state } if the state is immutable',
+  );
+}

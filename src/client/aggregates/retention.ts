@@ -1,0 +1,51 @@
+import { FlotillaError } from '../../base/index.js';
+import { proto } from '../../wire/index.js';
+import { streamInfoFrom } from '../admin.js';
+import { callWithRetry } from '../connection/call-with-retry.js';
+import type { ClientContext } from '../connection/retry-state.js';
+import { warnOnce } from '../warnings.js';
+
+/** Nodes older than 0.2.0 report retention only in a separate call. This limits how often it is made just to warn. */
+const CHECK_INTERVAL_MS = 1000;
+
+const lastCheckMs = new WeakMap<ClientContext, number>();
+
+/**
+ * Warns, or throws POSITION_REMOVED if `isRequired`, when retention may have removed some of an aggregate's events.
+ * `reported` is the first retained counter, or 0 if the node did not report it.
+ */
+export async function checkRetention(
+  context: ClientContext,
+  reported: number,
+  isRequired: boolean,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  const firstCounter = reported || (await (isRequired ? fetchFirstCounter : sampleFirstCounter)(context, signal));
+  if (firstCounter <= 1) return;
+  const problem = `retention has removed events from stream "${context.stream}", so an aggregate may be incomplete`;
+  if (isRequired) throw new FlotillaError('POSITION_REMOVED', problem);
+  const advice = "pass { history: 'complete' } to fail instead, or { history: 'partial' } to accept this";
+  warnOnce(`${problem}; ${advice}`, `retention ${context.incarnation.first}`);
+}
+
+async function fetchFirstCounter(context: ClientContext, signal: AbortSignal | undefined): Promise<number> {
+  const request = { stream: context.stream };
+  const response = await callWithRetry(context, proto.StreamServiceDefinition, 'getStream', request, {
+    signal,
+  });
+  const { nextCounter, events } = streamInfoFrom(response);
+  return nextCounter - events;
+}
+
+async function sampleFirstCounter(context: ClientContext, signal: AbortSignal | undefined): Promise<number> {
+  const nowMs = performance.now();
+  if (nowMs - (lastCheckMs.get(context) ?? Number.NEGATIVE_INFINITY) < CHECK_INTERVAL_MS) return 0;
+  lastCheckMs.set(context, nowMs);
+  try {
+    return await fetchFirstCounter(context, signal);
+  } catch (error) {
+    // This check only produces a warning, so its failure must not fail the load.
+    if (error instanceof FlotillaError && !error.retryable) lastCheckMs.set(context, Number.POSITIVE_INFINITY);
+    return 0;
+  }
+}

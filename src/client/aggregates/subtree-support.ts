@@ -1,0 +1,39 @@
+import { toFlotillaError, VERSION_5 } from '../../base/index.js';
+import { isUnknownMethod } from '../../rpc/index.js';
+import { proto } from '../../wire/index.js';
+import { callWithRetry } from '../connection/call-with-retry.js';
+import type { ClientContext } from '../connection/retry-state.js';
+
+/** The connection pools that have asked for the cluster's version. */
+const ASKED = new WeakSet<object>();
+
+export function supportsSubtrees({ pool }: ClientContext): boolean {
+  return pool.activeVersion >= VERSION_5;
+}
+
+/**
+ * Asks for the cluster's version before a client's first load, so that all its loads use one selector and find the same
+ * snapshots. It does not wait for an upgrade, because globs work too. Returns undefined if there is no need to ask.
+ */
+export function askForSubtrees(context: ClientContext, signal: AbortSignal | undefined): Promise<void> | undefined {
+  return supportsSubtrees(context) || ASKED.has(context.pool) ? undefined : ask(context, signal);
+}
+
+/** Only nodes on which version 5 is active report an erasure generation, so a load notices a later upgrade. */
+export function noteGeneration({ pool }: ClientContext, erasureGeneration: number | undefined): void {
+  if (erasureGeneration !== undefined) pool.activeVersion = Math.max(pool.activeVersion, VERSION_5);
+}
+
+async function ask(context: ClientContext, signal: AbortSignal | undefined): Promise<void> {
+  const { pool } = context;
+  try {
+    const listed = await callWithRetry(context, proto.ClusterServiceDefinition, 'listMembers', {}, { signal });
+    pool.activeVersion = Math.max(pool.activeVersion, listed.activeVersion);
+  } catch (error) {
+    // If the node only refuses this call, the read can still succeed. Any other failure would repeat itself.
+    const { code } = toFlotillaError(error);
+    if (code !== 'PERMISSION_DENIED' && code !== 'UPGRADE_NEEDED' && !isUnknownMethod(toFlotillaError(error)))
+      throw error;
+  }
+  ASKED.add(pool);
+}

@@ -1,0 +1,129 @@
+import { crc32 } from 'node:zlib';
+import { FlotillaError, invalidArgument, messageOf } from '../../base/index.js';
+import { excerpt } from '../../event/index.js';
+import { checkText } from '../arguments.js';
+import { checkEventKeys, type EventInput } from '../produce/event-input.js';
+import type { Event } from '../read/event.js';
+import type { EventForm } from './event-form.js';
+import type { EventKind } from './event-kind.js';
+import type { TypedEvent } from './event-types.js';
+import { withPlainTerms } from './template-globs.js';
+import { versionOf } from './versions.js';
+
+/** The number of templates that an error message lists. */
+const LISTED_TEMPLATES = 8;
+
+/** Finds the kind of an event, and converts events with it. */
+export class EventCatalog implements EventForm<TypedEvent, EventInput> {
+  readonly kinds: readonly EventKind[];
+  readonly signature: string;
+  /** The names of all parameters. */
+  readonly parameters: ReadonlySet<string>;
+  /** Whether an undefined namespace belongs to a newer deployment. With bare schemas only, it is invalid, as in 0.2.0. */
+  readonly isStrict: boolean;
+  /** The kinds by the last component of their glob, so that a lookup tests only a few. */
+  private readonly byEnding = new Map<string, EventKind[]>();
+  private readonly byTemplate = new Map<string, EventKind>();
+
+  constructor(kinds: readonly EventKind[], isStrict = kinds.some(({ isBare }) => !isBare)) {
+    for (const kind of kinds) {
+      const { template } = kind;
+      for (const { template: other } of this.byTemplate.values())
+        if (other.overlaps(template))
+          throw invalidArgument(`${other.text} and ${template.text} can match the same namespace; change one of them`);
+      const ending = template.glob.split('/').at(-1) ?? '';
+      this.byEnding.set(ending, [...(this.byEnding.get(ending) ?? []), kind]);
+      this.byTemplate.set(template.text, kind);
+    }
+    const names = kinds.map(({ template, versions }) => `${template.text}@${versions.current}`);
+    this.kinds = kinds;
+    this.parameters = new Set(kinds.flatMap(({ template }) => template.parameters));
+    this.isStrict = isStrict;
+    this.signature = String(crc32(names.sort().join('\0')));
+  }
+
+  has(template: string): boolean {
+    return this.byTemplate.has(template);
+  }
+
+  kindAt(namespace: string): EventKind | undefined {
+    return this.find(namespace)?.[0];
+  }
+
+  plainTerms<Options>(options: Options): Options {
+    return withPlainTerms(this, options);
+  }
+
+  kindOf(template: string, field: string): EventKind {
+    checkText(template, field);
+    const kind = this.byTemplate.get(template);
+    if (kind === undefined) throw invalidArgument(`${field}: ${this.undefinedMessage(template)}`);
+    return kind;
+  }
+
+  encode(inputs: readonly EventInput[]): EventInput[] {
+    if (!Array.isArray(inputs)) throw invalidArgument('events: must be an array');
+    return inputs.map((input: EventInput, position) => {
+      const field = `events[${position}]`;
+      checkEventKeys(input, field);
+      checkText(input.namespace, `${field}.namespace`);
+      const kind = this.kindAt(input.namespace);
+      if (kind === undefined) throw invalidArgument(`${field}.namespace: ${this.undefinedMessage(input.namespace)}`);
+      return kind.encode(input, field);
+    });
+  }
+
+  decode(event: Event): TypedEvent {
+    const [kind, params = {}] = this.find(event.namespace) ?? [];
+    if (kind === undefined) {
+      const reason = this.isStrict ? 'UNKNOWN_DEFINITION' : undefined;
+      throw unexpected(event, `namespace: ${this.undefinedMessage(event.namespace)}`, { reason });
+    }
+    if (kind.versions.isTooNew(event.metadata)) {
+      const problem = `it has version ${versionOf(event.metadata)}, and this program reads up to ${kind.versions.current}`;
+      throw unexpected(event, problem, { reason: 'UNKNOWN_DEFINITION' });
+    }
+    try {
+      return kind.decode(event, params);
+    } catch (error) {
+      throw unexpected(event, messageOf(error), { cause: error });
+    }
+  }
+
+  knows(event: Event): boolean {
+    const kind = this.kindAt(event.namespace);
+    return kind === undefined ? !this.isStrict : !kind.versions.isTooNew(event.metadata);
+  }
+
+  defines(event: Event): boolean {
+    return this.find(event.namespace) !== undefined;
+  }
+
+  private find(namespace: string): [EventKind, Record<string, string>] | undefined {
+    const components = namespace.split('/');
+    for (const ending of [components.at(-1) ?? '', '*'])
+      for (const kind of this.byEnding.get(ending) ?? []) {
+        const params = kind.match(components);
+        if (params !== undefined) return [kind, params];
+      }
+    return undefined;
+  }
+
+  /** Lists the templates with the same first component before the others. */
+  private undefinedMessage(name: string): string {
+    const root = name.slice(0, name.indexOf('/', 1) + 1);
+    const templates = [...this.byTemplate.keys()];
+    templates.sort((left, right) => Number(right.startsWith(root)) - Number(left.startsWith(root)));
+    const more = templates.length > LISTED_TEMPLATES ? ` and ${templates.length - LISTED_TEMPLATES} more` : '';
+    return `${excerpt(name)} does not match any of ${templates.slice(0, LISTED_TEMPLATES).join(', ')}${more}`;
+  }
+}
+
+function unexpected(
+  { id, namespace }: Event,
+  problem: string,
+  options: ConstructorParameters<typeof FlotillaError>[2],
+): FlotillaError {
+  const message = `event ${id} in ${excerpt(namespace)} does not match its definition: ${problem}`;
+  return new FlotillaError('UNEXPECTED_EVENT', message, options);
+}

@@ -1,0 +1,193 @@
+import { invalidArgument, messageOf } from '../../base/index.js';
+import { excerpt } from '../../event/index.js';
+import { decodePayload, invalidPayload } from '../../wire/index.js';
+import { checkTexts } from '../arguments.js';
+import { optionsCheck } from '../option-check.js';
+import type { EventInput } from '../produce/event-input.js';
+import type { Event } from '../read/event.js';
+import { warnOnce } from '../warnings.js';
+import type { TypedEvent } from './event-types.js';
+import { NamespaceTemplate, type ParametersOf, parameterValue } from './namespace-template.js';
+import { escapeParameter, unescapeParameter } from './parameter-escaping.js';
+import { isSchema, type SchemaInput, type SchemaOutput, type StandardSchema, validate } from './standard-schema.js';
+import { type StoredData, storedData } from './stored-data.js';
+import { type TagValues, tagOf, tagsOf } from './tag-values.js';
+import { type VersionOptions, Versions } from './versions.js';
+
+const JSON_TYPE = 'application/json';
+
+/** The schema of a definition. One without `data` accepts only undefined. */
+export type SchemaOrNone<Schema> = Schema extends StandardSchema ? Schema : StandardSchema<undefined>;
+
+/** Defines one kind of event for {@link defineEvents}. */
+export interface EventDefinition<Template extends string = string, Schema = StandardSchema>
+  extends VersionOptions<SchemaInput<SchemaOrNone<Schema>>> {
+  /** The schema of the current version. Omit it if the event has no data. */
+  readonly data?: (Schema extends StandardSchema ? Schema : StandardSchema) | undefined;
+  /** The default `type` of new events. Default: the template's literal components, such as `orders.placed`. */
+  readonly type?: string | undefined;
+  /**
+   * Derives the tags of a new event. Stored events keep their tags.
+   * @example
+   * tags: ({ params, data }) => ({ order: params.id, sku: data.lines.map(({ sku }) => sku) })
+   */
+  readonly tags?:
+    | ((event: {
+        readonly params: ParametersOf<Template>;
+        readonly data: SchemaOutput<SchemaOrNone<Schema>>;
+      }) => TagValues)
+    | undefined;
+  /**
+   * The entity within which a consumer group delivers these events in order: a prefix of the template, or the name of a
+   * tag. Default: the template up to its first parameter.
+   */
+  readonly orderBy?: string | { readonly tag: string } | undefined;
+}
+
+const checkDefinition = optionsCheck<EventDefinition>(
+  {
+    data: 'any',
+    type: 'string',
+    tags: 'function',
+    orderBy: 'any',
+    version: 'any',
+    upcast: 'any',
+    compatibleSince: 'any',
+  },
+  // Ignoring a misnamed key could drop data, tags or a version.
+  { refused: /./ },
+);
+
+const NO_DATA: StandardSchema<undefined> = {
+  '~standard': {
+    version: 1,
+    vendor: 'flotilla',
+    validate: (value) => (value === undefined ? { value } : { issues: [{ message: 'the event has no data' }] }),
+  },
+};
+
+/** Encodes and decodes the events of one template. */
+export class EventKind {
+  readonly template: NamespaceTemplate;
+  readonly versions: Versions;
+  /** Defined by a schema alone, as in 0.2.0. Such events get no default type, and their parameters are not escaped. */
+  readonly isBare: boolean;
+  /** Undefined if each namespace is its own entity. */
+  readonly orderKey: string | { readonly tag: string; readonly namespace: string } | undefined;
+  private readonly schema: StandardSchema;
+  private readonly type: string | undefined;
+  private readonly tags: EventDefinition['tags'];
+
+  constructor(text: string, given: unknown) {
+    const definition = isSchema(given) ? { data: given } : (given as EventDefinition);
+    const isPlain = typeof definition === 'object' && definition !== null && !('parse' in definition);
+    if (!isPlain || (definition.data !== undefined && !isSchema(definition.data)))
+      throw invalidArgument(`${text}: the schema must implement Standard Schema`);
+    checkDefinition(definition, text);
+    const { data = NO_DATA, type, tags, orderBy }: EventDefinition = definition;
+    this.template = new NamespaceTemplate(text);
+    this.versions = new Versions(definition as VersionOptions, text);
+    this.isBare = isSchema(given);
+    this.orderKey = orderBy === undefined ? this.template.entity : orderKeyOf(orderBy, text);
+    this.schema = data;
+    this.type = this.isBare ? undefined : (type ?? this.template.dottedName);
+    this.tags = tags;
+  }
+
+  get hasTags(): boolean {
+    return this.tags !== undefined;
+  }
+
+  /** The parameters in a namespace's path components, or undefined if the template does not match. */
+  match(components: readonly string[]): Record<string, string> | undefined {
+    const params = this.template.match(components);
+    if (params !== undefined && !this.isBare)
+      for (const name of this.template.parameters) params[name] = unescapeParameter(params[name] ?? '');
+    return params;
+  }
+
+  /** The path component for a parameter. */
+  componentOf(params: unknown, name: string): string {
+    const value = parameterValue(params, name);
+    const component = escapeParameter(value);
+    if (!this.isBare || component === value) return component;
+    throw invalidArgument(
+      `params.${name}: ${excerpt(value)} needs escaping; for that, define ${this.template.text} as { data: schema }`,
+    );
+  }
+
+  /** Adds the type, the tags and the version, so that the event is complete even if an untyped client appends it. */
+  describe(input: EventInput, field: string): EventInput {
+    return this.described(input, field, () => this.stored(input, field).output);
+  }
+
+  /** Like {@link describe}, and encodes the data after validating it in the form in which readers will see it. */
+  encode(input: EventInput, field: string): EventInput {
+    const { data, output } = this.stored(input, field);
+    const contentType = data && (input.contentType ?? JSON_TYPE);
+    return Object.assign(
+      this.described(input, field, () => output),
+      { data, contentType },
+    );
+  }
+
+  /** Throws if the data is invalid. */
+  decode(event: Event, params: Record<string, string>): TypedEvent {
+    const { id, namespace, data: bytes, type, tags, parentId, timestamp, metadata, contentType, deliverAt } = event;
+    const isEmpty = bytes.byteLength === 0 && contentType === undefined;
+    const stored = isEmpty ? undefined : decodePayload(bytes, contentType ?? JSON_TYPE);
+    const data = validate(this.schema, this.versions.upgrade(stored, metadata));
+    const typed = {
+      id,
+      template: this.template.text,
+      params,
+      namespace,
+      data,
+      type,
+      tags,
+      parentId,
+      timestamp,
+      metadata,
+    };
+    return deliverAt === undefined ? typed : { deliverAt, ...typed };
+  }
+
+  private stored({ data, contentType = JSON_TYPE }: EventInput, field: string): StoredData {
+    try {
+      const stored = storedData(this.schema, data, contentType);
+      if (!stored.isStable)
+        warnOnce(
+          `the schema of ${this.template.text} gives a different value on each read; pass generated values in data`,
+        );
+      return stored;
+    } catch (error) {
+      throw invalidPayload(`${field}.data`, withDateAdvice(error));
+    }
+  }
+
+  private described(input: EventInput, field: string, dataOf: () => unknown): EventInput {
+    const { tags: given } = input;
+    const type = input.type ?? this.type;
+    const metadata = this.versions.stamp(input.metadata);
+    let tags = given;
+    if (this.tags !== undefined) {
+      if (given !== undefined) checkTexts(given, `${field}.tags`);
+      const values = this.tags({ params: this.match(input.namespace.split('/')) ?? {}, data: dataOf() });
+      tags = [...new Set([...(given ?? []), ...tagsOf(values, `${this.template.text}.tags`)])];
+    }
+    return Object.assign({}, input, type && { type }, metadata !== undefined && { metadata }, tags && { tags });
+  }
+}
+
+function orderKeyOf(orderBy: NonNullable<EventDefinition['orderBy']>, template: string): EventKind['orderKey'] {
+  if (typeof orderBy === 'string' && orderBy !== '' && `${template}/`.startsWith(`${orderBy}/`)) return orderBy;
+  if (typeof orderBy === 'object' && typeof orderBy?.tag === 'string')
+    return { tag: tagOf(orderBy.tag.replace(/:$/, ''), ''), namespace: template };
+  throw invalidArgument(`${template}.orderBy: must be a prefix of the template, or { tag: NAME }`);
+}
+
+function withDateAdvice(error: unknown): unknown {
+  if (!(error instanceof TypeError && /expected date.* received (string|")/i.test(error.message))) return error;
+  const advice = 'JSON stores a Date as a string, so use a schema that converts it back, such as z.coerce.date()';
+  return new TypeError(`${messageOf(error)}; ${advice}`);
+}

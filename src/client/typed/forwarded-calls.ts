@@ -1,0 +1,104 @@
+import type { Access } from '../access.js';
+import { Administration } from '../administration.js';
+import type { Channel, ChannelInfo } from '../channel.js';
+import type { MemberDiscovery } from '../connection/member-discovery.js';
+import type { ClientContext } from '../connection/retry-state.js';
+import type { CallOptions } from '../connection/signals.js';
+import type { ErasedRanges, Erasure } from '../erasure.js';
+import type { GroupInfo } from '../groups/group-info.js';
+import type { PageOptions } from '../list-page.js';
+import type { Receipt } from '../produce/receipt.js';
+import type { ProjectionInfo } from '../projections/projection-info.js';
+import type { Trace, TraceOptions } from '../read/trace.js';
+import type { Webhook, WebhookInfo } from '../webhook.js';
+import type { UntypedClient } from './untyped-client.js';
+
+/** The members of a typed client that do not depend on its definitions. Each is that of FlotillaClient. */
+export abstract class ForwardedCalls extends Administration implements AsyncDisposable {
+  /** @internal */
+  protected readonly client: UntypedClient;
+  /** @internal */
+  protected readonly context: ClientContext;
+  /** @internal */
+  protected readonly members: MemberDiscovery;
+
+  /** @internal */
+  constructor(client: UntypedClient, context: ClientContext, members: MemberDiscovery) {
+    super();
+    this.client = client;
+    this.context = context;
+    this.members = members;
+  }
+
+  get access(): Access {
+    return this.client.access;
+  }
+
+  get writable(): boolean {
+    return this.client.writable;
+  }
+
+  drained(options?: CallOptions): Promise<void> | undefined {
+    return this.client.drained(options);
+  }
+
+  findReceipt(idempotencyKey: string, options?: CallOptions): Promise<Receipt | undefined> {
+    return this.client.findReceipt(idempotencyKey, options);
+  }
+
+  /** The events of a trace are untyped, because other programs may have appended some of them. */
+  trace(id: string, options?: TraceOptions): Promise<Trace> {
+    return this.client.trace(id, options);
+  }
+
+  cancelScheduled(id: string, options?: CallOptions): Promise<void> {
+    return this.client.cancelScheduled(id, options);
+  }
+
+  discardSnapshots(options?: CallOptions): Promise<void> {
+    return this.client.discardSnapshots(options);
+  }
+
+  erasures(options?: CallOptions): AsyncGenerator<Erasure, void, undefined> {
+    return this.client.erasures(options);
+  }
+
+  exportErasures(options?: CallOptions): AsyncGenerator<ErasedRanges, void, undefined> {
+    return this.client.exportErasures(options);
+  }
+
+  groups(options?: PageOptions): Promise<GroupInfo[]> {
+    return this.client.groups(options);
+  }
+
+  projections(options?: CallOptions): Promise<ProjectionInfo[]> {
+    return this.client.projections(options);
+  }
+
+  /** A channel is untyped. Build its globs with `glob()`. */
+  channel(name: string): Channel {
+    return this.client.channel(name);
+  }
+
+  channels(options?: PageOptions): Promise<ChannelInfo[]> {
+    return this.client.channels(options);
+  }
+
+  /** A webhook is untyped, and sends events as they are stored. Build its globs with `glob()`. */
+  webhook(name: string): Webhook {
+    return this.client.webhook(name);
+  }
+
+  webhooks(options?: PageOptions): Promise<WebhookInfo[]> {
+    return this.client.webhooks(options);
+  }
+
+  /** Closes the underlying client, and with it all of its typed views. */
+  close(): Promise<void> {
+    return this.client.close();
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close();
+  }
+}

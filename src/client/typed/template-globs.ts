@@ -1,0 +1,69 @@
+import { invalidArgument } from '../../base/index.js';
+import { excerpt, literalGlob } from '../../event/index.js';
+import { warnOnce } from '../warnings.js';
+import { parameterOf, parameterValue } from './namespace-template.js';
+import { escapeParameter } from './parameter-escaping.js';
+import { type TagValues, tagsOf } from './tag-values.js';
+
+/** The parameter names of a set of definitions, and whether others are an error. */
+interface Vocabulary {
+  readonly parameters: ReadonlySet<string>;
+  readonly isStrict: boolean;
+}
+
+/** Replaces each parameter in a glob with its escaped value, or with a wildcard if `params` lacks the key. */
+export function globOf(events: Vocabulary, pattern: string, params: object = {}): string {
+  if (!pattern.includes('{')) return pattern;
+  const components = pattern.split('/').map((component) => {
+    const name = parameterOf(component);
+    if (name === undefined) return component;
+    if (!events.parameters.has(name)) {
+      const problem = `glob: no definition has the parameter ${component} of ${excerpt(pattern)}`;
+      if (events.isStrict) throw invalidArgument(problem);
+      warnOnce(`${problem}, so it is matched literally`);
+      return component;
+    }
+    if (!(name in params)) return '*';
+    // A brace is escaped so that the value is never taken for a parameter.
+    return literalGlob(escapeParameter(parameterValue(params, name))).replaceAll('{', '[{]');
+  });
+  return components.join('/');
+}
+
+const GLOB_KEYS = ['glob', 'exclude', 'expectNone', 'anyOf'];
+
+/**
+ * Converts the templates and tag values in the options of a filter or a condition to globs and tags. Invalid values are
+ * left to the validation of the call.
+ */
+export function withPlainTerms<Options>(events: Vocabulary, options: unknown): Options {
+  if (!isRecord(options)) return options as Options;
+  const convert = (term: unknown): unknown => {
+    if (typeof term === 'string') return globOf(events, term);
+    return Array.isArray(term) ? term.map(convert) : withPlainTerms(events, term);
+  };
+  const changes: Record<string, unknown> = {};
+  for (const key of GLOB_KEYS) if (options[key] !== undefined) changes[key] = convert(options[key]);
+  if (isRecord(options['tags'])) changes['tags'] = selectedTags(options['tags']);
+  if (Object.keys(changes).length === 0) return options as Options;
+  // The prototype is kept for callers whose options have getters or inherit defaults.
+  return Object.defineProperties(Object.create(Object.getPrototypeOf(options)), {
+    ...Object.getOwnPropertyDescriptors(options),
+    ...Object.getOwnPropertyDescriptors(changes),
+  });
+}
+
+/** Skipping a missing value would widen the selection, which an erasure could not undo. */
+function selectedTags(values: Record<string, unknown>): string[] {
+  const tags = Object.keys(values).flatMap((name) => {
+    const some = tagsOf({ [name]: values[name] } as TagValues, 'tags');
+    if (some.length === 0) throw invalidArgument(`tags.${name}: has no value`);
+    return some;
+  });
+  if (tags.length === 0) throw invalidArgument('tags: at least one tag is required');
+  return tags;
+}
+
+function isRecord(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && !(Symbol.iterator in value) && !(value instanceof Promise);
+}

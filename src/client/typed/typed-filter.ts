@@ -1,0 +1,58 @@
+import { LIMITS } from '../../base/index.js';
+import type { Event } from '../read/event.js';
+import type { FilterOptions } from '../read/filter-options.js';
+import type { EventCatalog } from './event-catalog.js';
+import type { EventKind } from './event-kind.js';
+import type { CheckedGlob, EventSchemas } from './event-types.js';
+import type { TagValues } from './tag-values.js';
+
+/**
+ * The options of a typed client. A glob may be a template and narrows the event type. Without one, all defined events
+ * are selected. Tags may be given by name.
+ */
+export type TypedFilter<Options, Schemas extends EventSchemas, IsStrict extends boolean, Glob extends string> = Omit<
+  Options,
+  'glob' | 'tags'
+> & {
+  readonly glob?: CheckedGlob<Schemas, IsStrict, Glob> | readonly CheckedGlob<Schemas, IsStrict, Glob>[] | undefined;
+} & ('tags' extends keyof Options ? { readonly tags?: readonly string[] | TagValues | undefined } : unknown);
+
+export interface Selection<Options> {
+  readonly options: Options;
+  /** The selected kinds if the filter was derived from definitions. Undefined if it may select other events too. */
+  readonly kinds: readonly EventKind[] | undefined;
+}
+
+/** Converts the options of a typed client to those of an untyped one. */
+export function selectionOf<Options extends FilterOptions>(events: EventCatalog, given: object): Selection<Options> {
+  const options = events.plainTerms(given) as Options;
+  const kinds = selectedKinds(events, given);
+  if (kinds === undefined) return { options, kinds };
+  const globs = kinds.map(({ template }) => template.glob);
+  const terms = [globs, options.exclude, options.type, options.types, options.where].flat().filter((term) => term);
+  // Globs are preferred because clusters before version 5 have no templates.
+  const fits = terms.length <= LIMITS.filterTerms && Buffer.byteLength(terms.join('')) <= LIMITS.filterBytes;
+  return { options: { ...options, glob: fits ? globs : undefined, templates: fits ? undefined : globs }, kinds };
+}
+
+function selectedKinds(events: EventCatalog, { glob, subtree, templates }: FilterOptions): Selection<never>['kinds'] {
+  if (subtree !== undefined || templates !== undefined) return undefined;
+  if (glob === undefined || glob === null) return events.kinds;
+  const patterns = [glob].flat();
+  // A list without any parameter is a list of ordinary globs.
+  const isDerived = patterns.every((each) => events.has(each)) && patterns.some((each) => each.includes('{'));
+  return isDerived ? patterns.map((each) => events.kindOf(each, 'glob')) : undefined;
+}
+
+/**
+ * Tells which events an instance of a consumer group or projection must leave to a newer one. A derived filter grows,
+ * so it can deliver kinds that this instance did not select.
+ */
+export function knowledgeOf(events: EventCatalog, kinds: Selection<never>['kinds']): (event: Event) => boolean {
+  if (kinds === undefined) return (event) => events.knows(event);
+  const selected = new Set(kinds);
+  return (event) => {
+    const kind = events.kindAt(event.namespace);
+    return kind !== undefined && selected.has(kind) && !kind.versions.isTooNew(event.metadata);
+  };
+}

@@ -1,0 +1,76 @@
+import { invalidArgument } from '../../base/index.js';
+import type { EventInput } from '../produce/event-input.js';
+
+/** Metadata keys. An event without the first has version 1, and one without the second needs its own version. */
+const VERSION_KEY = 'flotilla-version';
+const COMPATIBLE_KEY = 'flotilla-compatible-since';
+
+/** Converts data to the next version. Annotate the parameter with the old type, or parse it with the old schema. */
+export type Upcast<Next = unknown> = { upcast(data: unknown): Next }['upcast'];
+
+export interface VersionOptions<Data = unknown> {
+  /** The version of `data`, which is stored with each event. Default: 1, which also applies to events without one. */
+  readonly version?: number | undefined;
+  /** One function per earlier version, oldest first. They run on reading, and `data` validates the last result. */
+  readonly upcast?: readonly [...Upcast[], Upcast<Data>] | undefined;
+  /**
+   * The oldest version whose schema reads this version's data correctly, as it does if fields were only added. Programs
+   * with that version or a later one treat the event as known. Default: `version`.
+   */
+  readonly compatibleSince?: number | undefined;
+}
+
+type Metadata = ReadonlyMap<string, string>;
+
+/** The versions of one event definition. */
+export class Versions {
+  readonly current: number;
+  private readonly upcasts: readonly Upcast[];
+  private readonly entries: [string, string][] = [];
+
+  constructor({ version = 1, upcast, compatibleSince = version }: VersionOptions, field: string) {
+    if (!Number.isSafeInteger(version) || version < 1)
+      throw invalidArgument(`${field}.version: must be a positive integer`);
+    const upcasts: unknown = upcast ?? [];
+    if (!Array.isArray(upcasts) || upcasts.length !== version - 1 || upcasts.some((each) => typeof each !== 'function'))
+      throw invalidArgument(
+        `${field}.upcast: version ${version} needs an array with one function per earlier version, oldest first`,
+      );
+    if (!Number.isInteger(compatibleSince) || compatibleSince < 1 || compatibleSince > version)
+      throw invalidArgument(`${field}.compatibleSince: must be an integer from 1 to ${version}`);
+    this.current = version;
+    this.upcasts = upcasts;
+    if (version > 1) this.entries.push([VERSION_KEY, String(version)]);
+    if (compatibleSince < version) this.entries.push([COMPATIBLE_KEY, String(compatibleSince)]);
+  }
+
+  /** Sets the version in the metadata of a new event. It replaces one that was copied from another event. */
+  stamp(metadata: EventInput['metadata']): EventInput['metadata'] {
+    if (metadata === undefined) return this.entries.length === 0 ? undefined : new Map(this.entries);
+    // Any other value is left to the validation of the append.
+    if (!(metadata instanceof Map) && (typeof metadata !== 'object' || !metadata || Symbol.iterator in metadata))
+      return metadata;
+    const given: [string, string][] = metadata instanceof Map ? [...metadata] : Object.entries(metadata);
+    const others = given.filter(([key]) => key !== VERSION_KEY && key !== COMPATIBLE_KEY);
+    return others.length === given.length && this.current === 1 ? metadata : new Map([...others, ...this.entries]);
+  }
+
+  /** Whether only a newer definition can read the event. */
+  isTooNew(metadata: Metadata): boolean {
+    return versionOf(metadata) > this.current && !(Number(metadata.get(COMPATIBLE_KEY)) <= this.current);
+  }
+
+  upgrade(data: unknown, metadata: Metadata): unknown {
+    const version = versionOf(metadata);
+    if (version === this.current) return data;
+    if (Number.isNaN(version)) throw new TypeError(`the metadata ${VERSION_KEY} is not a positive integer`);
+    return this.upcasts.slice(version - 1).reduce((older, upcast) => upcast(older), data);
+  }
+}
+
+/** NaN if the metadata has an invalid version. */
+export function versionOf(metadata: Metadata): number {
+  const text = metadata.get(VERSION_KEY);
+  if (text === undefined) return 1;
+  return /^[1-9]\d*$/.test(text) ? Number(text) : Number.NaN;
+}

@@ -1,0 +1,213 @@
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import { seededRandom } from '../../../src/base/index.js';
+import { HistoryReader } from '../../../src/client/aggregates/history-reader.js';
+import { type FlotillaClient, FlotillaError } from '../../../src/client/index.js';
+import { RpcProduceLink } from '../../../src/client/produce/produce-link.js';
+import { createTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import type { proto } from '../../../src/wire/index.js';
+import { scaled } from '../../support/scale.js';
+
+const EVENT = { namespace: '/a' };
+
+async function start(context: TestContext, aggregateCacheBytes = 1 << 20) {
+  const cluster = await createTestCluster();
+  context.after(() => cluster.close());
+  const client = cluster.connect({ aggregateCacheBytes });
+  const spies = (['readAll', 'readNew'] as const).map((name) => context.mock.method(HistoryReader.prototype, name));
+  const counter = (of = '/a', history: 'partial' | 'complete' = 'partial') =>
+    client.aggregate(of, 0, (count) => count + 1, { history });
+  return {
+    cluster,
+    client,
+    other: cluster.client,
+    counter,
+    increment: async (of = '/a') => (await counter(of).change(() => [{ namespace: of }]))?.state,
+    /** The numbers of full and incremental reads since the last call. */
+    reads() {
+      const counts = spies.map(({ mock }) => mock.callCount());
+      for (const { mock } of spies) mock.resetCalls();
+      return counts;
+    },
+  };
+}
+
+test('a cached command needs no read if it appends, and a load reads only what is new', async (context) => {
+  const { counter, increment, reads } = await start(context);
+  assert.deepEqual([await increment(), await increment(), await increment(), reads()], [1, 2, 3, [1, 0]]);
+  assert.deepEqual([await counter().read(), reads()], [3, [0, 1]]);
+});
+
+test('a refusal on a cached state is confirmed first', async (context) => {
+  const { other, counter, increment } = await start(context);
+  for (const refuse of [() => [], () => assert.fail('refused')]) {
+    const cached = await increment(`/a`);
+    for (let load = 0; load < 3; load++) await counter().read();
+    await other.produce(EVENT);
+    assert.ok(await counter().change((count) => (count === cached ? refuse() : [EVENT])));
+  }
+});
+
+test('commands read first while another client changes the aggregate, and stop afterwards', async (context) => {
+  const { other, counter, increment, reads } = await start(context);
+  await increment();
+  const decide = context.mock.fn(() => [EVENT]);
+  for (let round = 0; round < 5; round++) {
+    await other.produce(EVENT);
+    await counter().change(decide);
+  }
+  assert.equal(decide.mock.callCount(), 6);
+  reads();
+  for (let round = 0; round < 10; round++) await increment();
+  assert.deepEqual(reads(), [0, 3]);
+});
+
+test('the cache evicts the least recently used aggregate, and skips one that is too large', async (context) => {
+  const { other, counter, increment, reads } = await start(context, 4000);
+  for (const name of ['/a', '/b', '/a', '/c']) await increment(name);
+  reads();
+  assert.deepEqual([await counter('/a').read(), reads()], [2, [0, 1]]);
+  assert.deepEqual([await counter('/b').read(), reads()], [1, [1, 0]]);
+  await other.append(Array.from({ length: 50 }, () => ({ namespace: '/large' })));
+  assert.deepEqual(
+    [await counter('/large').read(), await increment('/large'), await increment('/large')],
+    [50, 51, 52],
+  );
+  assert.deepEqual(reads(), [3, 0]);
+});
+
+test('cached events that retention has removed are not used', async (context) => {
+  const { cluster, other, counter, increment } = await start(context);
+  for (const name of ['/a', '/b', '/a', '/b', '/c']) await increment(name);
+  await other.setStream({ maxEvents: 3 });
+  await cluster.advanceTime(1000);
+  assert.equal(await counter('/b').read(), 1);
+  await assert.rejects(
+    counter('/c', 'complete').change(() => [EVENT]),
+    { code: 'POSITION_REMOVED' },
+  );
+  assert.equal(await increment(), 2);
+});
+
+test('cached events of a deleted stream are not used', async (context) => {
+  const { other, client } = await start(context);
+  await other.createStream('s');
+  await using cached = client.forStream('s');
+  const counter = cached.aggregate('/a', 0, (count) => count + 1);
+  await cached.aggregate('/b', 0, (count) => count + 1).change(() => [{ namespace: '/b' }]);
+  await counter.change(() => [EVENT, EVENT]);
+  await other.deleteStream('s');
+  await other.createStream('s');
+  await using writer = other.forStream('s');
+  await writer.append([{ namespace: '/x' }, { namespace: '/x' }, { namespace: '/x' }, EVENT]);
+  assert.deepEqual([await counter.read(), await cached.aggregate('/b', 0, (count) => count + 1).read()], [1, 0]);
+});
+
+/** Each event names the event that was the aggregate's last when it was decided. */
+interface Link {
+  readonly id: string;
+  readonly after: string;
+}
+
+const chainOf = (client: FlotillaClient, name: string) =>
+  client.aggregate<Link>(
+    name === 'tagged' ? { tags: [name] } : `/chains/${name}`,
+    { id: '', after: '' },
+    (_, event) => ({ id: event.id, after: event.text() }),
+    { history: 'partial' },
+  );
+
+async function persist<Result>(call: () => Promise<Result>): Promise<Result> {
+  for (;;) {
+    try {
+      return await call();
+    } catch (error) {
+      if (!(error instanceof FlotillaError && (error.retryable || error.uncertain))) throw error;
+    }
+  }
+}
+
+interface Connection {
+  onResponse(response: proto.ProduceResponse): void;
+  onEnd(failure: undefined): void;
+  close(): void;
+}
+
+/** Breaks the connection in place of some receipts, so the events are stored but the client cannot know. */
+function loseReceipts(context: TestContext, random: () => number): { count: number } {
+  const prototype = RpcProduceLink.prototype as unknown as Connection;
+  const { onResponse } = prototype;
+  const lost = { count: 0 };
+  context.mock.method(prototype, 'onResponse', function (this: Connection, response: proto.ProduceResponse) {
+    if (response.outcome?.$case !== 'receipt' || random() >= 0.1) return onResponse.call(this, response);
+    lost.count++;
+    this.close();
+    this.onEnd(undefined);
+  });
+  return lost;
+}
+
+async function injectFault(cluster: TestCluster, choice: number): Promise<void> {
+  if (choice < 0.5) await cluster.restart(cluster.leader() ?? 1);
+  else await cluster.advanceTime(1000);
+}
+
+for (let seed = 1; seed <= scaled(1, 30); seed++)
+  test(`no update is lost or applied twice and no load is stale under faults (seed ${seed})`, async (context) => {
+    const lost = loseReceipts(context, seededRandom(seed));
+    await using cluster = await createTestCluster({ nodes: 3 });
+    await cluster.client.setStream({ maxEvents: 40 });
+    const chains = new Map(['a', 'b', 'c', 'tagged'].map((name) => [name, [] as Link[]]));
+    const isRemoved = async (id: string) => id < ((await persist(() => cluster.client.stream())).firstId ?? '');
+    const faults: Promise<void>[] = [];
+
+    async function work(aggregateCacheBytes: number, worker: number): Promise<void> {
+      const client = cluster.connect({ aggregateCacheBytes });
+      const random = seededRandom(seed * 10 + worker);
+      for (let step = 0; step < 60; step++) {
+        // Each client has a favourite aggregate, so that its cache is sometimes current.
+        const name = [...chains.keys()][random() < 0.7 ? worker : Math.floor(random() * chains.size)] ?? '';
+        const [chain, links = []] = [chainOf(client, name), chains.get(name)];
+        if (random() < 0.05) faults.push(injectFault(cluster, random()));
+        if (random() < 0.3) {
+          const newest =
+            links
+              .map(({ id }) => id)
+              .sort()
+              .at(-1) ?? '';
+          const { id } = await persist(() => chain.read());
+          assert.ok(id >= newest || (id === '' && (await isRemoved(newest))), `${name}: loaded ${id} after ${newest}`);
+          continue;
+        }
+        // Half of the commands rely on the deduplication of resent appends instead of a key.
+        const idempotencyKey = random() < 0.5 ? `${worker}/${step}` : undefined;
+        let after = '';
+        const change = () =>
+          chain.change(
+            ({ id }) => {
+              after = id;
+              return [{ namespace: `/chains/${name}`, tags: [name], data: id }];
+            },
+            { idempotencyKey },
+          );
+        const receipt = await (idempotencyKey === undefined ? change() : persist(change));
+        assert.ok(receipt !== undefined);
+        if (receipt.state.id !== '' && !receipt.isDuplicate) assert.deepEqual(receipt.state, { id: receipt.id, after });
+        links.push({ id: receipt.id, after: receipt.state.id === '' ? after : receipt.state.after });
+      }
+    }
+
+    await Promise.all([0, 1 << 20, 1 << 20, 8000].map(work));
+    await Promise.all(faults);
+    assert.ok(lost.count > 0 && faults.length > 0 && (await isRemoved(chains.get('a')?.[0]?.id ?? '9')));
+    assert.equal((await cluster.client.stream()).nextCounter - 1, [...chains.values()].flat().length);
+    for (const links of chains.values()) {
+      links.sort((left, right) => left.id.localeCompare(right.id));
+      for (const [at, { id, after }] of links.entries()) {
+        const previous = links[at - 1]?.id ?? '';
+        // The stream keeps at least 40 events, so only an older predecessor can have been removed.
+        const mayBeRemoved = Number(id.slice(0, 20)) - Number(previous.slice(0, 20)) > 40;
+        assert.ok(after === previous || (after === '' && mayBeRemoved), `${id} follows ${previous}, not ${after}`);
+      }
+    }
+  });
