@@ -7,7 +7,7 @@ import { withReadyCluster } from '../support/processes/cluster.js';
 import { packedPackage, ROOT } from './packed-package.js';
 
 const { folder, installed } = await packedPackage();
-symlinkSync(join(ROOT, 'node_modules/valibot'), join(folder, 'node_modules/valibot'));
+symlinkSync(join(ROOT, 'node_modules/zod'), join(folder, 'node_modules/zod'));
 
 for (const guide of [
   'getting-started',

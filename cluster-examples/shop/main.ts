@@ -1,0 +1,26 @@
+/** Runs the shop on a store inside this process. See README.md. */
+import { once } from 'node:events';
+import { open } from 'flotilla';
+import { serverFor } from './http.js';
+import type { Payments } from './order-process.js';
+import { Database } from './overview.js';
+import { startShop } from './shop.js';
+
+const { PORT = '8080', CONSOLE_PORT = '4000', DATA_DIR = '.flotilla/shop' } = process.env;
+
+/** Declines more than 100 euros. */
+const payments: Payments = {
+  charge: async (order, cents) => ({ status: cents > 10_000 ? 'declined' : 'paid', charge: `charge-${order}` }),
+  refund: async (charge) => console.log(`refunded ${charge}`),
+};
+
+const store = await open({ dataDir: DATA_DIR, httpPort: Number(CONSOLE_PORT) });
+const shop = await startShop(store.connect({ aggregateCacheBytes: 16 * 1024 * 1024 }), new Database(), payments);
+const server = serverFor(shop).listen(Number(PORT), '127.0.0.1');
+await once(server, 'listening');
+console.log(`The shop is at http://127.0.0.1:${PORT}, and its events are at http://127.0.0.1:${CONSOLE_PORT}`);
+
+await Promise.race([once(process, 'SIGINT'), once(process, 'SIGTERM')]);
+await once(server.close(), 'close');
+await shop.stop();
+await store.close();
