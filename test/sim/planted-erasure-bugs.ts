@@ -37,12 +37,15 @@ export const PLANTED_ERASURE_BUGS: Readonly<Record<string, Planted>> = {
       index.purge = async () => undefined;
     },
   }),
-  'a purge leaves a quarantined copy': planted({
-    concernsQuarantine: true,
-    ...withPurge((purge) => {
-      purge.deleteCopies = async () => [];
-    }),
-  }),
+  'a purge leaves a quarantined copy': planted(
+    {
+      concernsQuarantine: true,
+      ...withPurge((purge) => {
+        purge.deleteCopies = async () => [];
+      }),
+    },
+    3,
+  ),
   'a purge also removes the event after each erased one': planted(
     withPurge((purge) => {
       const purgeLog = purge.purgeLog.bind(purge);
