@@ -12,6 +12,7 @@ function useCasesOf(service: Service): { readonly name: string; readonly run: (c
   const { relayedCalls: _, admission: __, intake: ___, ...useCaseGroups } = service;
   return Object.entries(useCaseGroups).flatMap(([group, useCases]) =>
     [...Object.getOwnPropertyNames(Object.getPrototypeOf(useCases)), ...Object.keys(useCases)]
+      .filter((name) => Object.getOwnPropertyDescriptor(Object.getPrototypeOf(useCases), name)?.get === undefined)
       .filter((name) => typeof Reflect.get(useCases, name) === 'function')
       .filter((name) => !isUntouchable(Reflect.get(useCases, name)))
       .filter((name) => name !== 'constructor' && !PRIVATE.has(`${group}.${name}`))
@@ -26,6 +27,8 @@ function useCasesOf(service: Service): { readonly name: string; readonly run: (c
 const PRIVATE: ReadonlySet<string> = new Set([
   'access.creationTime',
   'access.hashed',
+  'erasures.askAll',
+  'events.findReceiptHere',
   'events.getHere',
   'events.readHere',
   'events.submit',

@@ -16,6 +16,7 @@ function readAll(reader: BodyReader): NewEvent[] {
     type: reader.typeOf(position),
     contentType: reader.contentTypeOf(position),
     metadata: reader.metadataOf(position),
+    tags: reader.tagsOf(position),
   }));
 }
 

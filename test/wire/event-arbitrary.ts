@@ -5,6 +5,7 @@ import {
   namespaceProblem,
   readBatch,
   type StoredBatch,
+  tagProblem,
   writeBatchHeader,
 } from '../../src/event/index.js';
 import type { PackedBody } from '../../src/wire/index.js';
@@ -34,6 +35,7 @@ const namespace = fc.oneof(
   fc.constantFrom('/a', '/b', '/c/d', '\ufeff/a', `\ufeff${'n'.repeat(80)}`, '/é', `/${'日'.repeat(90)}`),
   text.filter((each) => namespaceProblem(each) === undefined),
 );
+const tag = text.filter((each) => tagProblem(each) === undefined);
 const eventId = fc.record(
   {
     counter: fc
@@ -58,6 +60,7 @@ export const anyNewEvent: fc.Arbitrary<NewEvent> = fc.record(
     type: optional(text),
     contentType: optional(text),
     metadata: optional(fc.array(fc.tuple(text, text), { maxLength: 4 }).map((pairs) => new Map(pairs))),
+    tags: optional(fc.array(tag, { maxLength: 4 })),
   },
   { noNullPrototype: true },
 );
@@ -95,8 +98,8 @@ export function storedBatch(
 }
 
 /**
- * Normalizes an event for comparison. Empty strings and maps become undefined, data becomes an array, and metadata is
- * sorted by key.
+ * Normalizes an event for comparison. Empty strings and maps become undefined, data becomes an array, and metadata and
+ * tags are sorted.
  */
 export function normalised(event: NewEvent): unknown {
   const pairs = [...(event.metadata ?? [])].sort(([left], [right]) => (left < right ? -1 : 1));
@@ -107,5 +110,6 @@ export function normalised(event: NewEvent): unknown {
     type: event.type || undefined,
     contentType: event.contentType || undefined,
     metadata: pairs.length === 0 ? undefined : pairs,
+    tags: [...new Set(event.tags)].sort(),
   };
 }

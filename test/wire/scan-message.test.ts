@@ -28,6 +28,7 @@ const malformed = (bytes: readonly number[], schema = APPEND): void =>
     message: /^the message is not well-formed protobuf: ./,
   });
 
+const texts = fc.array(fc.string(), { maxLength: 2 });
 const newEvent = fc.record({
   namespace: fc.string({ unit: 'grapheme' }),
   parentId: fc.string(),
@@ -54,12 +55,19 @@ const appendRequest: fc.Arbitrary<proto.AppendRequest> = fc.record({
     }),
     { nil: undefined },
   ),
+  idempotencyKey: fc.string(),
   conditions: fc.array(
     fc.record({
       globs: fc.array(fc.string()),
       exclude: fc.array(fc.string()),
       types: fc.array(fc.string()),
       after: fc.string(),
+      tags: texts,
+      subtrees: texts,
+      within: texts,
+      anyOf: fc.array(fc.record({ globs: texts, types: texts, tags: texts, subtrees: texts, templates: texts }), {
+        maxLength: 2,
+      }),
     }),
     { maxLength: 3 },
   ),

@@ -1,0 +1,92 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import {
+  compileQuery,
+  isEmptyItem,
+  matchesQuery,
+  NAME_END,
+  type QueriedFields,
+  type QueryItem,
+  type QueryTerms,
+} from '../../src/event/index.js';
+import { fc } from '../support/fast-check.js';
+import { referenceGlob } from './glob-reference.js';
+
+const NAMESPACES = ['/a', '/a/1', '/a/10', '/a/.x', '/a/1/b', '/ab', '/b/1', '/b/*', '/$dead', '/$dead/1'];
+const EVENTS: QueriedFields[] = NAMESPACES.flatMap((namespace) =>
+  [undefined, 'x', 'y'].flatMap((type) =>
+    [undefined, ['p'], ['q'], ['p', 'q']].map((tags) => ({ namespace, type, tags })),
+  ),
+);
+
+const few = (...texts: string[]) => fc.oneof(fc.constant([]), fc.subarray(texts, { maxLength: 2 }));
+const itemFields = {
+  globs: few('/a', '/a/*', '/a/**', '/**/*', '/*/1*', '/$dead/**'),
+  subtrees: few('/a', '/a/1', '/$dead'),
+  templates: few('/*/1', '/a/*', '/*', '/a/*/b', '/$dead/*'),
+  types: few('x', 'y'),
+  tags: few('p', 'q'),
+};
+const anyQuery = fc.record({
+  ...itemFields,
+  exclude: few('/a/1', '/b/*'),
+  anyOf: fc.array(
+    fc.record(itemFields).filter((item) => !isEmptyItem(item)),
+    { maxLength: 3 },
+  ),
+});
+
+const isMatchOf = (globs: readonly string[], name: string): boolean =>
+  globs.some((glob) => referenceGlob(glob)?.(name));
+
+/** Returns undefined if the item does not select namespaces. */
+function selects({ globs = [], subtrees = [], templates = [] }: QueryItem, name: string): boolean | undefined {
+  if (globs.length + subtrees.length + templates.length === 0) return undefined;
+  return isMatchOf([...globs, ...templates], name) || subtrees.some((root) => `${name}/`.startsWith(`${root}/`));
+}
+
+function isMatch(terms: QueryTerms, { namespace, type = '', tags: own = [] }: QueriedFields): boolean {
+  const hasFields = ({ types = [], tags = [] }: QueryItem): boolean =>
+    (types.length === 0 || types.includes(type)) && tags.every((tag) => own.includes(tag));
+  const items: readonly QueryItem[] = terms.anyOf?.length ? terms.anyOf : [{}];
+  const isInNamespaces = (item: QueryItem): boolean => {
+    const verdicts = [selects(terms, namespace), selects(item, namespace)].filter((each) => each !== undefined);
+    return verdicts.length === 0 ? !namespace.startsWith('/$') : verdicts.every(Boolean);
+  };
+  return (
+    hasFields(terms) &&
+    !isMatchOf(terms.exclude ?? [], namespace) &&
+    items.some((item) => hasFields(item) && isInNamespaces(item))
+  );
+}
+
+test('a compiled query matches what its terms describe, and its prefixes cover every match', () => {
+  fc.assert(
+    fc.property(anyQuery, (terms) => {
+      const query = compileQuery(terms);
+      const matches = EVENTS.filter((event) => matchesQuery(query, event));
+      assert.deepEqual(
+        matches,
+        EVENTS.filter((event) => isMatch(terms, event)),
+      );
+      const { prefixes, names } = query.namespaces;
+      for (const { namespace } of matches)
+        assert.ok(names?.includes(namespace) ?? prefixes.some((prefix) => (namespace + NAME_END).startsWith(prefix)));
+    }),
+  );
+});
+
+test('the size of a query is limited across its items', () => {
+  const items = (item: QueryItem): QueryTerms => ({ anyOf: Array.from({ length: 64 }, () => item) });
+  const texts = (count: number, length: number): string[] =>
+    Array.from({ length: count }, (_, at) => `/${at}`.padEnd(length, 'x'));
+  for (const [terms, message] of [
+    [items({ globs: texts(5, 4) }), /320 globs and subtrees exceed the limit of 256/],
+    [items({ subtrees: texts(1, 257) }), /16448 bytes of globs and subtrees exceed the limit of 16384/],
+    [items({ templates: texts(17, 4) }), /1088 templates exceed the limit of 1024/],
+    [items({ tags: texts(5, 256) }), /81920 bytes exceed the limit of 65536/],
+    [{ templates: ['/a*'] }, /templates\[0\]: .* is not a template/],
+    [{ subtrees: ['/a/'] }, /subtrees\[0\]: .* ends with a slash/],
+  ] as const)
+    assert.throws(() => compileQuery(terms), { code: 'INVALID_ARGUMENT', message });
+});
