@@ -35,10 +35,7 @@ export function noFigures() {
     /** Batches that were rejected because of their producer's epoch or sequence. */
     sequenceRefusals: 0,
     producersOpened: 0,
-    /** Conditional appends that succeeded. */
-    conditionsHeld: 0,
-    /** Conditional appends that were rejected because of their conditions. */
-    conditionsBroken: 0,
+    ...noConditions(),
     readsConfirmed: 0,
     recordsRead: 0,
     /** Attempts to impersonate a member that were rejected. */
@@ -68,6 +65,19 @@ function noTimeChanges() {
     logTimesSetBack: 0,
     /** Times that retention deleted events solely because of their age. */
     agedOut: 0,
+  };
+}
+
+function noConditions() {
+  return {
+    /** Conditional appends that succeeded. */
+    conditionsHeld: 0,
+    /** Conditional appends that were rejected because of their conditions. */
+    conditionsBroken: 0,
+    /** Appends whose condition was a query, by outcome, and the events that their loads returned. */
+    queriesHeld: 0,
+    queriesBroken: 0,
+    taggedEventsLoaded: 0,
   };
 }
 

@@ -20,6 +20,7 @@ import { Erasures } from './workloads/erasures.js';
 import { GlobTails } from './workloads/glob-tails.js';
 import { Operators } from './workloads/operators.js';
 import { SnapshotSaves } from './workloads/snapshot-saves.js';
+import { TaggedCommands } from './workloads/tagged-commands.js';
 
 /**
  * Seed offsets. Each optional workload or fault has a separate random stream, so that enabling it does not change the
@@ -29,6 +30,7 @@ const GLOB_TAILS = 0x676c6f62;
 const SLOW_DISKS = 0x736c6f77;
 const OUTSIDERS = 0x6f757473;
 const CONDITIONS = 0x636f6e64;
+const TAGS = 0x74616773;
 const GROUPS = 0x67726f75;
 const LOSSES = 0x6c6f7373;
 const CHANNELS = 0x6368616e;
@@ -106,6 +108,8 @@ export class Simulation {
     this.globTails.begin();
     new SlowDisks(cluster, seededRandom(seed ^ SLOW_DISKS)).begin();
     new Outsiders(cluster, seededRandom(seed ^ OUTSIDERS), bug).begin();
+    if (bug === undefined || bug.concernsTags === true)
+      new TaggedCommands(cluster, seededRandom(seed ^ TAGS)).begin(bug !== undefined);
     this.groupMembers = new Consumers(cluster, seededRandom(seed ^ GROUPS));
     const erasureRandom = seededRandom(seed ^ ERASURES);
     if (bug === undefined ? erasureRandom() < ERASURE_SHARE : bug.concernsErasure === true)

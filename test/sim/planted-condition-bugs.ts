@@ -41,6 +41,28 @@ export const PLANTED_CONDITION_BUGS: Readonly<Record<string, Planted>> = {
       },
     },
   },
+  'a condition ignores the tags of unapplied events': {
+    foundWith: 1,
+    bug: {
+      concernsTags: true,
+      started(stream) {
+        const lookup = stream['conditions'];
+        const lastEvents = lookup.lastEventsSync.bind(lookup);
+        lookup.lastEventsSync = (body) => lastEvents(body)?.map((event) => ({ ...event, tags: undefined }));
+      },
+    },
+  },
+  'a load requires only the first tag of an item': {
+    foundWith: 1,
+    bug: {
+      concernsTags: true,
+      started(stream) {
+        const load = stream.load.bind(stream);
+        stream.load = ({ namespaces, items }, options) =>
+          load({ namespaces, items: items?.map((item) => ({ ...item, tags: item.tags.slice(0, 1) })) }, options);
+      },
+    },
+  },
   'a condition skips the newest applied records': {
     foundWith: 12,
     bug: {

@@ -1,7 +1,8 @@
 import type { ErrorCode, FlotillaError } from '../../base/index.js';
-import { type AppendCondition, compileGlob, isSystemNamespace, type QueryItem } from '../../event/index.js';
+import type { AppendCondition } from '../../event/index.js';
 import { decodeLogBegin } from '../../machine/stream/index.js';
 import { batchesOf, eventsOf, type LogRecord, type PackedBody } from '../../wire/index.js';
+import { isSelectedBy } from './query-model.js';
 import { Violation } from './violation.js';
 
 /** The error codes for failed append conditions. */
@@ -66,16 +67,6 @@ export class ConditionHistory {
   }
 }
 
-/** Interprets the terms directly, so that it does not share mistakes with the compiled query. */
 function breaks(event: CommittedEvent, { terms, afterCounter }: AppendCondition): boolean {
-  const { anyOf = [] } = terms;
-  if (event.counter <= afterCounter || !matches(event, terms)) return false;
-  return anyOf.length === 0 || anyOf.some((item) => matches(event, item));
-}
-
-function matches(event: CommittedEvent, { globs = [], subtrees = [], types = [], tags = [] }: QueryItem): boolean {
-  if ((types.length > 0 && !types.includes(event.type)) || tags.some((tag) => !event.tags.includes(tag))) return false;
-  if (globs.length + subtrees.length === 0) return !isSystemNamespace(event.namespace);
-  const isBelow = (root: string): boolean => `${event.namespace}/`.startsWith(`${root}/`);
-  return subtrees.some(isBelow) || globs.some((glob) => compileGlob(glob).matches(event.namespace));
+  return event.counter > afterCounter && isSelectedBy(terms, event);
 }

@@ -12,6 +12,8 @@ import type { Packet } from './process.js';
 export interface PlantedBug {
   /** Whether the bug needs conditional appends or consumer groups. Other bugs are found sooner without them. */
   readonly concernsClients?: true;
+  /** Whether the bug needs commands with tags and queries. Every seed then has them. */
+  readonly concernsTags?: true;
   /** Whether the bug needs quarantined replicas. */
   readonly concernsQuarantine?: true;
   /** Whether the bug needs stale files. Every seed then injects them and uses the journal. */
