@@ -522,7 +522,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [QUERIES, PROJECTIONS],
+    requires: [QUERIES, GROWING_PROJECTION, PROJECTIONS],
     audit: true,
   },
   skipProjectionEvent: {

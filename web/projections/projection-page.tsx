@@ -102,7 +102,7 @@ function FailureCard({ path, failure: { eventId, message, since, last, attempts 
       <Facts
         facts={{
           Error: message ? <span class="error-text">{message}</span> : 'Unknown until the next attempt',
-          Event: eventId ? <EventLink id={eventId} /> : 'Not traced to one event',
+          Event: eventId ? <EventLink id={eventId} /> : 'Not known yet. Retries narrow a failing batch to one event',
           Since: <Time value={since} />,
           Attempts:
             attempts > 0 ? (

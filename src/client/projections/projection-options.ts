@@ -6,8 +6,8 @@ import { FILTER_KINDS, type FilterOptions } from '../read/filter-options.js';
 /** Selects the events of a projection. Without any option, an existing projection keeps its filter. */
 export interface ProjectionOptions extends FilterOptions {
   /**
-   * If the stored filter lacks some of these namespaces, `run()` adds them and continues from the checkpoint. It never
-   * removes any, so instances of several deployments can run side by side.
+   * If the stored filter lacks some of these namespaces, `run()` adds them and continues from the checkpoint. Only
+   * `setFilter()` removes any, so instances of several deployments can run side by side.
    */
   readonly growFilter?: boolean | undefined;
 }

@@ -1,4 +1,4 @@
-import { invalidArgument } from '../../base/index.js';
+import { FlotillaError, invalidArgument } from '../../base/index.js';
 import { checkProjectionName, formatEventId, parseEventId } from '../../event/index.js';
 import { checkText, wordOf } from '../arguments.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
@@ -144,7 +144,16 @@ export class Projection<Out = Event> {
   private async reset(startAfter: string, allowPartial: boolean, signal: AbortSignal | undefined): Promise<void> {
     const { context, name, filter } = this.definition;
     const request = { stream: context.stream, name, filter, startAfter, allowPartial };
-    await callWithRetry(context, PROJECTION, 'resetProjection', request, { signal });
+    const send = (growFilter: boolean): Promise<unknown> =>
+      callWithRetry(context, PROJECTION, 'resetProjection', { ...request, growFilter }, { signal });
+    try {
+      await send(this.definition.growFilter);
+    } catch (error) {
+      // Before cluster version 5, no filter has grown, so replacing it narrows none.
+      if (!this.definition.growFilter || !(error instanceof FlotillaError) || error.code !== 'UPGRADE_NEEDED')
+        throw error;
+      await send(false);
+    }
   }
 }
 

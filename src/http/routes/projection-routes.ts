@@ -81,7 +81,7 @@ export function projectionRoutes({ projections }: Service): Route[] {
 function repairRoutes(projections: Service['projections']): Route[] {
   const reset = async ({ caller, names }: Request, terms: Partial<ValueOf<typeof REBUILD> & ValueOf<typeof SEEK>>) => {
     const { startAfter = '', history, filter } = terms;
-    const start = { startAfter, allowPartial: history === 'partial' };
+    const start = { startAfter, allowPartial: history === 'partial', growFilter: false };
     await projections.reset(caller, { ...named(names), ...start, filter: filter && filterToProto(filter) });
     return json(200, {});
   };

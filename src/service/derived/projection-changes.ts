@@ -6,7 +6,7 @@ import type { Stream } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
 import { originOf } from '../auth/filter-origin.js';
 import { eventAt, noSuchEvent, startPosition } from '../read/read-position.js';
-import { addedNamespaces, isSameFilter } from '../read/stored-filter.js';
+import { addedNamespaces, grownFilter, isSameFilter } from '../read/stored-filter.js';
 import type { StreamContext } from '../routing/dispatcher.js';
 import { findProjection, permittedFilter } from './projection-access.js';
 import { isTracking } from './projection-leases.js';
@@ -18,8 +18,8 @@ export async function reset(context: StreamContext, request: proto.ResetProjecti
   const { stream, scope } = context;
   const { name, startAfter, allowPartial } = request;
   checkProjectionName(name, 'name');
-  const wanted = request.filter && permittedFilter(request.filter, scope);
-  const isNew = wanted !== undefined && stream.projections.get(name) === undefined;
+  const given = request.filter && permittedFilter(request.filter, scope);
+  const isNew = given !== undefined && stream.projections.get(name) === undefined;
   const find = (): Projection | undefined => (isNew ? undefined : findProjection(stream, name, scope));
   find();
   const id = startAfter === '' ? undefined : parseEventId(startAfter, 'start_after');
@@ -31,6 +31,7 @@ export async function reset(context: StreamContext, request: proto.ResetProjecti
         'allow a partial history to rebuild it from the retained events',
     );
   const found = find();
+  const wanted = (request.growFilter && found && given && grownFilter(found.filter, given)) || given;
   const generation = await begin(context, found, {
     name,
     filter: wanted ?? findProjection(stream, name, scope).filter,

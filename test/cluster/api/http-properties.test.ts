@@ -226,6 +226,8 @@ test(
     await call(named('SetStream'), { maxEvents: 100 });
     const [{ deliveryId }] = JSON.parse(await call(named('pull'), { waitMs: 10_000 })).deliveries;
     await call(named('acknowledge'), { park: [{ deliveryId, reason: 'a test' }] });
+    await call(named('seekProjection'), { startAfter: '1.1', filter: { globs: ['/a'] } });
+    await call(named('SkipProjectionEvent'), { eventId: '3.1' });
     // Tokens require a cluster key and are covered by tokens.test.ts.
     left.delete(named('CreateToken'));
     for (const route of left) if (route.method === 'GET') await call(route);

@@ -69,6 +69,7 @@ test(
     const query = await startPrometheus(cluster);
     const client = cluster.client();
     await client.group('mail').create();
+    await client.projection('totals', { glob: '/**' }).rebuild();
     const panels = dashboard.panels.flatMap(({ targets = [] }) => targets.map(({ expr }) => expr));
     const variables = dashboard.templating.list.flatMap((each) => /\((.*), \w+\)/.exec(each.query)?.[1] ?? []);
     const alerted = rules.flatMap(({ expr }) => expr.match(/\b(flotilla|process)_\w+(\{.*?\})?/g) ?? []);

@@ -27,6 +27,9 @@ test(
     await catchUp(grown);
     await fill(client, '/refunded', 1);
     await catchUp(old);
+    assert.deepEqual(database.tables.counters, [1, 2, 3]);
+    await old.rebuild();
+    await catchUp(old);
     const { glob, missedEvent } = await old.info();
     assert.deepEqual([database.tables.counters, glob, missedEvent], [[1, 2, 3], NEW.glob, undefined]);
 

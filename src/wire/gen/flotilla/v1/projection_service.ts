@@ -126,6 +126,7 @@ export interface ResetProjectionRequest {
   filter: Filter | undefined;
   startAfter: string;
   allowPartial: boolean;
+  growFilter: boolean;
 }
 
 export interface ResetProjectionResponse {
@@ -1462,7 +1463,7 @@ export const ListProjectionsResponse: MessageFns<ListProjectionsResponse> = {
 };
 
 function createBaseResetProjectionRequest(): ResetProjectionRequest {
-  return { stream: "", name: "", filter: undefined, startAfter: "", allowPartial: false };
+  return { stream: "", name: "", filter: undefined, startAfter: "", allowPartial: false, growFilter: false };
 }
 
 export const ResetProjectionRequest: MessageFns<ResetProjectionRequest> = {
@@ -1481,6 +1482,9 @@ export const ResetProjectionRequest: MessageFns<ResetProjectionRequest> = {
     }
     if (message.allowPartial !== false) {
       writer.uint32(40).bool(message.allowPartial);
+    }
+    if (message.growFilter !== false) {
+      writer.uint32(48).bool(message.growFilter);
     }
     return writer;
   },
@@ -1536,6 +1540,14 @@ export const ResetProjectionRequest: MessageFns<ResetProjectionRequest> = {
             }
 
             message.allowPartial = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.growFilter = reader.bool();
             continue;
           }
         }
