@@ -17,6 +17,8 @@ export const CLIENT_LIMITS = {
   clientLoneBatchBytes: 1 * MiB,
   /** Configured and discovered addresses per client. */
   clientHosts: 64,
+  /** The leader does not recommend a replica for reads if it lacks more committed records than this. */
+  spreadLagRecords: 256,
 
   // Multiplexed calls
   /** Commands in one message. */

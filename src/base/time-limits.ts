@@ -17,6 +17,8 @@ export const TIME_LIMITS = {
   commitNoticeMs: 5,
   /** The period to which those notices are aligned if many Raft groups are awake. */
   commitNoticePeriodMs: 25,
+  /** How long a read on a follower waits for a commit that its client knows of, before it asks the leader. */
+  commitRequestMs: 3,
   /** How long a former leader waits for the outcome of its proposals. */
   outcomeWaitMs: 2000,
   /** The same after it stepped down for lack of a quorum, when it is unlikely to learn the outcome. */
@@ -127,6 +129,9 @@ export const TIME_LIMITS = {
   clientFormerLeaderMs: 100,
   /** How long a client waits for a node without a leader to report one, before it tries the next node. */
   clientListenMs: 250,
+  /** How long a client waits for another replica to start a read, and how long it then avoids that replica. */
+  clientSpreadMs: 400,
+  clientSpreadPauseMs: 10_000,
   /** A client makes no further attempt if less than this is left of a call's timeout. A healthy node is faster. */
   clientAnswerMs: 200,
   /** The timeout of one attempt to open a producer. */

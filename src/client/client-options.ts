@@ -6,6 +6,7 @@ import { checkText } from './arguments.js';
 import { type DeprecatedClientOptions, deprecatedOptionsOf } from './compat/deprecated-options.js';
 import { Hosts } from './connection/hosts.js';
 import { IncarnationPin } from './connection/incarnation-pin.js';
+import { ReadSpreader } from './connection/read-spreader.js';
 import type { ClientContext } from './connection/retry-state.js';
 import { optionsCheck } from './option-check.js';
 import { warnOnce } from './warnings.js';
@@ -19,8 +20,9 @@ export interface ClientOptions extends AccessOptions, DeprecatedClientOptions {
   /** Default: `default`, the stream that always exists. */
   readonly stream?: string | undefined;
   /**
-   * Send events directly to the stream's leader, which saves a hop. If false, the client stays with its current node
-   * while that responds, so event ids carry that node's actor id. Default: true.
+   * Send events directly to the stream's leader, which saves a hop, and spread small reads over its replicas under
+   * load. If false, the client stays with its current node while that responds, so event ids carry that node's actor
+   * id. Default: true.
    */
   readonly followLeader?: boolean | undefined;
   /**
@@ -75,6 +77,7 @@ export function contextOf(options: ClientOptions): Omit<ClientContext, 'closing'
     cluster: new ClusterPin(securityOf(options), tokens),
     stream,
     incarnation: new IncarnationPin(),
+    spreader: new ReadSpreader(),
     followLeader,
     compression: options.compression === true,
     aggregateCacheBytes,
@@ -88,7 +91,13 @@ export function contextOf(options: ClientOptions): Omit<ClientContext, 'closing'
 export function contextForStream(parent: ClientContext, stream: string): ClientContext {
   checkText(stream, 'stream');
   checkStreamName(stream, 'stream');
-  return { ...parent, stream, hosts: new Hosts(parent.hosts), incarnation: new IncarnationPin() };
+  return {
+    ...parent,
+    stream,
+    hosts: new Hosts(parent.hosts),
+    incarnation: new IncarnationPin(),
+    spreader: new ReadSpreader(),
+  };
 }
 
 function positive(value: number, option: string): number {

@@ -89,6 +89,7 @@ export function partToProto(part: ReadPart): proto.ReadResponse['content'] {
         lastId: formatEventId(found.lastId),
         state: found.state,
       };
+      const targets = part.targets && { ...part.targets, replicas: [...part.targets.replicas] };
       return {
         $case: 'started',
         value: {
@@ -97,6 +98,7 @@ export function partToProto(part: ReadPart): proto.ReadResponse['content'] {
           confirmed,
           firstCounter,
           snapshot,
+          targets,
           maySaveSnapshot,
           snapshotGeneration,
           erasureGeneration,
@@ -109,6 +111,8 @@ export function partToProto(part: ReadPart): proto.ReadResponse['content'] {
       return { $case: 'batches', value: { batches: [...part.batches] } };
     case 'gathered':
       return { $case: 'gathered', value: { gathered: [...part.gathered] } };
+    case 'rows':
+      return { $case: 'rows', value: part.rows };
     case 'non-durable': {
       const { events, dropped } = part;
       return { $case: 'nonDurable', value: { events: events.map(eventToProto), dropped } };

@@ -231,6 +231,7 @@ test('a client reconnects to a restarted server within a second', async (context
     produce: missing,
     read: missing,
     get: missing,
+    findReceipt: missing,
     openProducer: missing,
   });
   await second.listen('127.0.0.1', Number(first.address.split(':')[1]));
@@ -258,6 +259,7 @@ test('a server on localhost is reachable by name and by IP address', async (cont
     produce: missing,
     read: missing,
     get: missing,
+    findReceipt: missing,
     openProducer: missing,
   });
   const port = await server.listen('localhost', 0);

@@ -34,6 +34,7 @@ export async function startFixture(
       produce: missing,
       read: missing,
       get: missing,
+      findReceipt: missing,
       openProducer: missing,
       ...handlers,
     },

@@ -108,7 +108,7 @@ const SMALL_READ_EVENTS = 1000;
 const STARTS_WITH_NAME = /^\/?[^/*?[]/;
 
 /** Guesses the size of the result. A wrong guess only affects speed. */
-function laneOf({ tail, limit, last, filter }: proto.ReadRequest): Lane {
+export function laneOf({ tail, limit, last, filter }: proto.ReadRequest): Lane {
   if (tail) return 'bulk';
   const count = limit || last;
   if (count > 0) return count <= SMALL_READ_EVENTS ? 'reads' : 'bulk';

@@ -5,6 +5,7 @@ import { AdaptiveTimeout } from './adaptive-timeout.js';
 import type { ConnectionPool } from './connection-pool.js';
 import type { Hosts } from './hosts.js';
 import type { IncarnationPin } from './incarnation-pin.js';
+import type { ReadSpreader } from './read-spreader.js';
 import { pause, throwIfAborted } from './signals.js';
 
 /** The state shared by all calls of a client. */
@@ -16,6 +17,7 @@ export interface ClientContext {
   readonly pool: ConnectionPool;
   readonly stream: string;
   readonly incarnation: IncarnationPin;
+  readonly spreader: ReadSpreader;
   readonly followLeader: boolean;
   readonly compression?: boolean;
   readonly aggregateCacheBytes?: number;

@@ -1,9 +1,10 @@
 import { FlotillaError } from '../../base/index.js';
 import { parseEventId } from '../../event/index.js';
-import { eventFromProto, nonDurableFromProto, type proto } from '../../wire/index.js';
-import { eventResponses, type ReadAttempt, type Responses } from '../connection/read-transports.js';
+import { eventFromProto, eventsInRows, nonDurableFromProto, type proto } from '../../wire/index.js';
+import type { ReadAttempt, Responses } from '../connection/read-transports.js';
 import { CallbackFailure, type ResumableRead } from '../connection/resumable-read.js';
 import type { ClientContext, RetryOverride } from '../connection/retry-state.js';
+import { spreadResponses } from '../connection/spread-reads.js';
 import { type Event, eventsOfBatches, eventsOfPacks, nonDurableEvent, plainEvent } from './event.js';
 import { type ReadOptions, requestOf } from './read-options.js';
 
@@ -64,7 +65,7 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
   }
 
   open(attempt: ReadAttempt): Responses<proto.ReadResponse> {
-    return eventResponses(attempt, this.request());
+    return spreadResponses(attempt, this.request());
   }
 
   /** Returns the initial request, adjusted to resume after the events already delivered. */
@@ -112,6 +113,8 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
         return this.selectInRange(content.value.events.map((event) => plainEvent(eventFromProto(event))));
       case 'batches':
         return this.selectInRange(eventsOfBatches(content.value.batches, this.initialRequest.backwards));
+      case 'rows':
+        return this.selectInRange(eventsInRows(content.value).map(plainEvent));
       case 'gathered':
         return this.selectInRange(eventsOfPacks(content.value.gathered));
       default:
@@ -146,6 +149,7 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
     const earlier = this.hasStarted ? (this.erasureGeneration ?? 0) : Number.POSITIVE_INFINITY;
     this.erasureGeneration = Math.min(earlier, started.erasureGeneration) || undefined;
     const end = counterOf(started.endId);
+    this.pin.committed(end);
     if (!this.hasStarted) {
       this.incarnation = started.incarnation;
       this.pin.observe(started.incarnation);
@@ -195,6 +199,7 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
       this.endReached = true;
     const last = wanted.at(-1);
     if (last === undefined) return undefined;
+    this.pin.committed(last.counter);
     this.lastCounter = last.counter;
     this.lastId = last.id;
     this.remaining -= wanted.length;

@@ -16,7 +16,9 @@ export async function getEvent(context: ClientContext, id: string, options: Call
   const signal = signalOf(options);
   const event = await withRetry(context, { isRead: true, signal }, (retry) => getFrom(context, retry, request, signal));
   if (event === undefined) throw new FlotillaError('INTERNAL', 'the node responded without an event');
-  return plainEvent(eventFromProto(event));
+  const found = eventFromProto(event);
+  incarnation.committed(found.id.counter);
+  return plainEvent(found);
 }
 
 async function getFrom(

@@ -140,5 +140,8 @@ export function requestOf(stream: string, options: ReadOptions): proto.ReadReque
     packed: true,
     incarnation: '',
     snapshotKey: '',
+    rows: true,
+    listTargets: false,
+    spread: undefined,
   };
 }

@@ -40,6 +40,21 @@ export async function lastCounterAt(stream: Stream, index: LogIndex): Promise<Co
   return counter(record === undefined ? 0 : record.firstCounter + record.eventCount - 1);
 }
 
+/** Waits until this replica knows that an event counter is committed. Rejects like `CommitWaiters.reached`. */
+export async function untilCommitted(stream: Stream, sought: number, signal: AbortSignal): Promise<void> {
+  const { group } = stream;
+  let asking: NodeJS.Timeout | undefined;
+  try {
+    for (let index = group.commitIndex; (await lastCounterAt(stream, index)) < sought; index = group.commitIndex) {
+      // Under load, the next append brings the commit index. Otherwise asking is faster than the leader's notice.
+      asking ??= setTimeout(() => group.confirmReadIndex().catch(() => undefined), LIMITS.commitRequestMs);
+      await stream.arrivals.reached(logIndex(index + 1), signal);
+    }
+  } finally {
+    clearTimeout(asking);
+  }
+}
+
 /** An inclusive or exclusive boundary of a read, given as an event id. */
 export interface EventBound {
   readonly id: EventId;

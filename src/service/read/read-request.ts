@@ -23,6 +23,7 @@ import {
 import type { Scope } from '../auth/authorize.js';
 import { requireIncarnation } from '../streams/streams.js';
 import type { EventBound } from './read-position.js';
+import type { ReadTargets } from './read-targets.js';
 
 /**
  * - `confirmed`: read up to the end of the stream as confirmed by a majority.
@@ -68,6 +69,12 @@ export interface ReadRequest {
   readonly checkpoints?: boolean;
   /** Deliver fully matching batches in their stored form. */
   readonly packed?: boolean;
+  /** Also accept `rows` parts. */
+  readonly rows?: boolean;
+  /** Report the other nodes that could serve the read. */
+  readonly listTargets?: boolean;
+  /** Set by a client that has chosen this node from such a report. See `ReadSpreading.currentReplica`. */
+  readonly spread?: { readonly minCounter: number } | undefined;
   /** Start after the aggregate snapshot with this key, if there is one. */
   readonly snapshotKey?: string;
 }
@@ -78,6 +85,9 @@ export interface ReadPlan
     Pick<ReadRequest, 'backwards' | 'limit' | 'last' | 'tail' | 'fromNow' | 'consistency' | 'nonDurable' | 'packed'>
   > {
   readonly checkpoints: boolean;
+  readonly rows: boolean;
+  /** The read waits until this event counter is committed. */
+  readonly minCounter: number;
   /** Set for a `latest` read, in which `endBefore` only filters the results so that a backward read can resume. */
   readonly latest: { readonly before: EventBound | undefined } | undefined;
   readonly filter: Filter;
@@ -142,6 +152,8 @@ export function planRead(request: ReadRequest, stream: Stream, scope?: Scope): R
     consistency: request.consistency ?? 'default',
     nonDurable: request.nonDurable ?? false,
     checkpoints: request.checkpoints ?? false,
+    rows: request.rows ?? false,
+    minCounter: request.spread?.minCounter ?? 0,
     packed,
   };
 }
@@ -216,6 +228,8 @@ export type ReadPart =
   | { readonly kind: 'batches'; readonly batches: readonly Uint8Array[] }
   /** Events gathered from several batches (see `GatheredEvents`). Sent only if the request sets `packed`. */
   | { readonly kind: 'gathered'; readonly gathered: readonly Uint8Array[] }
+  /** Events as the index stores them (see `eventsInRows`). Sent only if the request sets `rows`. */
+  | { readonly kind: 'rows'; readonly rows: Uint8Array }
   | { readonly kind: 'caught-up' }
   /** All matching events up to this id have been sent, so a read can resume after it. Sent only on request. */
   | { readonly kind: 'checkpoint'; readonly id: EventId }
@@ -236,6 +250,8 @@ export interface ReadStarted {
   readonly erasureGeneration?: number;
   /** Only in a read with `snapshotKey`. If a snapshot was found, the read starts after it. */
   readonly snapshot?: SnapshotStart;
+  /** Only in a read with `listTargets`. */
+  readonly targets?: ReadTargets;
 }
 
 export interface SnapshotStart {

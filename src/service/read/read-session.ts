@@ -15,11 +15,14 @@ import {
   keptFrom,
   lastCounterAt,
   removed,
+  untilCommitted,
 } from './read-position.js';
 import { batchesIn, eventsIn, resolveRange, selecting, stepBack } from './read-range.js';
 import type { ReadPlan, ReadRange, ReadSink, SnapshotStart } from './read-request.js';
 import type { Reader } from './read-resources.js';
+import type { ReadTargets } from './read-targets.js';
 import type { FanOut, SharedTails } from './shared-tails.js';
+import { loadShort, mayBeShort, partOfRows } from './short-read.js';
 import { ThreadedScan } from './threaded-scan.js';
 
 /** Executes a read plan with flow control. Each reader has its own cursor. */
@@ -30,7 +33,8 @@ export class ReadSession {
   private readonly reader: Reader;
   private readonly tails: SharedTails;
   private readonly chunks: ReadChunks;
-  private readonly matching: Search;
+  private readonly onSent: (events: number, bytes: number) => void;
+  private search: Search | undefined;
   /** Undefined if the read neither evaluates `where` nor encodes plain events. */
   private readonly threaded: ThreadedScan | undefined;
   /** The index of the record that holds the first unsent event. */
@@ -54,11 +58,7 @@ export class ReadSession {
     this.sink = sink;
     this.reader = reader;
     this.tails = tails;
-    this.matching = stream.search(plan.filter, {
-      backwards: plan.backwards,
-      limit: plan.limit,
-      turns: reader,
-    });
+    this.onSent = onSent;
     this.chunks = new ReadChunks(plan, sink, reader, onSent);
     if (!plan.hasWhere && (plan.packed || sink.encoded === undefined)) return;
     this.threaded = new ThreadedScan(plan, reader, {
@@ -69,9 +69,17 @@ export class ReadSession {
     });
   }
 
-  async run(access?: SnapshotAccess): Promise<void> {
+  /** Created on first use, because a short read needs none. */
+  private get matching(): Search {
+    const { filter, backwards, limit } = this.plan;
+    this.search ??= this.stream.search(filter, { backwards, limit, turns: this.reader });
+    return this.search;
+  }
+
+  async run(access?: SnapshotAccess, targets?: ReadTargets): Promise<void> {
     const { plan, stream, reader, chunks } = this;
     if (reader.isDue) await reader.next();
+    if (plan.minCounter > 0) await untilCommitted(stream, plan.minCounter, reader.signal);
     const end = await this.findEnd();
     const { erasureGeneration } = stream;
     if (reader.isDue) await reader.next();
@@ -88,9 +96,10 @@ export class ReadSession {
       firstCounter: stream.first.firstCounter,
       ...(erasureGeneration !== undefined && { erasureGeneration }),
       ...(snapshot && { snapshot }),
+      ...(targets && { targets }),
     });
     try {
-      await this.send(range, latest);
+      if (!mayBeShort(plan) || !(await this.sendShort(range, end.index))) await this.send(range, latest);
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
       // Send the events that precede the corruption.
@@ -108,6 +117,22 @@ export class ReadSession {
     const stored = await reader.step(() => snapshots.find(access.key, end, reader));
     const found = stored !== undefined && access.isTrusted(stored) ? stored : undefined;
     return { found, maySave: access.maySave && snapshots.isAvailable, generation };
+  }
+
+  /** Sends the whole result as one part. Returns false, and sends nothing, if the read must be sent step by step. */
+  private async sendShort(range: ReadRange, end: LogIndex): Promise<boolean> {
+    const { stream, plan, sink } = this;
+    const rows = await loadShort(stream, plan, range, end);
+    if (rows === undefined) return false;
+    if (rows.count === 0) return true;
+    // The rows would wait in memory that no budget accounts for.
+    const open = sink.whenOpen?.();
+    open?.catch(() => undefined);
+    if (open !== undefined) return false;
+    this.reader.requireThere();
+    this.onSent(rows.count, rows.bytes.byteLength);
+    await sink.send(partOfRows(rows, plan));
+    return true;
   }
 
   private async send(range: ReadRange, latest: LatestEvents | undefined): Promise<void> {

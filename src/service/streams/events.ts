@@ -1,4 +1,4 @@
-import { type ActorId, type Caller, FlotillaError } from '../../base/index.js';
+import { type ActorId, type Caller, FlotillaError, VERSION_5 } from '../../base/index.js';
 import { checkProducerName, type Event, type EventId, parseEventId } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { OpenedProducer, Stream } from '../../stream/index.js';
@@ -27,6 +27,7 @@ import { eventAt, lastCounterAt, noSuchEvent } from '../read/read-position.js';
 import { filterFor, planRead, pulled, type ReadPart, type ReadPlan, type ReadRequest } from '../read/read-request.js';
 import { Reader, type ReadResources } from '../read/read-resources.js';
 import { ReadSession } from '../read/read-session.js';
+import { ReadSpreading } from '../read/read-targets.js';
 import { SharedTails } from '../read/shared-tails.js';
 import { type OnSubscribed, observeTails } from '../read/subscriptions.js';
 import type {
@@ -78,6 +79,7 @@ export class EventUseCases {
   readonly readInto: StreamingCall<ReadRequest, ReadPart>;
   private readonly options: EventUseCasesOptions;
   private readonly tails = new SharedTails();
+  private readonly spreading: ReadSpreading;
   private readonly nonDurable: NonDurableEvents;
   private readonly openAtLeader: Call<ProducerName, OpenedAs>;
 
@@ -85,6 +87,7 @@ export class EventUseCases {
     const { dispatcher } = options;
     const { relayed } = dispatcher;
     this.options = options;
+    this.spreading = new ReadSpreading(options.streams);
     this.nonDurable = new NonDurableEvents(options);
     this.openAtLeader = dispatcher.register(OPERATIONS.openProducer, openProducer);
     this.get = dispatcher.register(OPERATIONS.getEvent, (...call) => this.getHere(...call));
@@ -190,8 +193,14 @@ export class EventUseCases {
     const { channel = '', snapshotKey = '' } = request;
     const { admission, streams, reading, metrics } = this.options;
     admission.requireOpen();
-    const stream = await findStream(streams, request.stream);
+    const stream =
+      request.spread === undefined
+        ? await findStream(streams, request.stream)
+        : this.spreading.currentReplica(request.stream);
     const plan = planRead(request, stream, scope);
+    // An older replica would ignore `spread`.
+    const mayList = request.listTargets === true && this.options.view().cluster?.isActive(VERSION_5) === true;
+    const targets = mayList ? this.spreading.targetsFor(caller, stream) : undefined;
     const snapshot =
       snapshotKey === ''
         ? undefined
@@ -214,7 +223,7 @@ export class EventUseCases {
         reader: new Reader(reading, ended),
         tails: this.tails,
         onSent,
-      }).run(snapshot);
+      }).run(snapshot, targets);
     const subscribe = async (): Promise<void> => {
       const found = await findChannel(stream, channel, plan.consistency === 'local');
       const filter = filterFor(found.filter, scope, compileStoredFilter);

@@ -49,6 +49,8 @@ export class FakeNode {
   /** Kills the node after a read has sent this many messages. */
   breakReadAfterMessages = Number.POSITIVE_INFINITY;
   confirmed = true;
+  /** Reported to a read that asks for the other replicas. */
+  targets: proto.ReadTargets | undefined;
   /** If set, reads with local consistency use this log, as on a lagging node. */
   staleLog: FakeLog | undefined;
   /** Set it to false before `start` for a node older than 0.2.0. */
@@ -257,6 +259,7 @@ export class FakeNode {
           endId: log.lastId,
           confirmed: this.confirmed,
           firstCounter: 1,
+          targets: request.listTargets ? this.targets : undefined,
         },
       },
     });

@@ -115,6 +115,19 @@ export interface ReadRequest {
   checkpoints: boolean;
   latest: boolean;
   snapshotKey: string;
+  rows: boolean;
+  listTargets: boolean;
+  spread: SpreadRead | undefined;
+}
+
+export interface SpreadRead {
+  minCounter: number;
+}
+
+export interface ReadTargets {
+  replicas: string[];
+  isLeader: boolean;
+  isBusy: boolean;
 }
 
 export interface Filter {
@@ -148,6 +161,7 @@ export interface ReadResponse {
     | { $case: "gathered"; value: GatheredList }
     | { $case: "nonDurable"; value: NonDurableList }
     | { $case: "checkpointId"; value: string }
+    | { $case: "rows"; value: Uint8Array }
     | undefined;
 }
 
@@ -158,6 +172,7 @@ export interface ReadStarted {
   firstCounter: number;
   snapshot: AggregateSnapshot | undefined;
   maySaveSnapshot: boolean;
+  targets: ReadTargets | undefined;
   snapshotGeneration: number;
   erasureGeneration: number;
 }
@@ -1093,6 +1108,9 @@ function createBaseReadRequest(): ReadRequest {
     checkpoints: false,
     latest: false,
     snapshotKey: "",
+    rows: false,
+    listTargets: false,
+    spread: undefined,
   };
 }
 
@@ -1163,6 +1181,15 @@ export const ReadRequest: MessageFns<ReadRequest> = {
     }
     if (message.snapshotKey !== "") {
       writer.uint32(242).string(message.snapshotKey);
+    }
+    if (message.rows !== false) {
+      writer.uint32(248).bool(message.rows);
+    }
+    if (message.listTargets !== false) {
+      writer.uint32(256).bool(message.listTargets);
+    }
+    if (message.spread !== undefined) {
+      SpreadRead.encode(message.spread, writer.uint32(266).fork()).join();
     }
     return writer;
   },
@@ -1354,6 +1381,144 @@ export const ReadRequest: MessageFns<ReadRequest> = {
             }
 
             message.snapshotKey = reader.string();
+            continue;
+          }
+          case 31: {
+            if (tag !== 248) {
+              break;
+            }
+
+            message.rows = reader.bool();
+            continue;
+          }
+          case 32: {
+            if (tag !== 256) {
+              break;
+            }
+
+            message.listTargets = reader.bool();
+            continue;
+          }
+          case 33: {
+            if (tag !== 266) {
+              break;
+            }
+
+            message.spread = SpreadRead.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSpreadRead(): SpreadRead {
+  return { minCounter: 0 };
+}
+
+export const SpreadRead: MessageFns<SpreadRead> = {
+  encode(message: SpreadRead, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.minCounter !== 0) {
+      writer.uint32(8).int64(message.minCounter);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SpreadRead {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSpreadRead();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.minCounter = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseReadTargets(): ReadTargets {
+  return { replicas: [], isLeader: false, isBusy: false };
+}
+
+export const ReadTargets: MessageFns<ReadTargets> = {
+  encode(message: ReadTargets, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.replicas) {
+      writer.uint32(10).string(v!);
+    }
+    if (message.isLeader !== false) {
+      writer.uint32(16).bool(message.isLeader);
+    }
+    if (message.isBusy !== false) {
+      writer.uint32(24).bool(message.isBusy);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReadTargets {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReadTargets();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.replicas.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.isLeader = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isBusy = reader.bool();
             continue;
           }
         }
@@ -1655,6 +1820,9 @@ export const ReadResponse: MessageFns<ReadResponse> = {
       case "checkpointId":
         writer.uint32(58).string(message.content.value);
         break;
+      case "rows":
+        writer.uint32(66).bytes(message.content.value);
+        break;
     }
     return writer;
   },
@@ -1728,6 +1896,14 @@ export const ReadResponse: MessageFns<ReadResponse> = {
             message.content = { $case: "checkpointId", value: reader.string() };
             continue;
           }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.content = { $case: "rows", value: reader.bytes() };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1749,6 +1925,7 @@ function createBaseReadStarted(): ReadStarted {
     firstCounter: 0,
     snapshot: undefined,
     maySaveSnapshot: false,
+    targets: undefined,
     snapshotGeneration: 0,
     erasureGeneration: 0,
   };
@@ -1773,6 +1950,9 @@ export const ReadStarted: MessageFns<ReadStarted> = {
     }
     if (message.maySaveSnapshot !== false) {
       writer.uint32(88).bool(message.maySaveSnapshot);
+    }
+    if (message.targets !== undefined) {
+      ReadTargets.encode(message.targets, writer.uint32(162).fork()).join();
     }
     if (message.snapshotGeneration !== 0) {
       writer.uint32(96).int64(message.snapshotGeneration);
@@ -1842,6 +2022,14 @@ export const ReadStarted: MessageFns<ReadStarted> = {
             }
 
             message.maySaveSnapshot = reader.bool();
+            continue;
+          }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.targets = ReadTargets.decode(reader, reader.uint32());
             continue;
           }
           case 12: {

@@ -1,0 +1,92 @@
+import { LIMITS } from '../../base/index.js';
+import type { proto } from '../../wire/index.js';
+
+/** A node that serves some of a client's small reads. */
+export interface ReadTarget {
+  readonly address: string;
+  inFlight: number;
+  /** `unknown` until a probe has shown that the client can reach it. */
+  state: 'unknown' | 'probing' | 'usable';
+  /** It is not probed again before this time. */
+  avoidedUntilMs: number;
+}
+
+/** Reads go to a node in runs of this length, so that they still share messages. */
+const RUN_READS = 8;
+
+/** The list of replicas is requested after this many reads, so that a client with few reads never spreads them. */
+const READS_PER_LISTING = 32;
+const LISTING_INTERVAL_MS = 1000;
+const LISTING_LIFETIME_MS = 5000;
+
+/**
+ * Chooses the node for each small read of one stream. The client's preferred node, its home, serves them all unless it
+ * is busy or has many of them in flight. Further reads then go to the replicas that it has listed.
+ */
+export class ReadSpreader {
+  private home = targetAt('');
+  private replicas: readonly ReadTarget[] = [];
+  private listing: Omit<proto.ReadTargets, 'replicas'> = { isLeader: false, isBusy: false };
+  private listedMs = Number.NEGATIVE_INFINITY;
+  private askedMs = Number.NEGATIVE_INFINITY;
+  private readsSinceAsked = 0;
+
+  homeAt(address: string): ReadTarget {
+    if (address !== this.home.address) {
+      this.home = targetAt(address);
+      this.replicas = [];
+    }
+    return this.home;
+  }
+
+  /** Counts a read. Returns true if it must go to the home and request the list of replicas. */
+  mustAsk(nowMs: number): boolean {
+    if (++this.readsSinceAsked < READS_PER_LISTING || nowMs < this.askedMs + LISTING_INTERVAL_MS) return false;
+    this.readsSinceAsked = 0;
+    this.askedMs = nowMs;
+    return true;
+  }
+
+  listed(home: ReadTarget, listing: proto.ReadTargets | undefined, nowMs: number): void {
+    if (home !== this.home) return;
+    const addresses = listing?.replicas.slice(0, LIMITS.streamReplicas) ?? [];
+    const kept = this.replicas.filter(({ address }) => addresses.includes(address));
+    // A random order, so that clients with one read in flight do not all choose the same replica.
+    for (const address of addresses)
+      if (!kept.some((each) => each.address === address))
+        kept.splice(Math.floor(Math.random() * (kept.length + 1)), 0, targetAt(address));
+    this.replicas = kept;
+    this.listing = listing ?? this.listing;
+    this.listedMs = nowMs;
+  }
+
+  /** Returns the least loaded node. Calls `probe` for replicas that are needed but have not been reached yet. */
+  choose(isLocal: boolean, nowMs: number, probe: (target: ReadTarget) => void): ReadTarget {
+    const { home, listing } = this;
+    // Only the leader is never behind a replica. A follower could later return less than the replica just did.
+    if (nowMs > this.listedMs + LISTING_LIFETIME_MS || (isLocal && !listing.isLeader)) return home;
+    let best = home;
+    let leastRuns = runsOf(home) + Number(listing.isBusy);
+    for (const replica of this.replicas) {
+      if (runsOf(replica) >= leastRuns) continue;
+      if (replica.state === 'unknown' && nowMs >= replica.avoidedUntilMs) probe(replica);
+      if (replica.state !== 'usable') continue;
+      best = replica;
+      leastRuns = runsOf(replica);
+    }
+    return best;
+  }
+}
+
+export function avoid(target: ReadTarget, nowMs: number): void {
+  target.state = 'unknown';
+  target.avoidedUntilMs = nowMs + LIMITS.clientSpreadPauseMs;
+}
+
+function targetAt(address: string): ReadTarget {
+  return { address, inFlight: 0, state: 'unknown', avoidedUntilMs: 0 };
+}
+
+function runsOf({ inFlight }: ReadTarget): number {
+  return Math.floor(inFlight / RUN_READS);
+}

@@ -1,0 +1,107 @@
+import { LIMITS, toFlotillaError } from '../../base/index.js';
+import { proto } from '../../wire/index.js';
+import { avoid, type ReadTarget } from './read-spreader.js';
+import { eventResponses, laneOf, type ReadAttempt, type Responses } from './read-transports.js';
+import type { ClientContext } from './retry-state.js';
+
+type Response = proto.ReadResponse | undefined;
+
+/** Opens a read on the attempt's node or, if it is small and that node is loaded, on another replica. */
+export function spreadResponses(attempt: ReadAttempt, request: proto.ReadRequest): Responses<proto.ReadResponse> {
+  const { context, address } = attempt;
+  const isAtHome = context.followLeader && address === context.hosts.preferred;
+  return isAtHome && laneOf(request) === 'reads' ? new SpreadRead(attempt, request) : eventResponses(attempt, request);
+}
+
+/** A read that falls back to the home node if a replica fails to start it, which costs the caller no retry. */
+class SpreadRead implements Responses<proto.ReadResponse> {
+  private readonly attempt: ReadAttempt;
+  private readonly request: proto.ReadRequest;
+  private readonly home: ReadTarget;
+  private readonly asks: boolean;
+  private target: ReadTarget;
+  private responses: Responses<proto.ReadResponse>;
+  private hasBegun = false;
+
+  constructor(attempt: ReadAttempt, request: proto.ReadRequest) {
+    const { context } = attempt;
+    const { spreader } = context;
+    const nowMs = performance.now();
+    const isLocal = request.consistency === proto.Consistency.LOCAL;
+    this.attempt = attempt;
+    this.request = request;
+    this.home = spreader.homeAt(attempt.address);
+    this.asks = spreader.mustAsk(nowMs);
+    this.target = this.asks ? this.home : spreader.choose(isLocal, nowMs, (replica) => void probe(context, replica));
+    this.responses = this.target === this.home ? this.openAtHome() : this.openAtReplica(isLocal);
+    this.target.inFlight++;
+  }
+
+  next(): Promise<Response> {
+    const next = this.responses.next();
+    const isFirst = !this.hasBegun;
+    this.hasBegun = true;
+    if (this.target !== this.home) return next.catch((error) => this.replicaFailed(error, isFirst));
+    return this.asks && isFirst ? next.then((response) => this.noteTargets(response)) : next;
+  }
+
+  close(): void {
+    this.target.inFlight--;
+    this.responses.close();
+  }
+
+  private openAtHome(): Responses<proto.ReadResponse> {
+    return eventResponses(this.attempt, this.asks ? { ...this.request, listTargets: true } : this.request);
+  }
+
+  /** A replica must confirm a read with the default consistency, because the home node might be able to. */
+  private openAtReplica(isLocal: boolean): Responses<proto.ReadResponse> {
+    const { attempt, request } = this;
+    const { incarnation } = attempt.context;
+    const timeoutMs = Math.min(attempt.connectTimeoutMs, LIMITS.clientSpreadMs);
+    return eventResponses(
+      { ...attempt, address: this.target.address, connectTimeoutMs: timeoutMs, beginTimeoutMs: timeoutMs },
+      {
+        ...request,
+        consistency: isLocal ? proto.Consistency.LOCAL : proto.Consistency.CONFIRMED,
+        incarnation: request.incarnation || incarnation.first,
+        spread: { minCounter: isLocal ? incarnation.knownCounter : 0 },
+      },
+    );
+  }
+
+  private noteTargets(response: Response): Response {
+    if (response?.content?.$case === 'started')
+      this.attempt.context.spreader.listed(this.home, response.content.value.targets, performance.now());
+    return response;
+  }
+
+  /** A read that has started is resumed like any other. Otherwise the home node decides whether the error stands. */
+  private replicaFailed(error: unknown, isFirst: boolean): Promise<Response> {
+    const { code, reason, retryable, uncertain } = toFlotillaError(error);
+    if (code === 'CANCELLED') throw error;
+    if (retryable || uncertain || code === 'FOREIGN_NODE' || reason === 'INCARNATION_MISMATCH')
+      avoid(this.target, performance.now());
+    if (!isFirst) throw error;
+    const responses = this.openAtHome();
+    this.close();
+    this.responses = responses;
+    this.target = this.home;
+    this.target.inFlight++;
+    return responses.next();
+  }
+}
+
+/** Connects in the background, because a replica's address may be unreachable from here, as in a container network. */
+async function probe({ pool, closing }: ClientContext, replica: ReadTarget): Promise<void> {
+  replica.state = 'probing';
+  const connection = pool.connection(replica.address, 'reads');
+  try {
+    const call = { timeoutMs: LIMITS.clientSpreadMs, signal: closing };
+    await connection.unaryOf(proto.ClusterServiceDefinition, 'listMembers', {}, call);
+    replica.state = 'usable';
+  } catch {
+    pool.dropIfBroken(connection);
+    avoid(replica, performance.now());
+  }
+}

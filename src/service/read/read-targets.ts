@@ -1,0 +1,70 @@
+import { type Caller, FlotillaError, LIMITS } from '../../base/index.js';
+import type { Stream } from '../../stream/index.js';
+import { knownStream, NoLocalReplicaError, type Streams } from '../streams/streams.js';
+
+/** The other nodes to which a client may send its reads of a stream. */
+export interface ReadTargets {
+  /** HOST:PORT of each. */
+  readonly replicas: readonly string[];
+  /** Whether the responding node is the leader. */
+  readonly isLeader: boolean;
+  /** Whether the responding node has little CPU time to spare. */
+  readonly isBusy: boolean;
+}
+
+/** The share of the time that a busy node's event loop is active, and the shortest period over which it is measured. */
+const BUSY_SHARE = 0.8;
+const SAMPLE_MS = 250;
+
+/** Lets clients spread their reads over the replicas of a stream. */
+export class ReadSpreading {
+  private readonly streams: Streams;
+  private sample = performance.eventLoopUtilization();
+  private isBusy = false;
+
+  constructor(streams: Streams) {
+    this.streams = streams;
+  }
+
+  /**
+   * Lists the other voters, or on the leader those that are up to date. Returns undefined if the caller has a rate
+   * limit, because limits are per node and spreading would multiply them.
+   */
+  targetsFor({ meter, via }: Caller, { group }: Stream): ReadTargets | undefined {
+    if (meter !== undefined || via !== undefined) return undefined;
+    const matched = group.matchIndexes();
+    const oldest = group.commitIndex - LIMITS.spreadLagRecords;
+    const replicas = group.membership.voters
+      .filter((actor) => actor !== group.self && (matched === undefined || (matched.get(actor) ?? 0) >= oldest))
+      .flatMap((leader) => this.streams.leaderAddress({ group: { leader } }) ?? []);
+    return { replicas, isLeader: matched !== undefined, isBusy: this.measureLoad() };
+  }
+
+  /**
+   * Returns the local replica. The client has another node to turn to, so this throws NOT_READY instead of forwarding
+   * the read or serving it without a leader.
+   */
+  currentReplica(name: string): Stream {
+    const stream = this.localReplica(name);
+    if (stream?.group.hasLeaderContact === true) return stream;
+    throw new FlotillaError('NOT_READY', 'this node has no up-to-date replica of the stream; use another node');
+  }
+
+  private localReplica(name: string): Stream | undefined {
+    try {
+      return knownStream(this.streams, name);
+    } catch (error) {
+      if (error instanceof NoLocalReplicaError) return undefined;
+      throw error;
+    }
+  }
+
+  private measureLoad(): boolean {
+    const now = performance.eventLoopUtilization();
+    const { idle, active, utilization } = performance.eventLoopUtilization(now, this.sample);
+    if (idle + active < SAMPLE_MS) return this.isBusy;
+    this.sample = now;
+    this.isBusy = utilization > BUSY_SHARE;
+    return this.isBusy;
+  }
+}

@@ -1,0 +1,43 @@
+import { LIMITS, type LogIndex } from '../../base/index.js';
+import type { Stream } from '../../stream/index.js';
+import { type EventRows, eventsInRows, joinRows, packGathered, splitRows } from '../../wire/index.js';
+import type { ReadPart, ReadPlan, ReadRange } from './read-request.js';
+
+/** A lower limit usually asks for a small part of many matches, and loading them all would be wasted. */
+const LIMIT_MIN = 64;
+
+/** Whether a read asks for all matches up to the end of the stream, oldest first, like the load of an aggregate. */
+export function mayBeShort(plan: ReadPlan): boolean {
+  const { namespaces, items } = plan.filter;
+  if (items === undefined && namespaces.prefixes.some(({ length }) => length <= 1)) return false;
+  if (plan.tail || plan.backwards || plan.hasWhere || plan.latest !== undefined || plan.end !== undefined) return false;
+  return plan.limit >= LIMIT_MIN && plan.sinceMs === 0 && !Number.isFinite(plan.untilMs) && !Number.isFinite(plan.last);
+}
+
+/**
+ * Fetches the whole result of a read that {@link mayBeShort} from the index, without decoding it. Returns undefined if
+ * it does not fit in one response or the index cannot provide it.
+ */
+export async function loadShort(
+  stream: Stream,
+  { filter, limit }: ReadPlan,
+  { afterCounter }: ReadRange,
+  through: LogIndex,
+): Promise<EventRows | undefined> {
+  const rows = await stream.load(filter, { through, afterCounter, maxBytes: LIMITS.readResponseBytes });
+  // If retention has overtaken the start of the read, the general path reports the gap.
+  if (rows === undefined || afterCounter + 1 < stream.first.firstCounter) return undefined;
+  if (rows.count <= limit) return rows;
+  const bytes = Buffer.from(rows.bytes.buffer, rows.bytes.byteOffset, rows.bytes.byteLength);
+  return joinRows(splitRows({ bytes, start: 0, end: bytes.byteLength }, '').slice(0, limit));
+}
+
+/** Converts rows to the cheapest form that the reader accepts. There must be at least one. */
+export function partOfRows({ bytes }: EventRows, plan: Pick<ReadPlan, 'rows' | 'packed'>): ReadPart {
+  if (plan.rows) return { kind: 'rows', rows: bytes };
+  const events = eventsInRows(bytes);
+  const distance = (events.at(-1)?.id.counter ?? 0) - (events[0]?.id.counter ?? 0);
+  return plan.packed && distance < 2 ** 32
+    ? { kind: 'gathered', gathered: [packGathered(events)] }
+    : { kind: 'events', events };
+}

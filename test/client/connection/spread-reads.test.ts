@@ -1,0 +1,60 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { FlotillaError, present } from '../../../src/base/index.js';
+import type { ClientOptions, ReadOptions } from '../../../src/client/index.js';
+import { proto } from '../../../src/wire/index.js';
+import { clientOf, cluster } from '../../support/fakes/fake-cluster.js';
+import { textsOf } from '../../support/in-memory.js';
+import { until } from '../../support/until.js';
+
+/** A client whose node lists one other replica. `round` makes enough concurrent reads to spread them. */
+async function start(options: ClientOptions = {}, isLeader = true) {
+  const { nodes } = await cluster(2);
+  const [home, replica] = [present(nodes[0], 'node'), present(nodes[1], 'node')];
+  home.targets = { replicas: [replica.address], isLeader, isBusy: false };
+  const client = clientOf([home], options);
+  await client.append([
+    { namespace: '/b', data: 'other' },
+    { namespace: '/a', data: 'own' },
+  ]);
+  const round = async (consistency?: ReadOptions['consistency']): Promise<void> => {
+    const reads = Array.from({ length: 40 }, () => textsOf(client.read({ glob: '/a', consistency })));
+    for (const texts of await Promise.all(reads)) assert.deepEqual(texts, ['own']);
+  };
+  const spread = (consistency?: ReadOptions['consistency']) =>
+    until('a read reaches the replica', async () => {
+      await round(consistency);
+      return replica.reads.splice(0)[0];
+    });
+  return { home, replica, round, spread };
+}
+
+test("a replica must confirm a default read, and include the client's own writes in a local one", async () => {
+  const { spread } = await start();
+  assert.equal((await spread()).consistency, proto.Consistency.CONFIRMED);
+  const local = await spread('local');
+  assert.deepEqual([local.consistency, local.spread], [proto.Consistency.LOCAL, { minCounter: 2 }]);
+});
+
+test('if a replica refuses a read, the first node serves it and the replica is avoided', async () => {
+  const { replica, round, spread } = await start();
+  replica.onRead = () => {
+    throw new FlotillaError('NOT_READY', 'no leader');
+  };
+  await spread();
+  await round();
+  assert.deepEqual(replica.reads, []);
+});
+
+test('local reads stay on a follower, which could be behind the replica afterwards', async () => {
+  const { replica, round, spread } = await start({}, false);
+  await spread();
+  await round('local');
+  assert.deepEqual(replica.reads, []);
+});
+
+test('a client with followLeader off never asks for other replicas', async () => {
+  const { home, round } = await start({ followLeader: false });
+  await round();
+  assert.deepEqual(new Set(home.reads.map(({ listTargets }) => listTargets)), new Set([false]));
+});
