@@ -111,7 +111,9 @@ function checkQuery(terms: QueryTerms, path: string): void {
   checkLimit(`${path}anyOf`, anyOf.length, LIMITS.queryItems, 'items');
   checkTags(terms.tags ?? NO_TAGS, `${path}tags`);
   for (const [at, item] of anyOf.entries()) checkItem(item, `${path}anyOf[${at}]`);
-  const all = (key: keyof QueryItem): string[] => [terms, ...anyOf].flatMap((item) => item[key] ?? []);
+  // Every load and command passes here several times, usually without items, and `flatMap` is slow.
+  const all = (key: keyof QueryItem): readonly string[] =>
+    anyOf.length === 0 ? (terms[key] ?? []) : [terms, ...anyOf].flatMap((item) => item[key] ?? []);
   const patterns = [...all('globs'), ...all('subtrees')];
   checkLimit(field, patterns.length, LIMITS.queryGlobs, 'globs and subtrees');
   checkLimit(field, bytesOf(patterns), LIMITS.queryGlobBytes, 'bytes of globs and subtrees');

@@ -7,6 +7,7 @@ import {
   indexedPathsOf,
   type LastEvent,
   matchesItem,
+  NAME_END,
   type NamespaceFilter,
   narrowed,
 } from '../../event/index.js';
@@ -116,12 +117,29 @@ const ANY_EVENT: ItemMatcher = { namespaces: ANY_NAMESPACE, types: [], tags: [] 
 /** The cost of comparing an event's type and tags with an item, in pattern-matching steps. */
 const STEPS_PER_TAG = 4;
 
+/** Every namespace that a filter matches is one of `names` or is below one of `paths`. */
+interface SoughtNames {
+  readonly names: readonly string[];
+  /** The hash of each name. */
+  readonly marks: readonly number[];
+  /** Indexed paths. An empty one covers all namespaces. */
+  readonly paths: readonly string[];
+}
+
+/** The root of a subtree counts as a name. As a prefix, it would have the path of all its siblings. */
+function soughtNamesOf(filter: NamespaceFilter): SoughtNames {
+  const prefixes = filter.names === undefined ? filter.prefixes : [];
+  const names = filter.names ?? prefixes.filter((each) => each.endsWith(NAME_END)).map((each) => each.slice(0, -1));
+  const paths = prefixes.filter((each) => !each.endsWith(NAME_END)).map(indexedPathOf);
+  return { names, marks: names.map(markOf), paths };
+}
+
 /** Finds the newest event of a part that matches one item of a condition. */
 class ItemSearch {
   private readonly condition: AppendCondition;
   private readonly item: ItemMatcher;
   private readonly namespaces: NamespaceFilter;
-  private readonly marks: readonly number[];
+  private readonly sought: SoughtNames;
   private readonly after: LogIndex;
   private readonly meter: { steps: number };
 
@@ -131,7 +149,7 @@ class ItemSearch {
     this.item = item;
     const isNarrower = item.namespaces !== ANY_NAMESPACE;
     this.namespaces = isNarrower ? narrowed(item.namespaces, condition.namespaces) : condition.namespaces;
-    this.marks = this.namespaces.names?.map(markOf) ?? [];
+    this.sought = soughtNamesOf(this.namespaces);
     this.after = after;
     this.meter = meter;
   }
@@ -139,7 +157,7 @@ class ItemSearch {
   *byNamespace(part: Part): Work<NewestEvent | undefined> {
     const { namespaces, condition } = this;
     let found: NewestEvent | undefined;
-    for (const name of part.namesFor(namespaces, condition.afterCounter, this.marks)) {
+    for (const name of part.namesFor(this.sought, condition.afterCounter)) {
       const known = part.newestOf(name);
       if (known === undefined || !this.isNew(known.event)) continue;
       if (this.isDue(name.length * condition.steps)) yield;
@@ -292,24 +310,14 @@ class Part {
     return this.names.get(name);
   }
 
-  /** The namespaces that might match a filter. `marks` holds the hashes of the filter's literal namespaces. */
-  namesFor(namespaces: NamespaceFilter, afterCounter: number, marks: readonly number[]): Iterable<string> {
-    return (
-      namespaces.names?.filter((_, at) => this.isMarked(marks[at] ?? 0)) ??
-      this.namesBelow(namespaces.prefixes, afterCounter)
-    );
+  /** The namespaces that might match a filter. */
+  namesFor({ names, marks, paths }: SoughtNames, afterCounter: number): Iterable<string> {
+    const mayHold = (path: string): boolean => path === '' || (this.paths.get(path)?.counter ?? 0) > afterCounter;
+    return paths.some(mayHold) ? this.names.keys() : names.filter((_, at) => this.isMarked(marks[at] ?? 0));
   }
 
   private isMarked(mark: number): boolean {
     return ((this.marks[mark >>> 3] ?? 0) & (1 << (mark & 7))) !== 0;
-  }
-
-  private namesBelow(prefixes: readonly string[], afterCounter: number): Iterable<string> {
-    const mayHold = (prefix: string): boolean => {
-      const path = indexedPathOf(prefix);
-      return path === '' || (this.paths.get(path)?.counter ?? 0) > afterCounter;
-    };
-    return prefixes.some(mayHold) ? this.names.keys() : [];
   }
 }
 

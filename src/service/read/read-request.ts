@@ -91,8 +91,8 @@ export interface ReadPlan
   /** Set for a `latest` read, in which `endBefore` only filters the results so that a backward read can resume. */
   readonly latest: { readonly before: EventBound | undefined } | undefined;
   readonly filter: Filter;
-  /** Two filters with the same key select the same events. */
-  readonly filterKey: string;
+  /** Two filters with the same key select the same events. Most reads never need it. */
+  readonly filterKey: () => string;
   readonly hasWhere: boolean;
   readonly start: EventBound | undefined;
   readonly end: EventBound | undefined;
@@ -123,7 +123,7 @@ export function filterFor(
 ): Pick<ReadPlan, 'filter' | 'filterKey' | 'hasWhere'> {
   const whole = compile(terms);
   const filter = scope === undefined ? whole : { ...whole, namespaces: narrowed(whole.namespaces, scope) };
-  return { filter, filterKey: filterKeyOf(terms, scope?.globs), hasWhere: Boolean(terms.where?.length) };
+  return { filter, filterKey: () => filterKeyOf(terms, scope?.globs), hasWhere: Boolean(terms.where?.length) };
 }
 
 /** Validates a request before anything is read. `scope` is set if the caller may read only some namespaces. */

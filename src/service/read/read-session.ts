@@ -146,7 +146,7 @@ export class ReadSession {
       await this.sink.send({ kind: 'caught-up' });
       const run = (fanOut?: FanOut): Promise<void> => this.follow(range, next, listener, fanOut);
       const canShare = !plan.packed && plan.sinceMs === 0 && plan.limit === Number.POSITIVE_INFINITY;
-      await (canShare ? this.tails.with(this.stream, plan.filterKey, plan.filter, run) : run());
+      await (canShare ? this.tails.with(this.stream, plan.filterKey(), plan.filter, run) : run());
     };
     await (plan.nonDurable ? this.stream.listeners.with(plan.filter, follow) : follow());
   }

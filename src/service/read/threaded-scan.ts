@@ -56,7 +56,7 @@ export class ThreadedScan {
   async run(range: ReadRange, found: LogMatches, limit: number): Promise<ReadRange | undefined> {
     const { reader } = this;
     const { onChunk, ...options } = this.options;
-    const common = { filterKey: this.plan.filterKey, ...options };
+    const common = { filterKey: this.plan.filterKey(), ...options };
     const inputKind = found.kind === 'events' ? 'gathered' : 'batches';
     let input = inputOf(range, found);
     const heldBytes = bytesOf(found) + input.byteLength;
