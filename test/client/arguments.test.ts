@@ -52,6 +52,10 @@ const INVALID_READS: InvalidCases = [
 
 const INVALID: Readonly<Record<Call, InvalidCases>> = {
   discardSnapshots: [],
+  findReceipt: [
+    [[5], 'idempotencyKey: '],
+    [[''], 'idempotencyKey: '],
+  ],
   erase: [
     [[null], 'selector: '],
     [[{}], 'selector: '],
@@ -205,6 +209,7 @@ const VALID: Readonly<Record<Call, readonly unknown[]>> = {
   tail: [],
   readBatches: [],
   get: ['1.1'],
+  findReceipt: ['key'],
   trace: ['1.1'],
   readCatalogue: [],
   readLog: [],

@@ -14,6 +14,8 @@ const ENTRY = {
   term: 1,
   logIndex: 2,
   replicas: 0,
+  isDuplicate: false,
+  timestampMs: 0,
   incarnation: '7'.repeat(32),
 };
 

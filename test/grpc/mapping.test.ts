@@ -23,6 +23,7 @@ const produce = (given: Partial<proto.ProduceRequest>): proto.ProduceRequest => 
   events: [],
   packed: undefined,
   producer: undefined,
+  idempotencyKey: '',
   conditions: [],
   ...given,
 });
@@ -71,8 +72,10 @@ test('a read of an empty stream starts with an empty end id', () => {
       confirmed: true,
       firstCounter: 0,
       snapshot: undefined,
+      targets: undefined,
       maySaveSnapshot: false,
       snapshotGeneration: 0,
+      erasureGeneration: 0,
     },
   });
 });

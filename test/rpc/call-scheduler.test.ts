@@ -67,7 +67,14 @@ test('keeps serving after many queued calls are cancelled', async (context) => {
     stream.on('error', () => undefined);
     stream.close(call % 14);
   }
-  const request = { stream: '', events: [], packed: undefined, producer: undefined, conditions: [] };
+  const request = {
+    stream: '',
+    events: [],
+    packed: undefined,
+    producer: undefined,
+    idempotencyKey: '',
+    conditions: [],
+  };
   assert.deepEqual(await client.unary('append', request), { receipt: undefined });
 });
 

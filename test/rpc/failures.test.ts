@@ -73,6 +73,8 @@ test('a response that cannot be encoded is reported and fails with OUTCOME_UNKNO
         term: 0,
         logIndex: 0,
         replicas: 0,
+        isDuplicate: false,
+        timestampMs: 0,
         incarnation: '',
         deadLetters: [],
       },

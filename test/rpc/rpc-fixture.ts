@@ -65,11 +65,23 @@ export const appendRequest = (stream: string): proto.AppendRequest => ({
   events: [],
   packed: undefined,
   producer: undefined,
+  idempotencyKey: '',
   conditions: [],
 });
 
 export const appendResponse = (firstId: string): proto.AppendResponse => ({
-  receipt: { firstId, lastId: '', count: 1, term: 1, logIndex: 2, replicas: 0, incarnation: '', deadLetters: [] },
+  receipt: {
+    firstId,
+    lastId: '',
+    count: 1,
+    term: 1,
+    logIndex: 2,
+    replicas: 0,
+    isDuplicate: false,
+    timestampMs: 0,
+    incarnation: '',
+    deadLetters: [],
+  },
 });
 
 export const produceRequest = (requestId: number, body = new Uint8Array(0)): proto.ProduceRequest => ({
@@ -78,6 +90,7 @@ export const produceRequest = (requestId: number, body = new Uint8Array(0)): pro
   events: [],
   packed: { body, count: 1, checksum: 0 },
   producer: undefined,
+  idempotencyKey: '',
   conditions: [],
 });
 

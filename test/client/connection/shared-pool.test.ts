@@ -90,6 +90,8 @@ async function startWithSlowStream(context: TestContext) {
     incarnation: '',
     deadLetters: [],
     replicas: 1,
+    isDuplicate: false,
+    timestampMs: 0,
   };
   const handlers = multiplexHandlers({ get, read: () => assert.fail('no reads') }, (call) =>
     call.receive(async ({ stream, requestId, producer }) => {

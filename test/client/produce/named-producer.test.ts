@@ -39,7 +39,7 @@ async function startProducer(context: TestContext, timeoutMs = 2000): Promise<Fi
       return { $case: 'failure', value: failureToProto(new FlotillaError(told, `the node returned ${told}`)) };
     await told;
     const firstId = `${1000 + (producer?.sequence ?? 0)}.1`;
-    const entry = { term: 1, logIndex: 2, replicas: 0, incarnation: INCARNATION };
+    const entry = { term: 1, logIndex: 2, replicas: 0, isDuplicate: false, timestampMs: 0, incarnation: INCARNATION };
     return { $case: 'receipt', value: { firstId, lastId: '', count: packed?.count ?? 0, deadLetters: [], ...entry } };
   };
   // Like a real node, rejects every batch that follows a retryable failure.

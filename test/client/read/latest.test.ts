@@ -16,6 +16,7 @@ test("a `latest` tail restarts until it has caught up, and then resumes after th
             confirmed: true,
             firstCounter: 1,
             snapshot: undefined,
+            targets: undefined,
             maySaveSnapshot: false,
             snapshotGeneration: 0,
             erasureGeneration: 0,

@@ -101,7 +101,7 @@ test(
         if (!event.namespace.endsWith('7')) return {};
         const { body, count, checksum } = packBody([{ namespace: '/done', data: event.data }]);
         const packed = { body, count, checksum };
-        return { append: { stream: '', events: [], packed, producer: undefined, conditions: [] } };
+        return { append: { stream: '', events: [], packed, producer: undefined, idempotencyKey: '', conditions: [] } };
       },
       onSettled: ({ outcome }) => {
         if (outcome?.$case === 'receipt') receipts.push(outcome.value);

@@ -86,6 +86,7 @@ async function assertBatchesFailIndependently(cluster: Cluster): Promise<void> {
       conditions: [],
       packed: undefined,
       producer: undefined,
+      idempotencyKey: '',
     });
   try {
     const outcome = await caller.call(

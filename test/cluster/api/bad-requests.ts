@@ -396,7 +396,14 @@ function badBytes(): BadRequest[] {
 }
 
 function appendRequest(request: Partial<proto.AppendRequest>): Uint8Array {
-  return encode(proto.AppendRequest, { stream: '', events: [], packed: undefined, conditions: [], ...request });
+  return encode(proto.AppendRequest, {
+    stream: '',
+    events: [],
+    packed: undefined,
+    idempotencyKey: '',
+    conditions: [],
+    ...request,
+  });
 }
 
 /** Encodes a request in its wire format. */

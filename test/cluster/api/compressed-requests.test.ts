@@ -45,6 +45,7 @@ test(
       conditions: [],
       packed: undefined,
       producer: undefined,
+      idempotencyKey: '',
     });
     for (const compressed of [false, true]) {
       assert.deepEqual(await append(session, compressed ? gzipSync(largest) : largest, compressed), {

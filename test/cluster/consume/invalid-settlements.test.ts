@@ -72,6 +72,7 @@ function appendTo(stream: string): proto.AppendRequest {
     events: [newEvent({ namespace: '/answer' })],
     packed: undefined,
     producer: undefined,
+    idempotencyKey: '',
     conditions: [],
   };
 }

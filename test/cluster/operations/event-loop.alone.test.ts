@@ -68,7 +68,13 @@ async function appendUnless(node: ClusterNode): Promise<void> {
     { globs: [HOSTILE_GLOB], exclude: [], types: [], tags: [], anyOf: [], subtrees: [], within: [], after: '' },
   ];
   try {
-    const request = { stream: '', events: [newEvent({ namespace: '/one' })], packed: undefined, producer: undefined };
+    const request = {
+      stream: '',
+      events: [newEvent({ namespace: '/one' })],
+      packed: undefined,
+      producer: undefined,
+      idempotencyKey: '',
+    };
     await client.unary('append', { ...request, conditions }, { timeoutMs: CALL_TIMEOUT_MS });
   } finally {
     client.close();

@@ -43,6 +43,7 @@ async function append(node: ClusterNode, { stamp, events }: OneShot): Promise<st
       events,
       conditions: [],
       packed: undefined,
+      idempotencyKey: '',
       producer: stamp,
     });
     return receipt?.firstId ?? '';
@@ -69,6 +70,7 @@ async function appendMany(node: ClusterNode, from: number, count: number): Promi
       events,
       conditions: [],
       packed: undefined,
+      idempotencyKey: '',
       producer: stamp,
     });
   }

@@ -122,6 +122,7 @@ test(
         events,
         conditions: [],
         packed: undefined,
+        idempotencyKey: '',
         producer: stamp,
       });
       return receipt?.firstId ?? '';

@@ -95,7 +95,7 @@ test('a restricted API key', async (context) => {
             cancelCredit: false,
             requestId: '1',
             answers,
-            append: { ...append, packed: undefined, producer: undefined },
+            append: { ...append, packed: undefined, producer: undefined, idempotencyKey: '' },
           };
           void call.send({ request: { $case: 'settlement', value }, credit: 0 });
         };

@@ -65,7 +65,14 @@ test('every API schedules, lists and cancels events', async () => {
     { ...plain, deliverAtMs: Date.parse(LATER) },
     { ...plain, delayMs: HOUR_MS },
   ];
-  await grpc.unary('append', { stream: 'apis', events, packed: undefined, producer: undefined, conditions: [] });
+  await grpc.unary('append', {
+    stream: 'apis',
+    events,
+    packed: undefined,
+    producer: undefined,
+    idempotencyKey: '',
+    conditions: [],
+  });
   grpc.close();
 
   const stored = await toArray(client.read());

@@ -311,7 +311,7 @@ export async function append(
 ): Promise<proto.Receipt> {
   const { receipt } = await client.unary(
     'append',
-    { stream: '', events: [...events], packed: undefined, producer: undefined, conditions: [] },
+    { stream: '', events: [...events], packed: undefined, producer: undefined, idempotencyKey: '', conditions: [] },
     { timeoutMs },
   );
   assert.ok(receipt !== undefined);
