@@ -1,13 +1,15 @@
 import { Command } from 'commander';
-import { GROUP_ORDERS, GROUP_SETTING_NAMES } from '../../src/base/index.js';
+import { GROUP_ORDERS, GROUP_SETTING_NAMES, shellCommand } from '../../src/base/index.js';
 import type { FlotillaClient, GroupInfo, GroupOptions } from '../../src/client/index.js';
 import { checkGroupName } from '../../src/event/index.js';
 import { addFilterOptions, FILTER_OPTIONS, filterOf, termsOf } from '../io/filter-options.js';
 import { clientCommand, listingCommand, Settings, withClient, withReader } from '../io/options.js';
 import { printResult, tableOf } from '../io/output.js';
 import { backlogAgeText, backlogText } from './backlog-text.js';
+import { jobsCommand } from './group-jobs.js';
 import { type Family, NOUNS, parkedCommand } from './group-parked.js';
 import { parseGroupStart, warnIfExisting } from './group-start.js';
+import { addOrderKeyFlags, ORDER_KEY_FLAGS, orderText, readOrderKeyFlags } from './order-flags.js';
 import { addSettingFlags, readSettingFlags, settingFlags } from './setting-flags.js';
 
 /** `flotilla group …`: manages consumer groups. */
@@ -22,6 +24,7 @@ export function groupCommand(): Command {
     .addCommand(pauseCommand('pause', 'stop deliveries; consumers finish the events that they hold'))
     .addCommand(pauseCommand('resume', 'resume a paused consumer group'))
     .addCommand(deleteCommand())
+    .addCommand(jobsCommand())
     .addCommand(parkedCommand());
 }
 
@@ -31,15 +34,19 @@ function addSettings(command: Command): Command {
     '--order <order>',
     'delivery order: namespace (per namespace; default), all (stream order) or none',
   );
-  return addSettingFlags(command, GROUP_SETTING_NAMES, 'group').option('--json', 'print the consumer group as JSON');
+  return addSettingFlags(addOrderKeyFlags(command), GROUP_SETTING_NAMES, 'group').option(
+    '--json',
+    'print the consumer group as JSON',
+  );
 }
 
-const SETTINGS = [...FILTER_OPTIONS, 'order', ...settingFlags(GROUP_SETTING_NAMES)];
+const SETTINGS = [...FILTER_OPTIONS, 'order', ...ORDER_KEY_FLAGS, ...settingFlags(GROUP_SETTING_NAMES)];
 
 async function settingsOf(settings: Settings): Promise<Omit<GroupOptions, 'start'>> {
   return {
     ...(await filterOf(settings, { isStored: true })),
     order: settings.word('order', GROUP_ORDERS),
+    orderBy: readOrderKeyFlags(settings),
     ...readSettingFlags(settings, GROUP_SETTING_NAMES),
   };
 }
@@ -53,7 +60,7 @@ const CREATE_HELP = `--start is ${START_HELP}
 that reached --max-deliveries, run "flotilla group parked list NAME".
 
 Examples:
-  $ flotilla group create billing -n '/orders/**'
+  $ flotilla group create billing -n '/orders/**' --order-by '/orders/{id}'
   $ flotilla group create audit --order all --start end`;
 
 function createCommand(): Command {
@@ -82,12 +89,19 @@ function listCommand(): Command {
       group.name,
       ...Object.values(statsOf(group)),
       backlogText(group),
-      ...(group.paused ? ['paused'] : []),
+      ...(stateText(group) === RUNNING ? [] : [stateText(group)]),
     ]);
     const titles = ['group', ...STATS, 'backlog'].map((title) => title.toUpperCase());
-    if (groups.some(({ paused }) => paused)) titles.push('STATE');
+    if (groups.some((group) => stateText(group) !== RUNNING)) titles.push('STATE');
     await printResult(settings.flag('json') ? groups : tableOf([titles, ...rows]));
   });
+}
+
+const RUNNING = 'running';
+
+function stateText({ paused, failing, declined }: GroupInfo): string {
+  const states = [paused && 'paused', failing > 0 && `${failing} failing`, declined > 0 && `${declined} declined`];
+  return states.filter(Boolean).join(', ') || RUNNING;
 }
 
 const STATS = ['lag', 'in flight', 'members', 'acknowledged', 'redelivered', 'parked', 'skipped'] as const;
@@ -120,8 +134,7 @@ function showCommand(): Command {
 }
 
 const SET_HELP = `Omitted settings are unchanged, but any filter option replaces the whole filter.
-Consumers continue automatically. If the filter or the order changes,
-unacknowledged events are redelivered.
+Consumers continue automatically. --order replaces all ordering keys.
 To change the position, use "flotilla group reset".
 
 Examples:
@@ -201,19 +214,24 @@ async function print(settings: Settings, group: GroupInfo): Promise<void> {
   const rows = [
     ['group', group.name],
     ['filter', termsOf(group).join(' ')],
-    ['order', group.order],
+    ['order', orderText(group)],
     ...Object.entries(statsOf(group)),
     ['backlog', backlogText(group)],
     ['backlog age', backlogAgeText(group)],
-    ['state', group.paused ? 'paused' : 'running'],
+    ['state', stateText(group)],
     ['ack timeout', `${group.ackTimeoutMs} ms`],
     ['max deliveries', String(group.maxDeliveries)],
     ['back-off', `${group.backoffMs} ms, up to ${group.backoffMaxMs} ms`],
     ['max in flight', `${group.maxInFlight}, ${group.maxInFlightPerMember} per consumer`],
   ];
-  const members = group.members.map(({ address, inFlight }) => [address, String(inFlight)]);
+  const members = group.members.map(({ address, name, inFlight }) => [
+    name === undefined ? address : `${name} (${address})`,
+    String(inFlight),
+  ]);
   const listed = members.length === 0 ? '' : `\n${tableOf([['MEMBER', 'IN FLIGHT'], ...members])}`;
-  await printResult(`${tableOf(rows)}${listed}`);
+  const command = shellCommand`flotilla group jobs list ${group.name}`;
+  const hint = group.failing + group.declined === 0 ? '' : `\nTo see the events and their errors, run "${command}".\n`;
+  await printResult(`${tableOf(rows)}${listed}${hint}`);
 }
 
 function checkName(settings: Settings, name: string): void {

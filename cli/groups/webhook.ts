@@ -17,8 +17,10 @@ import { printResult, tableOf } from '../io/output.js';
 import { readTextFile } from '../io/text-file.js';
 import { backlogAgeText, backlogText } from './backlog-text.js';
 import { resetCommand } from './group.js';
+import { jobsCommand } from './group-jobs.js';
 import { parkedCommand } from './group-parked.js';
 import { parseGroupStart } from './group-start.js';
+import { addOrderKeyFlags, ORDER_KEY_FLAGS, orderText, readOrderKeyFlags } from './order-flags.js';
 import { addSettingFlags, readSettingFlags, settingFlags } from './setting-flags.js';
 
 /** `flotilla webhook …`: manages webhooks, which send a stream's events to a URL. */
@@ -36,6 +38,7 @@ export function webhookCommand(): Command {
     .addCommand(rotateSecretCommand())
     .addCommand(resetCommand('webhook'))
     .addCommand(deleteCommand())
+    .addCommand(jobsCommand('webhook'))
     .addCommand(parkedCommand('webhook'));
 }
 
@@ -44,7 +47,8 @@ function addSettings(command: Command): Command {
   addHeaderOptions(addFilterOptions(command))
     .option('--unique-ids', 'make webhook-id unique across streams (recommended)')
     .option('--no-unique-ids', 'send the event id as webhook-id (default)')
-    .option('--order <order>', 'delivery order: all (stream order; default), namespace (per namespace) or none')
+    .option('--order <order>', 'delivery order: all (stream order; default), namespace (per namespace) or none');
+  addOrderKeyFlags(command)
     .option('--format <format>', 'body format: json (default) or cloudevents')
     .option('--timeout <duration>', 'timeout for each attempt (default: 10s)');
   return addSettingFlags(command, SHARED_SETTING_NAMES, 'webhook')
@@ -58,6 +62,7 @@ const SETTINGS = [
   ...FILTER_OPTIONS,
   'url',
   'order',
+  ...ORDER_KEY_FLAGS,
   'format',
   'timeout',
   ...settingFlags(SHARED_SETTING_NAMES),
@@ -74,6 +79,7 @@ async function settingsOf(settings: Settings): Promise<WebhookChanges> {
   return {
     ...(await filterOf(settings, { isStored: true })),
     order: settings.word('order', GROUP_ORDERS),
+    orderBy: readOrderKeyFlags(settings),
     format: settings.word('format', ['json', 'cloudevents']),
     timeoutMs: settings.parsed('timeout', durationOf),
     ...readSettingFlags(settings, SHARED_SETTING_NAMES),
@@ -306,7 +312,7 @@ function rowsOf(webhook: WebhookInfo): string[][] {
     ['state', webhook.pausedFor === '' ? 'running' : `paused: ${webhook.pausedFor}`],
     ...(webhook.createdBy === undefined ? [] : [['created by', webhook.createdBy]]),
     ['filter', termsOf(webhook).join(' ')],
-    ['order', webhook.order],
+    ['order', orderText(webhook)],
     ['format', webhook.format],
     ['headers', webhook.headerNames.join(', ') || 'none'],
     ['unique ids', webhook.uniqueIds ? 'yes' : 'no'],

@@ -5,6 +5,12 @@ export const CONSUMER_LIMITS = {
   /** A full consumer group defers its longest namespaces after consumers have been idle for this long. */
   groupDeferMs: 100,
   deferredNamespaces: 8192,
+  /** The rules in a consumer group's `orderBy`, and their total size. */
+  orderRules: 1024,
+  orderRuleBytes: 128 * 1024,
+  consumerNameLength: 100,
+  /** The jobs in one listing, and the ids in one request to retry or park. */
+  listedJobs: 1000,
   /** A consumer that tracks leases enforces the ack timeout itself. The leader waits this much longer. */
   leaseGraceMs: 500,
   /** How long a request, a scrape and retention wait for events to be counted. */

@@ -7,7 +7,7 @@ import { type CallOptions, signalOf } from './connection/signals.js';
 import { type GroupInfo, infoOf as groupInfoOf } from './groups/group-info.js';
 import {
   DELIVERY_KINDS,
-  type GroupOptions,
+  type GroupChanges,
   type GroupStart,
   settingsOf as groupSettingsOf,
   PROGRESS_KEYS,
@@ -26,7 +26,9 @@ const FORMATS = ['json', 'cloudevents'] as const;
 const UNDELIVERABLE = ['park', 'pause'] as const;
 
 /** Omitted settings take their defaults on creation and are unchanged on update. */
-export interface WebhookChanges extends Omit<GroupOptions, 'start' | 'ackTimeoutMs' | keyof Members> {
+export interface WebhookChanges extends Omit<GroupChanges, 'order' | 'ackTimeoutMs' | keyof Members> {
+  /** As for a consumer group, but the default is `all`. */
+  readonly order?: GroupInfo['order'] | undefined;
   /** An HTTP or HTTPS URL. */
   readonly url?: string | undefined;
   /** `json` (default) uses the HTTP API's event format; `cloudevents` uses CloudEvents 1.0. */
@@ -45,7 +47,7 @@ export interface WebhookChanges extends Omit<GroupOptions, 'start' | 'ackTimeout
   readonly uniqueIds?: boolean | undefined;
 }
 
-type Members = Pick<GroupOptions, 'maxInFlight' | 'maxInFlightPerMember'>;
+type Members = Pick<GroupChanges, 'maxInFlight' | 'maxInFlightPerMember'>;
 
 export interface WebhookOptions extends WebhookChanges {
   readonly url: string;
@@ -55,7 +57,8 @@ export interface WebhookOptions extends WebhookChanges {
   readonly secret?: string | undefined;
 }
 
-export interface WebhookInfo extends Omit<GroupInfo, 'ackTimeoutMs' | 'members' | 'generation' | keyof Members> {
+export interface WebhookInfo
+  extends Omit<GroupInfo, 'ackTimeoutMs' | 'members' | 'generation' | 'declined' | keyof Members> {
   readonly url: string;
   readonly format: (typeof FORMATS)[number];
   readonly timeoutMs: number;
@@ -234,6 +237,7 @@ function settingsOf(options: WebhookChanges): proto.WebhookSettings {
     url,
     filter: group.filter,
     order: group.order,
+    orderBy: group.orderBy,
     ...mapSettings(SHARED_SETTING_NAMES, (name) => group[name]),
     format: numberOf('format', options.format, FORMATS),
     onUndeliverable: numberOf('onUndeliverable', options.onUndeliverable, UNDELIVERABLE),
@@ -251,8 +255,10 @@ function headersOf(headers: Readonly<Record<string, string>>): proto.WebhookHead
   throw invalidArgument('headers: every value must be a string');
 }
 
-function featuresOf({ filter, headers, ids }: proto.WebhookSettings): object {
-  return { settings: { filter, headers: Object.fromEntries(headers?.values ?? []), uniqueIds: ids === IDS.UNIQUE } };
+function featuresOf({ headers, ids, ...settings }: proto.WebhookSettings): object {
+  return {
+    settings: { ...settings, headers: Object.fromEntries(headers?.values ?? []), uniqueIds: ids === IDS.UNIQUE },
+  };
 }
 
 function numberOf<Word extends string>(name: string, word: Word | undefined, words: readonly Word[]): number {
@@ -263,7 +269,9 @@ function numberOf<Word extends string>(name: string, word: Word | undefined, wor
 function infoOf({ webhook }: proto.GetWebhookResponse): WebhookInfo {
   if (webhook?.settings === undefined) throw incomplete();
   const { pausedFor, settings, group } = webhook;
-  const { ackTimeoutMs, members, generation, maxInFlight, maxInFlightPerMember, ...info } = groupInfoOf({ group });
+  const { ackTimeoutMs, members, generation, declined, maxInFlight, maxInFlightPerMember, ...info } = groupInfoOf({
+    group,
+  });
   return {
     ...info,
     url: settings.url,

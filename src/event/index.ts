@@ -9,6 +9,7 @@ export * from './glob.js';
 export * from './idempotency-key.js';
 export * from './names.js';
 export * from './namespace-filter.js';
+export * from './ordering.js';
 export * from './plain-size.js';
 export * from './query.js';
 export * from './query-input.js';

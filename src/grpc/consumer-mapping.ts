@@ -35,9 +35,10 @@ function answersFromProto(answers: readonly proto.Answer[]): Omit<NumberedSettle
 
 function nackFromProto(
   id: number,
-  outcome: Extract<proto.Answer['outcome'], { $case: 'park' | 'release' | 'retry' }>,
+  outcome: Extract<proto.Answer['outcome'], { $case: 'decline' | 'park' | 'release' | 'retry' }>,
 ): Nack {
   if (outcome.$case === 'park') return { id, parkedFor: outcome.value };
+  if (outcome.$case === 'decline') return { id, isReleased: true, isDeclined: true };
   if (outcome.$case === 'release') return { id, retryMs: 0, isReleased: true };
   return { id, retryMs: outcome.value.afterMs || undefined, error: outcome.value.error || undefined };
 }
@@ -75,5 +76,5 @@ function outcomeToProto(outcome: Receipt | FlotillaError | undefined): proto.Set
 
 /** Builds any response except `joined`. */
 export function responseOf(response: proto.ConsumeResponse['response']): proto.ConsumeResponse {
-  return { response, incarnation: '', tracksLeases: false };
+  return { response, incarnation: '', tracksLeases: false, followsChanges: false };
 }

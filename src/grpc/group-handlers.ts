@@ -1,5 +1,6 @@
 import { GROUP_ORDERS, GROUP_SETTING_NAMES, invalidArgument, mapSettings, pageOf } from '../base/index.js';
 import { formatEventId, isCompressed, parseEventId } from '../event/index.js';
+import type { GroupSettings } from '../machine/stream/index.js';
 import type { CallContext, Handlers } from '../rpc/index.js';
 import type {
   GroupInfo,
@@ -10,8 +11,15 @@ import type {
   NewGroupSettings,
 } from '../service/index.js';
 import { backlogOf } from '../service/index.js';
-import type { ParkedEvent } from '../stream/index.js';
-import { eventToProto, filterToProto, type proto, rejectSeconds } from '../wire/index.js';
+import type { Job, ParkedEvent } from '../stream/index.js';
+import {
+  eventToProto,
+  filterToProto,
+  orderRulesFromProto,
+  orderRulesToProto,
+  proto,
+  rejectSeconds,
+} from '../wire/index.js';
 import { batchFromProto } from './batch-mapping.js';
 import { decodesPackedTags, untaggedDeliveries } from './compat/untagged-events.js';
 import { deliveriesToProto, responseOf, settledToProto, settlementFromProto } from './consumer-mapping.js';
@@ -19,13 +27,15 @@ import { deliveriesToProto, responseOf, settledToProto, settlementFromProto } fr
 /** Implements proto/flotilla/v1/group_service.proto. */
 export function groupHandlers(groups: GroupUseCases): Handlers<typeof proto.GroupServiceDefinition> {
   return {
-    createGroup: async ({ stream, name, settings, start }, { caller }) => ({
+    createGroup: async ({ stream, name, settings, start, growFilter, derivedOrderBy }, { caller }) => ({
       group: groupToProto(
         await groups.create(caller, {
           stream,
           name,
           settings: settingsFromProto(settings),
           start: startFromProto(start),
+          ...(growFilter && { growFilter }),
+          ...(derivedOrderBy.length > 0 && { derivedOrderBy: orderRulesFromProto(derivedOrderBy) }),
         }),
       ),
     }),
@@ -65,6 +75,9 @@ export function groupHandlers(groups: GroupUseCases): Handlers<typeof proto.Grou
         },
       });
     },
+    listJobs: async (request, { caller }) => ({ jobs: (await groups.jobs.list(caller, request)).map(jobToProto) }),
+    retryJobs: async (request, { caller }) => ({ count: await groups.jobs.retry(caller, request) }),
+    parkJobs: async (request, { caller }) => ({ count: await groups.jobs.park(caller, request) }),
     listParked: async (request, stream, call) => {
       call.sendHeaders();
       for await (const events of groups.parked(call.caller, request, call.signal))
@@ -86,7 +99,9 @@ const orderOf = (order: proto.GroupOrder): NewGroupSettings['order'] => {
 function settingsFromProto(settings: proto.GroupSettings | undefined): NewGroupSettings {
   if (settings === undefined) return {};
   const numbers = mapSettings(GROUP_SETTING_NAMES, (name) => settings[name] || undefined);
-  return { filter: settings.filter, order: orderOf(settings.order), ...numbers };
+  const { filter, order, orderBy, derivedOrder } = settings;
+  const keys = orderBy.length > 0 && { orderBy: orderRulesFromProto(orderBy), ...(derivedOrder && { derivedOrder }) };
+  return { filter, order: orderOf(order), ...numbers, ...keys };
 }
 
 export function startFromProto(message: proto.GroupStart | undefined): GroupStart {
@@ -106,7 +121,6 @@ export function startFromProto(message: proto.GroupStart | undefined): GroupStar
 
 export function groupToProto(group: GroupInfo): proto.Group {
   const { settings, members } = group;
-  const { filter, order, ...numbers } = settings;
   const { name, generation, lag, inFlight, acknowledged, parked, skipped, redelivered } = group;
   return {
     name,
@@ -115,17 +129,35 @@ export function groupToProto(group: GroupInfo): proto.Group {
     ...backlogOf(group),
     paused: group.paused ?? false,
     inFlight,
-    members: [...members],
+    failing: group.failing ?? 0,
+    declined: group.declined ?? 0,
+    members: members.map(({ name = '', ...member }) => ({ name, ...member })),
     acknowledged,
     parked,
     skipped,
     redelivered,
-    settings: {
-      ...numbers,
-      order: GROUP_ORDERS.indexOf(order) + 1,
-      filter: filterToProto(filter),
-    },
+    settings: settingsToProto(settings),
   };
+}
+
+function settingsToProto({ filter, order, orderBy, derivedOrder, ...numbers }: GroupSettings): proto.GroupSettings {
+  return {
+    ...numbers,
+    order: GROUP_ORDERS.indexOf(order) + 1,
+    orderBy: orderRulesToProto(orderBy),
+    derivedOrder: derivedOrder === true,
+    filter: filterToProto(filter),
+  };
+}
+
+const JOB_STATES = {
+  running: proto.JobState.RUNNING,
+  retrying: proto.JobState.RETRYING,
+  declined: proto.JobState.DECLINED,
+} as const;
+
+function jobToProto(job: Job): proto.Job {
+  return { ...job, state: JOB_STATES[job.state] };
 }
 
 function parkedToProto({ event, copyId, ...parked }: ParkedEvent): proto.ParkedEvent {
@@ -154,6 +186,7 @@ function consumeResponseToProto(answer: MemberAnswer, isPacked: boolean): proto.
   if (answer.kind === 'deliveries') return deliveriesToProto(answer.deliveries, isPacked);
   if (answer.kind === 'expired') return responseOf({ $case: 'expired', value: { deliveryIds: [...answer.ids] } });
   if (answer.kind === 'changed') return responseOf({ $case: 'ackTimeoutMs', value: answer.ackTimeoutMs });
-  const { group, incarnation, tracksLeases = false } = answer;
-  return { response: { $case: 'joined', value: groupToProto(group) }, incarnation, tracksLeases };
+  if (answer.kind === 'settings') return responseOf({ $case: 'settings', value: settingsToProto(answer.settings) });
+  const { group, incarnation, tracksLeases = false, followsChanges = false } = answer;
+  return { response: { $case: 'joined', value: groupToProto(group) }, incarnation, tracksLeases, followsChanges };
 }

@@ -2,7 +2,7 @@ import { GROUP_ORDERS, invalidArgument, mapSettings, pageOf, SHARED_SETTING_NAME
 import { UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../machine/stream/index.js';
 import type { Handlers } from '../rpc/index.js';
 import type { WebhookInfo, WebhookSettings, WebhookUseCases, WebhookWithSecret } from '../service/index.js';
-import { filterToProto, proto } from '../wire/index.js';
+import { filterToProto, orderRulesFromProto, orderRulesToProto, proto } from '../wire/index.js';
 import { groupToProto, startFromProto } from './group-handlers.js';
 
 /** Implements proto/flotilla/v1/webhook_service.proto. */
@@ -46,6 +46,7 @@ function settingsFromProto(settings: proto.WebhookSettings | undefined): Webhook
     url: url || undefined,
     filter,
     order: enumFromProto('order', order, GROUP_ORDERS),
+    ...(settings.orderBy.length > 0 && { orderBy: orderRulesFromProto(settings.orderBy) }),
     format: enumFromProto('format', format, WEBHOOK_FORMATS),
     timeoutMs: timeoutMs || undefined,
     ...mapSettings(SHARED_SETTING_NAMES, (name) => settings[name] || undefined),
@@ -81,6 +82,7 @@ function webhookToProto(info: WebhookInfo): proto.Webhook {
       maxPerMinute: maxPerMinute === 0 ? -1 : maxPerMinute,
       filter: filterToProto(filter),
       order: GROUP_ORDERS.indexOf(order) + 1,
+      orderBy: orderRulesToProto(settings.orderBy),
       format: WEBHOOK_FORMATS.indexOf(format) + 1,
       onUndeliverable: UNDELIVERABLE.indexOf(onUndeliverable) + 1,
       headers: undefined,

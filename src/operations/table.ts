@@ -46,6 +46,13 @@ const COPY_IDS: Requirement = {
   feature: 'selecting parked events by id',
   usedBy: ({ copyIds }: { readonly copyIds?: readonly string[] }) => copyIds !== undefined,
 };
+const JOBS: Requirement = { version: VERSION_5, feature: 'managing the jobs of a consumer group' };
+const ORDERING_KEYS: Requirement = {
+  version: VERSION_5,
+  feature: 'an ordering key',
+  usedBy: ({ settings }: { readonly settings?: { readonly orderBy?: readonly unknown[] | undefined } }) =>
+    Boolean(settings?.orderBy?.length),
+};
 const WEBHOOK_HEADERS: Requirement = {
   version: VERSION_4,
   feature: 'a custom webhook header',
@@ -202,7 +209,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
-    requires: [QUERIES],
+    requires: [QUERIES, ORDERING_KEYS],
     audit: true,
   },
   getGroup: {
@@ -234,7 +241,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
-    requires: [QUERIES],
+    requires: [QUERIES, ORDERING_KEYS],
     audit: true,
   },
   resetGroup: {
@@ -310,6 +317,41 @@ export const OPERATIONS = {
     confirmsLeadership: true,
     effect: 'write',
   },
+  listJobs: {
+    rpc: 'GroupService/ListJobs',
+    relayName: 'groups.jobs',
+    permission: 'read',
+    scoped: true,
+    group: 'name',
+    runsOn: 'stream-leader',
+    confirmsLeadership: true,
+    effect: 'read',
+    requires: [JOBS],
+  },
+  retryJobs: {
+    rpc: 'GroupService/RetryJobs',
+    relayName: 'groups.retryJobs',
+    permission: 'manage',
+    scoped: true,
+    group: 'name',
+    runsOn: 'stream-leader',
+    confirmsLeadership: true,
+    effect: 'write',
+    requires: [JOBS],
+    audit: true,
+  },
+  parkJobs: {
+    rpc: 'GroupService/ParkJobs',
+    relayName: 'groups.parkJobs',
+    permission: 'manage',
+    scoped: true,
+    group: 'name',
+    runsOn: 'stream-leader',
+    confirmsLeadership: true,
+    effect: 'write',
+    requires: [JOBS],
+    audit: true,
+  },
   listParked: {
     rpc: 'GroupService/ListParked',
     relayName: 'groups.parked',
@@ -383,7 +425,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [QUERIES, WEBHOOK_HEADERS, UNIQUE_IDS],
+    requires: [QUERIES, WEBHOOK_HEADERS, UNIQUE_IDS, ORDERING_KEYS],
     audit: true,
   },
   getWebhook: {
@@ -409,7 +451,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
-    requires: [QUERIES, WEBHOOK_HEADERS, UNIQUE_IDS],
+    requires: [QUERIES, WEBHOOK_HEADERS, UNIQUE_IDS, ORDERING_KEYS],
     audit: true,
   },
   pauseWebhook: {

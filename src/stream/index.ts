@@ -5,6 +5,7 @@ export type { BacklogStats } from './consumers/backlog.js';
 export type { ConsumerHandle, ConsumerPort, Delivery, Nack, Settlement } from './consumers/consumer.js';
 export { ExpiredDeliveries } from './consumers/consumer.js';
 export { type ConsumerGroupStats, unknownGroup } from './consumers/consumers.js';
+export type { Job } from './consumers/jobs.js';
 export { type ParkedEvent, parkedEventOf } from './consumers/parked.js';
 export type { PullLimits } from './consumers/pull-consumer.js';
 export { selected } from './consumers/selected.js';

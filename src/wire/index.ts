@@ -48,6 +48,7 @@ export * from './protobuf/filter-mapping.js';
 export * from './protobuf/finding-mapping.js';
 export * from './protobuf/message-schema.js';
 export * from './protobuf/messages.js';
+export * from './protobuf/order-mapping.js';
 export * as proto from './protobuf/proto.js';
 export * from './protobuf/scan-message.js';
 export * from './scan/event-formats.js';

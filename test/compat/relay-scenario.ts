@@ -260,6 +260,9 @@ async function groups(node: Node): Promise<void> {
   await settle('3', 'done', true, node.message('AppendRequest', { events: [newEvent(node, { namespace: '/e' })] }));
   await node.call('getGroup', named);
   await node.call('listGroups');
+  await node.call('listJobs', { ...named, limit: 1 });
+  await node.call('retryJobs', named);
+  await node.call('parkJobs', { ...named, ids: ['9999.1'] });
   consumer.close();
 
   const selection = { ...group, globs: ['/a/**'], limit: 9 };

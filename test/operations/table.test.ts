@@ -22,7 +22,7 @@ const PERMISSIONS = {
   'read, any group': 'listStreams',
   'read, scoped': 'getEvent getProjection listNamespaces listProjections listScheduled read saveSnapshot trace',
   'read, scoped, any group': 'listGroups',
-  'read, scoped, named group': 'getGroup listParked',
+  'read, scoped, named group': 'getGroup listJobs listParked',
   'consume, scoped': 'acquireProjection readChannel updateProjection',
   'consume, scoped, named group': 'consume createGroup pull settle',
   manage: `awaitCatalogue awaitStream countVoters createChannel createStream createWebhook deleteChannel deleteStream
@@ -30,7 +30,8 @@ const PERMISSIONS = {
     resumeWebhook rotateWebhookSecret setStream setWebhook testWebhook`,
   'manage, scoped': 'cancelScheduledAsManager deleteProjection resetProjection setProjectionFilter skipProjectionEvent',
   erase: 'erase exportErasures getPurgeProgress getReplicaPurge listErasures',
-  'manage, scoped, named group': 'deleteGroup dropParked pauseGroup replayParked resetGroup resumeGroup setGroup',
+  'manage, scoped, named group':
+    'deleteGroup dropParked parkJobs pauseGroup replayParked resetGroup resumeGroup retryJobs setGroup',
 };
 
 function accessOf({ permission, scoped, group }: Operation): string {

@@ -1735,6 +1735,11 @@ export interface operations {
                                 ackTimeoutMs: number;
                                 maxInFlight: number;
                                 maxInFlightPerMember: number;
+                                orderBy?: {
+                                    namespace?: string;
+                                    tag?: string;
+                                }[];
+                                derivedOrder?: boolean;
                             };
                             generation: number;
                             paused: boolean;
@@ -1745,12 +1750,15 @@ export interface operations {
                             backlogCountedThrough: number;
                             acknowledged: number;
                             redelivered: number;
+                            failing: number;
                             parked: number;
                             skipped: number;
                             inFlight: number;
+                            declined: number;
                             members: {
                                 address: string;
                                 inFlight: number;
+                                name?: string;
                             }[];
                         }[];
                         next?: string;
@@ -1792,6 +1800,10 @@ export interface operations {
                             ignoreCase?: boolean;
                         };
                         order?: "namespace" | "all" | "none";
+                        orderBy?: {
+                            namespace?: string;
+                            tag?: string;
+                        }[];
                         ackTimeoutMs?: number;
                         maxDeliveries?: number;
                         backoffMs?: number;
@@ -1845,6 +1857,11 @@ export interface operations {
                             ackTimeoutMs: number;
                             maxInFlight: number;
                             maxInFlightPerMember: number;
+                            orderBy?: {
+                                namespace?: string;
+                                tag?: string;
+                            }[];
+                            derivedOrder?: boolean;
                         };
                         generation: number;
                         paused: boolean;
@@ -1855,12 +1872,15 @@ export interface operations {
                         backlogCountedThrough: number;
                         acknowledged: number;
                         redelivered: number;
+                        failing: number;
                         parked: number;
                         skipped: number;
                         inFlight: number;
+                        declined: number;
                         members: {
                             address: string;
                             inFlight: number;
+                            name?: string;
                         }[];
                     };
                 };
@@ -1917,6 +1937,11 @@ export interface operations {
                             ackTimeoutMs: number;
                             maxInFlight: number;
                             maxInFlightPerMember: number;
+                            orderBy?: {
+                                namespace?: string;
+                                tag?: string;
+                            }[];
+                            derivedOrder?: boolean;
                         };
                         generation: number;
                         paused: boolean;
@@ -1927,12 +1952,15 @@ export interface operations {
                         backlogCountedThrough: number;
                         acknowledged: number;
                         redelivered: number;
+                        failing: number;
                         parked: number;
                         skipped: number;
                         inFlight: number;
+                        declined: number;
                         members: {
                             address: string;
                             inFlight: number;
+                            name?: string;
                         }[];
                     };
                 };
@@ -2000,6 +2028,10 @@ export interface operations {
                         ignoreCase?: boolean;
                     };
                     order?: "namespace" | "all" | "none";
+                    orderBy?: {
+                        namespace?: string;
+                        tag?: string;
+                    }[];
                     ackTimeoutMs?: number;
                     maxDeliveries?: number;
                     backoffMs?: number;
@@ -2049,6 +2081,11 @@ export interface operations {
                             ackTimeoutMs: number;
                             maxInFlight: number;
                             maxInFlightPerMember: number;
+                            orderBy?: {
+                                namespace?: string;
+                                tag?: string;
+                            }[];
+                            derivedOrder?: boolean;
                         };
                         generation: number;
                         paused: boolean;
@@ -2059,12 +2096,15 @@ export interface operations {
                         backlogCountedThrough: number;
                         acknowledged: number;
                         redelivered: number;
+                        failing: number;
                         parked: number;
                         skipped: number;
                         inFlight: number;
+                        declined: number;
                         members: {
                             address: string;
                             inFlight: number;
+                            name?: string;
                         }[];
                     };
                 };
@@ -2131,6 +2171,11 @@ export interface operations {
                             ackTimeoutMs: number;
                             maxInFlight: number;
                             maxInFlightPerMember: number;
+                            orderBy?: {
+                                namespace?: string;
+                                tag?: string;
+                            }[];
+                            derivedOrder?: boolean;
                         };
                         generation: number;
                         paused: boolean;
@@ -2141,12 +2186,15 @@ export interface operations {
                         backlogCountedThrough: number;
                         acknowledged: number;
                         redelivered: number;
+                        failing: number;
                         parked: number;
                         skipped: number;
                         inFlight: number;
+                        declined: number;
                         members: {
                             address: string;
                             inFlight: number;
+                            name?: string;
                         }[];
                     };
                 };
@@ -2204,6 +2252,11 @@ export interface operations {
                             ackTimeoutMs: number;
                             maxInFlight: number;
                             maxInFlightPerMember: number;
+                            orderBy?: {
+                                namespace?: string;
+                                tag?: string;
+                            }[];
+                            derivedOrder?: boolean;
                         };
                         generation: number;
                         paused: boolean;
@@ -2214,12 +2267,15 @@ export interface operations {
                         backlogCountedThrough: number;
                         acknowledged: number;
                         redelivered: number;
+                        failing: number;
                         parked: number;
                         skipped: number;
                         inFlight: number;
+                        declined: number;
                         members: {
                             address: string;
                             inFlight: number;
+                            name?: string;
                         }[];
                     };
                 };
@@ -2277,6 +2333,11 @@ export interface operations {
                             ackTimeoutMs: number;
                             maxInFlight: number;
                             maxInFlightPerMember: number;
+                            orderBy?: {
+                                namespace?: string;
+                                tag?: string;
+                            }[];
+                            derivedOrder?: boolean;
                         };
                         generation: number;
                         paused: boolean;
@@ -2287,12 +2348,15 @@ export interface operations {
                         backlogCountedThrough: number;
                         acknowledged: number;
                         redelivered: number;
+                        failing: number;
                         parked: number;
                         skipped: number;
                         inFlight: number;
+                        declined: number;
                         members: {
                             address: string;
                             inFlight: number;
+                            name?: string;
                         }[];
                     };
                 };
@@ -2595,8 +2659,13 @@ export interface operations {
                             backlogCountedThrough: number;
                             acknowledged: number;
                             redelivered: number;
+                            failing: number;
                             parked: number;
                             skipped: number;
+                            orderBy?: {
+                                namespace?: string;
+                                tag?: string;
+                            }[];
                             createdBy?: string;
                         }[];
                         next?: string;
@@ -2639,6 +2708,10 @@ export interface operations {
                             ignoreCase?: boolean;
                         };
                         order?: "namespace" | "all" | "none";
+                        orderBy?: {
+                            namespace?: string;
+                            tag?: string;
+                        }[];
                         format?: "json" | "cloudevents";
                         timeoutMs?: number;
                         maxDeliveries?: number;
@@ -2711,9 +2784,14 @@ export interface operations {
                         backlogCountedThrough: number;
                         acknowledged: number;
                         redelivered: number;
+                        failing: number;
                         parked: number;
                         skipped: number;
                         secret: string;
+                        orderBy?: {
+                            namespace?: string;
+                            tag?: string;
+                        }[];
                         createdBy?: string;
                     };
                 };
@@ -2782,8 +2860,13 @@ export interface operations {
                         backlogCountedThrough: number;
                         acknowledged: number;
                         redelivered: number;
+                        failing: number;
                         parked: number;
                         skipped: number;
+                        orderBy?: {
+                            namespace?: string;
+                            tag?: string;
+                        }[];
                         createdBy?: string;
                     };
                 };
@@ -2852,6 +2935,10 @@ export interface operations {
                         ignoreCase?: boolean;
                     };
                     order?: "namespace" | "all" | "none";
+                    orderBy?: {
+                        namespace?: string;
+                        tag?: string;
+                    }[];
                     format?: "json" | "cloudevents";
                     timeoutMs?: number;
                     maxDeliveries?: number;
@@ -2919,8 +3006,13 @@ export interface operations {
                         backlogCountedThrough: number;
                         acknowledged: number;
                         redelivered: number;
+                        failing: number;
                         parked: number;
                         skipped: number;
+                        orderBy?: {
+                            namespace?: string;
+                            tag?: string;
+                        }[];
                         createdBy?: string;
                     };
                 };
@@ -3030,8 +3122,13 @@ export interface operations {
                         backlogCountedThrough: number;
                         acknowledged: number;
                         redelivered: number;
+                        failing: number;
                         parked: number;
                         skipped: number;
+                        orderBy?: {
+                            namespace?: string;
+                            tag?: string;
+                        }[];
                         createdBy?: string;
                     };
                 };
@@ -3101,8 +3198,13 @@ export interface operations {
                         backlogCountedThrough: number;
                         acknowledged: number;
                         redelivered: number;
+                        failing: number;
                         parked: number;
                         skipped: number;
+                        orderBy?: {
+                            namespace?: string;
+                            tag?: string;
+                        }[];
                         createdBy?: string;
                     };
                 };
@@ -3217,9 +3319,14 @@ export interface operations {
                         backlogCountedThrough: number;
                         acknowledged: number;
                         redelivered: number;
+                        failing: number;
                         parked: number;
                         skipped: number;
                         secret: string;
+                        orderBy?: {
+                            namespace?: string;
+                            tag?: string;
+                        }[];
                         createdBy?: string;
                     };
                 };

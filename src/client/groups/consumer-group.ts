@@ -1,5 +1,5 @@
 import { inspect } from 'node:util';
-import { escapeControls, invalidArgument, LIMITS } from '../../base/index.js';
+import { escapeControls, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { proto } from '../../wire/index.js';
 import { checkText } from '../arguments.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
@@ -9,15 +9,20 @@ import { optionsCheck, withoutApplied } from '../option-check.js';
 import type { EventInput } from '../produce/event-input.js';
 import type { Event } from '../read/event.js';
 import type { EventForm } from '../typed/event-form.js';
+import { warnOnce } from '../warnings.js';
 import type { Delivery } from './delivery.js';
 import { deliveryLoop, type LoopOptions } from './delivery-loop.js';
 import { type GroupInfo, infoOf } from './group-info.js';
+import { changeJobs, type GroupJob, type JobSelection, type JobsOptions, listJobs } from './group-jobs.js';
 import {
   checkGroupChanges,
   checkGroupOptions,
   GROUP_OPTION_KEYS,
+  type GroupChanges,
   type GroupOptions,
   type GroupStart,
+  type OrderKey,
+  orderRulesOf,
   settingsOf,
   startOf,
 } from './group-options.js';
@@ -37,6 +42,8 @@ export interface RunOptions<Out = Event, In = EventInput> {
    * without using up an attempt. Default: the group's `ackTimeoutMs`, of which `close()` waits at most 2 s.
    */
   readonly stopTimeoutMs?: number | undefined;
+  /** Identifies this consumer to operators, such as a host name. Up to 100 characters. */
+  readonly consumerName?: string | undefined;
   /** Called when the handler throws; the event is redelivered. By default, the first failure emits a warning. */
   readonly onFailure?: ((error: unknown, delivery: Delivery<Out, In>) => void) | undefined;
 }
@@ -44,11 +51,17 @@ export interface RunOptions<Out = Event, In = EventInput> {
 const checkRunOptions = optionsCheck<RunOptions>({
   concurrency: 'any',
   stopTimeoutMs: 'any',
+  consumerName: 'string',
   onFailure: 'function',
   signal: 'signal',
 });
 
-const checkLoopOptions = optionsCheck<LoopOptions>({ prefetch: 'any', stopTimeoutMs: 'any', signal: 'signal' });
+const checkLoopOptions = optionsCheck<LoopOptions>({
+  prefetch: 'any',
+  stopTimeoutMs: 'any',
+  consumerName: 'string',
+  signal: 'signal',
+});
 
 const CONCURRENCY = 16;
 
@@ -58,23 +71,59 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
   private readonly context: ClientContext;
   private readonly options: GroupOptions;
   private readonly form: EventForm<Out, In>;
+  /** The ordering keys of a typed client's definitions. */
+  private readonly entityKeys: readonly OrderKey[] | undefined;
 
   /** @internal Created by FlotillaClient. */
-  constructor(context: ClientContext, name: string, options: GroupOptions, form: EventForm<Out, In>) {
+  constructor(
+    context: ClientContext,
+    name: string,
+    options: GroupOptions,
+    form: EventForm<Out, In>,
+    entityKeys?: readonly OrderKey[],
+  ) {
     checkText(name, 'name');
     checkGroupOptions(options, 'options', context.stream);
     this.context = context;
     this.name = name;
     this.options = options;
     this.form = form;
+    this.entityKeys = entityKeys;
   }
 
-  /** Creates the consumer group if it does not exist. Rejects with ALREADY_EXISTS if its settings differ. */
+  /**
+   * Creates the consumer group if it does not exist. Rejects with ALREADY_EXISTS if its settings differ, unless
+   * `growFilter` or `applySettings` resolves the difference.
+   */
   async create(options: CallOptions = {}): Promise<GroupInfo> {
-    const { stream, incarnation } = this.context;
-    const start = startOf(this.options.start, incarnation.first);
-    const request = { stream, name: this.name, settings: settingsOf(this.options), start };
-    return infoOf(await callWithRetry(this.context, GROUP, 'createGroup', request, { signal: signalOf(options) }));
+    const { context, name, entityKeys } = this;
+    const { growFilter = false, applySettings = false } = this.options;
+    const settings = settingsOf(this.options, entityKeys);
+    const start = startOf(this.options.start, context.incarnation.first);
+    const derivedOrderBy = settings.order === 0 || settings.derivedOrder ? orderRulesOf(entityKeys ?? []) : [];
+    const request = { stream: context.stream, name, settings, start, growFilter, derivedOrderBy };
+    const send = async (): Promise<GroupInfo> =>
+      infoOf(await callWithRetry(context, GROUP, 'createGroup', request, { signal: signalOf(options) }));
+    const info = await send().catch(async (error: unknown) => {
+      if (!applySettings || !(error instanceof FlotillaError) || error.code !== 'ALREADY_EXISTS') throw error;
+      await this.applySettings(settings, options);
+      return await send();
+    });
+    if (derivedOrderBy.length > 0 && info.order === 'namespace' && info.orderBy === undefined)
+      warnOnce(
+        `consumer group ${name} keeps order per namespace, so the events of one entity can overtake each other; ` +
+          "call set({ order: 'entity' }) on it once every node runs 0.3.0, or pass order: 'namespace'",
+      );
+    return info;
+  }
+
+  /** Omits what only grows, because an old instance would otherwise remove what a newer one has added. */
+  private async applySettings(settings: proto.GroupSettings, options: CallOptions): Promise<void> {
+    const request = { stream: this.context.stream, name: this.name };
+    const { group } = await callWithRetry(this.context, GROUP, 'getGroup', request, { signal: signalOf(options) });
+    const filter = this.options.growFilter === true ? undefined : settings.filter;
+    const hasDerivedOrder = settings.derivedOrder && group?.settings?.derivedOrder === true;
+    await this.store({ ...settings, filter, ...(hasDerivedOrder && { order: 0, orderBy: [] }) }, options);
   }
 
   /** Returns the consumer group's settings and progress. */
@@ -84,14 +133,24 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
     return infoOf(await callWithRetry(this.context, GROUP, 'getGroup', request, asking));
   }
 
-  /** Changes the given settings. Running jobs keep their events unless the filter or the order changes. */
-  async set(changes: Omit<GroupOptions, 'start'>, options: CallOptions = {}): Promise<GroupInfo> {
+  /** Changes the given settings. Running jobs keep their events, and block their keys under a new order. */
+  async set(changes: GroupChanges, options: CallOptions = {}): Promise<GroupInfo> {
     checkGroupChanges(changes, 'changes', this.context.stream);
-    const request = {
-      stream: this.context.stream,
-      name: this.name,
-      settings: settingsOf(this.form.plainTerms?.(changes) ?? changes),
-    };
+    return await this.store(settingsOf(this.form.plainTerms?.(changes) ?? changes, this.entityKeys), options);
+  }
+
+  /**
+   * Stores the filter that this object was created with, and keeps the position. Use it to narrow a filter that has
+   * grown, once no instance needs the other events.
+   */
+  async setFilter(options: CallOptions = {}): Promise<GroupInfo> {
+    const { filter } = settingsOf(this.options, this.entityKeys);
+    if (filter === undefined) throw invalidArgument('filter: pass one to client.group() first');
+    return await this.store({ ...settingsOf({}), filter }, options);
+  }
+
+  private async store(settings: proto.GroupSettings, options: CallOptions): Promise<GroupInfo> {
+    const request = { stream: this.context.stream, name: this.name, settings };
     return infoOf(await callWithRetry(this.context, GROUP, 'setGroup', request, { signal: signalOf(options) }));
   }
 
@@ -136,6 +195,26 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
     await callWithRetry(this.context, GROUP, 'deleteGroup', request, { signal: signalOf(options) });
   }
 
+  /**
+   * Lists the running, retrying and declined events with their attempt, last error and next try. Failures come first.
+   *
+   * @example
+   * for (const job of await client.group('billing').jobs()) console.log(job.id, job.state, job.lastError);
+   */
+  async jobs(options: JobsOptions = {}): Promise<GroupJob[]> {
+    return await listJobs(this.context, this.name, options);
+  }
+
+  /** Retries failed events without waiting for their backoff, and returns their number. Default: all of them. */
+  async retryNow(selection: JobSelection = {}): Promise<number> {
+    return await changeJobs(this.context, this.name, 'retryJobs', selection);
+  }
+
+  /** Parks retrying or declined events, so that later events of their keys can run. Returns their number. */
+  async parkNow(selection: JobSelection & { readonly ids: readonly string[] }): Promise<number> {
+    return await changeJobs(this.context, this.name, 'parkJobs', selection);
+  }
+
   /** Lists parked events, earliest parked first. */
   parked(selection: ParkedOptions = {}): AsyncGenerator<ParkedEvent, void, undefined> {
     return parkedEvents(this.context, this.name, selection);
@@ -169,10 +248,16 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
   async run(handler: (delivery: Delivery<Out, In>) => unknown, options: RunOptions<Out, In> = {}): Promise<void> {
     if (typeof handler !== 'function') throw invalidArgument('handler: must be a function');
     checkRunOptions(withoutApplied(options, this.options, GROUP_OPTION_KEYS));
-    const { concurrency = CONCURRENCY, signal, stopTimeoutMs, onFailure = warnOnce(this.name) } = options;
+    const {
+      concurrency = CONCURRENCY,
+      signal,
+      stopTimeoutMs,
+      consumerName,
+      onFailure = warnOfFirstFailure(this.name),
+    } = options;
     if (!Number.isSafeInteger(concurrency) || concurrency < 1 || concurrency > LIMITS.groupMemberEvents)
       throw invalidArgument(`concurrency: ${concurrency} is not a number from 1 to ${LIMITS.groupMemberEvents}`);
-    await this.work({ handler, onFailure, concurrency, prefetch: 0, signal, stopTimeoutMs });
+    await this.work({ handler, onFailure, concurrency, prefetch: 0, signal, stopTimeoutMs, consumerName });
   }
 
   /**
@@ -207,7 +292,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
 }
 
 /** The default `onFailure`. Without a warning, parked events would be the only sign of a bug in a handler. */
-function warnOnce(group: string): (error: unknown) => void {
+function warnOfFirstFailure(group: string): (error: unknown) => void {
   let hasWarned = false;
   return (error) => {
     if (hasWarned) return;

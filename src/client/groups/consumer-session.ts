@@ -16,10 +16,12 @@ import { eventsOfPacks, plainEvent } from '../read/event.js';
 import { traceSend } from '../tracing/send-span.js';
 import type { Delivered, Nack } from './delivery.js';
 import { FailureDetector } from './failure-detector.js';
-import { type GroupInfo, infoOf } from './group-info.js';
+import { infoOf } from './group-info.js';
 
 export interface ConsumerSessionEvents {
-  joined(incarnation: string, order: GroupInfo['order']): void;
+  joined(incarnation: string): void;
+  /** Called before `joined`, and whenever the order may have changed. */
+  ordered(settings: Pick<proto.GroupSettings, 'order' | 'orderBy'>): void;
   delivered(deliveries: readonly Delivered[]): void;
   expired(ids: readonly number[]): void;
   /** Called when the session ends, which ends all its leases. */
@@ -30,7 +32,7 @@ export interface ConsumerSessionEvents {
 export type Failures = ReadonlyMap<number, FlotillaError>;
 
 /** The settlement types that are batched per event loop turn, in the order in which they are sent. */
-const VERBS = ['hold', 'extend', 'done', 'release'] as const;
+const VERBS = ['hold', 'extend', 'done', 'release', 'decline'] as const;
 type Verb = (typeof VERBS)[number];
 
 interface Batch {
@@ -52,6 +54,8 @@ const NO_FAILURES: Failures = new Map();
 export class ConsumerSession {
   /** False if the session involves a node of release ad8c9e0, which has no `hold`, `release` or `cancelCredit`. */
   tracksLeases = false;
+  /** False if the session involves a node older than 0.3.0, which has no `decline`. */
+  followsChanges = false;
   ackTimeoutMs = 0;
   private readonly context: ClientContext;
   private readonly client: RpcClient<typeof proto.GroupServiceDefinition>;
@@ -87,7 +91,7 @@ export class ConsumerSession {
 
   /** Joins the consumer group and reports to `events` until the session ends. Resolves with the reason it ended. */
   async follow(
-    join: Pick<proto.JoinGroup, 'group' | 'leaderOnly' | 'incarnation'>,
+    join: Pick<proto.JoinGroup, 'group' | 'leaderOnly' | 'incarnation' | 'consumerName'>,
     timeoutMs: number,
     events: ConsumerSessionEvents,
   ): Promise<FlotillaError> {
@@ -102,7 +106,7 @@ export class ConsumerSession {
         probe: () => this.probe(),
         onLost: (why) => call.cancel(why),
       });
-      const value = { stream: context.stream, packed: true, tracksLeases: true, ...join };
+      const value = { stream: context.stream, packed: true, tracksLeases: true, followsChanges: true, ...join };
       void call.send({ request: { $case: 'join', value }, credit: 0 });
       await call.receive((message) => void this.receive(message, events));
     } catch (error) {
@@ -226,16 +230,20 @@ export class ConsumerSession {
     return receipt;
   }
 
-  private receive({ response, incarnation, tracksLeases }: proto.ConsumeResponse, events: ConsumerSessionEvents): void {
+  private receive(message: proto.ConsumeResponse, events: ConsumerSessionEvents): void {
+    const { response, incarnation, tracksLeases, followsChanges } = message;
     this.watch?.recordResponse();
     if (response?.$case === 'joined') {
-      const { order, ackTimeoutMs } = infoOf({ group: response.value });
+      const { ackTimeoutMs } = infoOf({ group: response.value });
       this.context.incarnation.observe(incarnation);
       this.state = 'joined';
       this.tracksLeases = tracksLeases;
       this.ackTimeoutMs = ackTimeoutMs;
-      events.joined(incarnation, order);
-    } else if (response?.$case === 'settled') this.settled(response.value);
+      this.followsChanges = followsChanges;
+      if (response.value.settings !== undefined) events.ordered(response.value.settings);
+      events.joined(incarnation);
+    } else if (response?.$case === 'settings') events.ordered(response.value);
+    else if (response?.$case === 'settled') this.settled(response.value);
     else if (response?.$case === 'ackTimeoutMs') this.ackTimeoutMs = response.value;
     else if (response?.$case === 'expired') {
       events.expired(response.value.deliveryIds);

@@ -10,6 +10,8 @@ export interface LoopOptions {
   readonly signal?: AbortSignal | undefined;
   /** How long the current iteration may continue after a stop. It works as in `run()`. */
   readonly stopTimeoutMs?: number | undefined;
+  /** Identifies this consumer to operators, as in `run()`. */
+  readonly consumerName?: string | undefined;
 }
 
 type Run<Out, In> = (options: WorkerOptions<Out, In>) => Promise<void>;
@@ -43,7 +45,7 @@ export function deliveryLoop<Out, In>(
 
 async function* yieldDeliveries<Out, In>(
   run: Run<Out, In>,
-  { prefetch = 1, signal: ending, stopTimeoutMs }: LoopOptions,
+  { prefetch = 1, signal: ending, stopTimeoutMs, consumerName }: LoopOptions,
   stop: AbortController,
 ): AsyncGenerator<Delivery<Out, In>, void, undefined> {
   if (!Number.isSafeInteger(prefetch) || prefetch < 0 || prefetch >= LIMITS.groupMemberEvents)
@@ -60,7 +62,15 @@ async function* yieldDeliveries<Out, In>(
       hand({ delivery, done, failed });
       next = nextTurn();
     });
-  const running = run({ handler, concurrency: 1, prefetch, signal, stopTimeoutMs, onFailure: () => undefined });
+  const running = run({
+    handler,
+    concurrency: 1,
+    prefetch,
+    signal,
+    stopTimeoutMs,
+    consumerName,
+    onFailure: () => undefined,
+  });
   const end = (): void => hand(undefined);
   void running.then(end, end);
   try {

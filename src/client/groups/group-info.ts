@@ -1,11 +1,14 @@
 import { FlotillaError, GROUP_ORDERS } from '../../base/index.js';
-import type { proto } from '../../wire/index.js';
+import { orderRulesFromProto, type proto } from '../../wire/index.js';
 import { type FilterInfo, filterInfoFrom } from '../read/filter-options.js';
+import type { OrderKey } from './group-options.js';
 
 /** A connected consumer, as reported by the stream's leader. */
 export interface GroupMember {
   /** The consumer's IP:PORT. */
   readonly address: string;
+  /** The consumer's `consumerName`, if it has one. */
+  readonly name?: string;
   /** The number of delivered events that are not yet settled. */
   readonly inFlight: number;
 }
@@ -33,11 +36,17 @@ export interface GroupInfo extends FilterInfo {
   readonly acknowledged: number;
   /** The number of failed attempts that led to a redelivery. */
   readonly redelivered: number;
+  /** The number of unsettled events with a failed attempt. See `jobs()`. */
+  readonly failing: number;
+  /** The number of events that wait because no connected consumer knows them. */
+  readonly declined: number;
   /** The number of events currently parked. */
   readonly parked: number;
   /** The number of events that retention deleted before they were settled. */
   readonly skipped: number;
   readonly order: 'namespace' | 'all' | 'none';
+  /** The ordering keys, if the order `namespace` has any. */
+  readonly orderBy?: readonly OrderKey[];
   readonly ackTimeoutMs: number;
   readonly maxDeliveries: number;
   readonly backoffMs: number;
@@ -49,9 +58,17 @@ export interface GroupInfo extends FilterInfo {
 export function infoOf({ group }: proto.GetGroupResponse): GroupInfo {
   if (group?.settings === undefined) throw incomplete();
   const { settings, ...state } = group;
-  const { filter, order, ...numbers } = settings;
+  const { filter, order, orderBy, derivedOrder: _, ...numbers } = settings;
   if (filter === undefined) throw incomplete();
-  return { ...state, ...filterInfoFrom(filter), order: GROUP_ORDERS[order - 1] ?? 'namespace', ...numbers };
+  const keys = orderRulesFromProto(orderBy).map((rule) => (rule.tag === undefined && rule.namespace) || rule);
+  return {
+    ...state,
+    members: state.members.map(({ name, ...member }) => (name === '' ? member : { ...member, name })),
+    ...filterInfoFrom(filter),
+    order: GROUP_ORDERS[order - 1] ?? 'namespace',
+    ...(keys.length > 0 && { orderBy: keys }),
+    ...numbers,
+  };
 }
 
 function incomplete(): FlotillaError {

@@ -5,8 +5,8 @@ import {
   mapSettings,
   SHARED_SETTING_NAMES,
 } from '../../base/index.js';
-import { formatEventId, parseEventId } from '../../event/index.js';
-import type { proto } from '../../wire/index.js';
+import { checkedOrderRules, formatEventId, type OrderRule, parseEventId } from '../../event/index.js';
+import { orderRulesToProto, type proto } from '../../wire/index.js';
 import { wordOf } from '../arguments.js';
 import { optionsCheck } from '../option-check.js';
 import { timeOf } from '../read/bounds.js';
@@ -25,15 +25,27 @@ export type GroupStart =
   /** A number is interpreted as Unix milliseconds. */
   | { readonly since: Date | number | string };
 
+/**
+ * Names the events that keep their order. A template such as `/orders/{id}` orders each match together with everything
+ * below it. `tag` orders the events that share a tag with this prefix, optionally only within the template `namespace`.
+ */
+export type OrderKey = string | { readonly tag?: string | undefined; readonly namespace?: string | undefined };
+
 /** A consumer group's filter and delivery settings. */
-export interface GroupOptions extends FilterOptions {
+export interface GroupChanges extends FilterOptions {
   /**
    * `namespace` (default) delivers each namespace's events one at a time. `all` delivers one event at a time in stream
-   * order. `none` delivers concurrently in any order.
+   * order. `none` delivers concurrently in any order. `entity` uses the keys of a typed client's definitions.
    */
-  readonly order?: 'namespace' | 'all' | 'none' | undefined;
-  /** The start position of a new consumer group. Default: `beginning`. */
-  readonly start?: GroupStart | undefined;
+  readonly order?: 'namespace' | 'all' | 'none' | 'entity' | undefined;
+  /**
+   * Delivers the events of each key one at a time. The longest matching template wins, and other events are ordered by
+   * namespace. It forms one setting with `order`.
+   *
+   * @example
+   * client.group('fulfilment', { orderBy: ['/orders/{id}', { tag: 'order:' }] });
+   */
+  readonly orderBy?: OrderKey | readonly OrderKey[] | undefined;
   /** An event is redelivered if it is not settled within this time after its handler starts. Default: 30 s. */
   readonly ackTimeoutMs?: number | undefined;
   /** An event is parked after this many failed deliveries. Default: 20. */
@@ -46,27 +58,44 @@ export interface GroupOptions extends FilterOptions {
   readonly maxInFlightPerMember?: number | undefined;
 }
 
+/** A consumer group's settings, and how to treat a consumer group that exists already. */
+export interface GroupOptions extends GroupChanges {
+  /** The start position of a new consumer group. Default: `beginning`. */
+  readonly start?: GroupStart | undefined;
+  /** Adds the filter's namespaces to the stored filter, which keeps its other namespaces. The position is kept. */
+  readonly growFilter?: boolean | undefined;
+  /** Stores the given settings if they differ, instead of failing with ALREADY_EXISTS. Requires `manage`. */
+  readonly applySettings?: boolean | undefined;
+}
+
 export const DELIVERY_KINDS = {
   ...FILTER_KINDS,
   order: 'string',
+  orderBy: 'any',
   ...mapSettings(SHARED_SETTING_NAMES, () => 'any'),
 } as const;
 const SETTINGS = { ...DELIVERY_KINDS, ...mapSettings(GROUP_SETTING_NAMES, () => 'any') } as const;
 
 /** Keys of `info()` that are not settings. */
 export const PROGRESS_KEYS = [
-  ...'name generation paused members lag inFlight acknowledged parked skipped redelivered'.split(' '),
+  ...'name generation paused members lag inFlight acknowledged parked skipped redelivered failing declined'.split(' '),
   ...'backlog backlogAgeMs backlogComplete backlogCountedThrough'.split(' '),
 ];
 
+const CREATION = { start: 'any', growFilter: 'boolean', applySettings: 'boolean' } as const;
+
 export const checkGroupOptions = optionsCheck<GroupOptions>(
-  { ...SETTINGS, start: 'any' },
-  { echoed: PROGRESS_KEYS, shared: ['concurrency', 'prefetch'] },
+  { ...SETTINGS, ...CREATION },
+  { echoed: PROGRESS_KEYS, shared: ['concurrency', 'prefetch', 'consumerName'] },
 );
 
-export const GROUP_OPTION_KEYS = [...Object.keys(SETTINGS), 'start'];
+export const GROUP_OPTION_KEYS = Object.keys({ ...SETTINGS, ...CREATION });
 
-export const checkGroupChanges = optionsCheck<Omit<GroupOptions, 'start'>>(SETTINGS, { echoed: PROGRESS_KEYS });
+export const checkGroupChanges = optionsCheck<GroupChanges>(SETTINGS, {
+  echoed: [...PROGRESS_KEYS, 'growFilter', 'applySettings'],
+});
+
+const checkOrderKey = optionsCheck<Exclude<OrderKey, string>>({ tag: 'string', namespace: 'string' });
 
 const checkStart = optionsCheck<{ after: unknown; since: unknown }>({ after: 'string', since: 'any' });
 
@@ -74,21 +103,48 @@ const FILTER = Object.keys(FILTER_KINDS) as (keyof FilterOptions)[];
 
 /**
  * Converts options to protocol settings. An omitted setting gets its default in a new consumer group, and is unchanged
- * in an existing one. The filter options together count as one setting.
+ * in an existing one. The filter options together count as one setting. `entityKeys` are those of a typed client.
  */
-export function settingsOf(options: GroupOptions): proto.GroupSettings {
+export function settingsOf(options: GroupChanges, entityKeys?: readonly OrderKey[]): proto.GroupSettings {
   // The protocol reads 0 as an absent setting.
   for (const [name, value] of Object.entries(options))
     if (value === 0 && name in SETTINGS) warnOnce(`${name}: 0 is ignored; the smallest value is 1`);
-  const order = wordOf(options.order, GROUP_ORDERS, 'order');
   return {
     filter: FILTER.some((name) => options[name] !== undefined) ? storedFilterOf(options) : undefined,
-    order: order === undefined ? 0 : GROUP_ORDERS.indexOf(order) + 1,
+    ...orderOf(options, entityKeys),
     ...mapSettings(GROUP_SETTING_NAMES, (name, { kind }) => {
       const { [name]: value = 0 } = options;
       return kind === 'duration' ? durationOf(value, name) : wholeNumberOf(value, name);
     }),
   };
+}
+
+function orderOf(
+  { order: given, orderBy }: GroupChanges,
+  entityKeys: readonly OrderKey[] | undefined,
+): Pick<proto.GroupSettings, 'order' | 'orderBy' | 'derivedOrder'> {
+  const derivedOrder = given === 'entity';
+  if (derivedOrder && entityKeys === undefined)
+    throw invalidArgument('order: "entity" needs a typed client; use orderBy to name the key');
+  const word = derivedOrder ? 'namespace' : wordOf(given, GROUP_ORDERS, 'order');
+  const rules = orderRulesOf(orderBy ?? []);
+  if (rules.length > 0 && given !== undefined && given !== 'namespace')
+    throw invalidArgument(`orderBy: cannot be combined with the order "${given}"`);
+  const order = word ?? (orderBy === undefined ? undefined : 'namespace');
+  return {
+    order: order === undefined ? 0 : GROUP_ORDERS.indexOf(order) + 1,
+    orderBy: derivedOrder ? orderRulesOf(entityKeys ?? []) : rules,
+    derivedOrder,
+  };
+}
+
+export function orderRulesOf(keys: OrderKey | readonly OrderKey[]): proto.OrderRule[] {
+  const rules = [keys].flat().map((key): OrderRule => {
+    if (typeof key === 'string') return { namespace: key };
+    checkOrderKey(key, 'orderBy');
+    return key;
+  });
+  return orderRulesToProto(checkedOrderRules(rules));
 }
 
 /** `incarnation` is the stream incarnation that an `after` id belongs to, or empty if unknown. */

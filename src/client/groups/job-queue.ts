@@ -1,7 +1,8 @@
-import { BoundedQueue, FlotillaError, LIMITS } from '../../base/index.js';
+import { BoundedQueue, FlotillaError, GROUP_ORDERS, type GroupOrder, LIMITS } from '../../base/index.js';
+import { Ordering } from '../../event/index.js';
+import { orderRulesFromProto, type proto } from '../../wire/index.js';
 import { type ConsumerSession, leaseExpired } from './consumer-session.js';
 import type { Delivered } from './delivery.js';
-import type { GroupInfo } from './group-info.js';
 import { Job } from './job.js';
 
 export interface JobQueueOptions {
@@ -14,16 +15,17 @@ export interface JobQueueOptions {
 
 /** The delay before a handler's start is reported to the leader. Handlers that finish sooner are not reported. */
 const START_REPORT_MS = 5;
-/** How long an event waits for an earlier handler of its namespace before it is released to other workers. */
+/** How long an event waits for an earlier handler of its key before it is released to other workers. */
 const BLOCKED_MS = 1000;
 /** The part of the leader's grace period that may be used up before a handler starts, and after it times out. */
 const SLACK_MS = LIMITS.leaseGraceMs / 2;
 
-/** A worker's waiting and running jobs, across connections. A handler keeps its slot and namespace until it returns. */
+/** A worker's waiting and running jobs, across connections. A handler keeps its slot and ordering key until it returns. */
 export class JobQueue {
   private readonly options: JobQueueOptions;
   private membership: ConsumerSession | undefined;
-  private order: GroupInfo['order'] = 'namespace';
+  private order: GroupOrder = 'namespace';
+  private ordering = new Ordering();
   /** Limited by the credit that the worker grants. */
   private readonly waiting = new BoundedQueue<Job>(Number.POSITIVE_INFINITY);
   /** Jobs that must not overlap with a running one. They take no slot. */
@@ -46,11 +48,17 @@ export class JobQueue {
     return this.running.size === 0;
   }
 
-  joined(membership: ConsumerSession, order: GroupInfo['order']): void {
+  joined(membership: ConsumerSession): void {
     this.membership = membership;
-    this.order = order;
+    this.proceed();
+  }
+
+  ordered({ order, orderBy }: Pick<proto.GroupSettings, 'order' | 'orderBy'>): void {
+    this.order = GROUP_ORDERS[order - 1] ?? 'namespace';
+    this.ordering = new Ordering(orderRulesFromProto(orderBy));
     this.busy.clear();
     for (const job of this.running) this.countBusy(job, 1);
+    for (const each of this.blocked.splice(0)) this.waiting.push(each);
     this.proceed();
   }
 
@@ -200,7 +208,7 @@ export class JobQueue {
   /** Jobs with the same key must not run at the same time. */
   private keyOf({ delivered: { event } }: Job): string {
     if (this.order === 'all') return '';
-    return this.order === 'namespace' ? event.namespace : event.id;
+    return this.order === 'namespace' ? this.ordering.keyOf(event) : event.id;
   }
 
   private countBusy(job: Job, change: number): void {

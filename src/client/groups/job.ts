@@ -53,6 +53,14 @@ export class Job implements DeliveryActions {
     if (this.isOpen) void this.membership.answer('release', this.delivered.id);
   }
 
+  /** Returns an unknown event for another consumer. Returns false if that is not possible. */
+  decline(): boolean {
+    if (!this.isOpen || !this.membership.followsChanges) return false;
+    this.answer = 'sent';
+    void this.membership.answer('decline', this.delivered.id);
+    return true;
+  }
+
   /** Queues the automatic acknowledgement after a handler returns. It is batched with others. */
   acknowledgeBatched(): ReturnType<ConsumerSession['answer']> {
     this.answer = 'sent';

@@ -1,5 +1,5 @@
 import { inspect } from 'node:util';
-import { LIMITS } from '../../base/index.js';
+import { FlotillaError, LIMITS } from '../../base/index.js';
 import { shorten } from '../../event/index.js';
 import { type ClientContext, RetryState } from '../connection/retry-state.js';
 import { onAbort, pause } from '../connection/signals.js';
@@ -16,6 +16,7 @@ export interface WorkerOptions<Out, In> {
   readonly onFailure: (error: unknown, delivery: Delivery<Out, In>) => void;
   readonly concurrency: number;
   readonly prefetch: number;
+  readonly consumerName: string | undefined;
   readonly stopTimeoutMs: number | undefined;
   readonly signal: AbortSignal | undefined;
 }
@@ -105,6 +106,7 @@ export class Worker<Out, In> {
   private async follow(): Promise<void> {
     const { context, name: group } = this.group;
     const { signal } = this.stopping;
+    const { consumerName = '' } = this.options;
     const retry = new RetryState(context, { isRead: true, signal });
     /** Nodes that did not respond. If the leader is one of them, another node relays the session. */
     const silent = new Set<string>();
@@ -113,15 +115,16 @@ export class Worker<Out, In> {
     while (!signal.aborted) {
       const membership = new ConsumerSession(context, retry.address);
       this.membership = membership;
-      const join = { group, leaderOnly: context.followLeader && !isRelayed, incarnation };
+      const join = { group, leaderOnly: context.followLeader && !isRelayed, incarnation, consumerName };
       const failure = await membership.follow(join, retry.attemptTimeoutMs(), {
-        joined: (joined, order) => {
+        ordered: (settings) => this.jobs.ordered(settings),
+        joined: (joined) => {
           incarnation = joined;
           silent.clear();
           retry.recordResponse();
           retry.progress();
           this.joined = membership;
-          this.jobs.joined(membership, order);
+          this.jobs.joined(membership);
         },
         delivered: (deliveries) => this.jobs.add(deliveries, membership),
         expired: (ids) => this.jobs.lose(leaseExpired(), new Set(ids)),
@@ -142,6 +145,7 @@ export class Worker<Out, In> {
 
   /** Returns true if the handler is asynchronous. */
   private start(job: Job): boolean {
+    if (this.group.form.knows?.(job.delivered.event) === false && job.decline()) return false;
     const delivery = new Delivery(job, job.delivered, this.group.form);
     try {
       const result = this.handle(job, delivery);
@@ -205,6 +209,10 @@ export class Worker<Out, In> {
   }
 
   private fail(job: Job, delivery: Delivery<Out, In>, error: unknown): void {
+    if (error instanceof FlotillaError && error.reason === 'UNKNOWN_DEFINITION' && job.decline()) {
+      delivery.isSettled = true;
+      return;
+    }
     try {
       this.options.onFailure(error, delivery);
     } catch (thrown) {

@@ -121,6 +121,7 @@ export const CHANNELS = page('channels', CHANNEL);
 // Consumer groups and webhooks
 
 const DELIVERING = { filter: FILTER, order: ORDER, ...mapSettings(SHARED_SETTING_NAMES, () => COUNT) };
+const ORDER_BY: Keys = { orderBy: listOf(object({}, { namespace: text('a template'), tag: text('a tag prefix') })) };
 const PROGRESS = {
   lag: count('events after the position, matching or not'),
   backlog: count('matching events that are not yet settled'),
@@ -129,21 +130,40 @@ const PROGRESS = {
   backlogCountedThrough: count('counter of the last event that the backlog covers'),
   acknowledged: COUNT,
   redelivered: COUNT,
+  failing: count('unsettled events with a failed attempt'),
   parked: count('number of parked events'),
   skipped: count('events deleted by retention before processing'),
 };
 
 export const GROUP = object({
   name: TEXT,
-  settings: object({ ...DELIVERING, ...mapSettings(GROUP_SETTING_NAMES, () => COUNT) }),
+  settings: object(
+    { ...DELIVERING, ...mapSettings(GROUP_SETTING_NAMES, () => COUNT) },
+    { ...ORDER_BY, derivedOrder: FLAG },
+  ),
   generation: count('incremented by each reset'),
   paused: FLAG,
   ...PROGRESS,
   inFlight: COUNT,
-  members: listOf(object({ address: TEXT, inFlight: COUNT })),
+  declined: count('events that no connected consumer knows'),
+  members: listOf(object({ address: TEXT, inFlight: COUNT }, { name: TEXT })),
 });
 export const GROUPS = page('groups', GROUP);
 export const DELIVERIES = object({ deliveries: listOf(object({ deliveryId: COUNT, attempt: COUNT, event: EVENT })) });
+const JOB = object(
+  {
+    id: ID,
+    namespace: TEXT,
+    type: TEXT,
+    state: { type: 'string', enum: ['running', 'retrying', 'declined'] },
+    attempt: count('number of the running attempt, or of the next one'),
+    lastError: text('empty if no attempt has failed under the current leader'),
+    consumer: text('name or address of the consumer that holds the event'),
+  },
+  { nextTry: TIME },
+);
+export const JOBS = object({ jobs: listOf(JOB) });
+export const CHANGED_JOBS = object({ count: COUNT });
 export const PARKED = page('parked', object({ event: EVENT, attempts: COUNT, reason: TEXT, copyId: ID, parked: TIME }));
 export const UNPARKED = object({ count: COUNT });
 
@@ -164,8 +184,8 @@ const WEBHOOK_KEYS: Keys = {
 
 const CREATOR: Keys = { createdBy: text('such as "API key shop"; shown only to that account and to administrators') };
 
-export const WEBHOOK = object(WEBHOOK_KEYS, CREATOR);
-export const WEBHOOK_WITH_SECRET = object({ ...WEBHOOK_KEYS, secret: SECRET }, CREATOR);
+export const WEBHOOK = object(WEBHOOK_KEYS, { ...ORDER_BY, ...CREATOR });
+export const WEBHOOK_WITH_SECRET = object({ ...WEBHOOK_KEYS, secret: SECRET }, { ...ORDER_BY, ...CREATOR });
 export const WEBHOOKS = page('webhooks', WEBHOOK);
 
 export const REVOCATION = object(

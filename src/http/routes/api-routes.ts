@@ -10,6 +10,7 @@ import { erasureRoutes } from './erasure-routes.js';
 import { eventRoutes } from './event-routes.js';
 import { channelRoutes, groupRoutes } from './group-routes.js';
 import { identityRoutes } from './identity-routes.js';
+import { jobRoutes } from './job-routes.js';
 import { namespaceTreeRoutes } from './namespace-tree-routes.js';
 import { projectionRoutes } from './projection-routes.js';
 import { json, type Route } from './route.js';
@@ -25,6 +26,7 @@ const ROUTES = [
   namespaceTreeRoutes,
   channelRoutes,
   groupRoutes,
+  jobRoutes,
   webhookRoutes,
   projectionRoutes,
   scheduleRoutes,

@@ -14,7 +14,7 @@ export const ANSWERS = {
         properties: {
           deliveryId: DELIVERY_ID,
           afterMs: { type: 'integer', minimum: 0 },
-          error: { type: 'string', description: 'recorded if the event is parked' },
+          error: { type: 'string', description: 'shown to operators, and recorded if the event is parked' },
         },
         required: ['deliveryId'],
       },

@@ -43,9 +43,22 @@ export const START = {
   fromNow: { type: 'boolean', description: 'skip existing events (default: start at the first event)' },
 } as const;
 
+export const ORDER_BY = {
+  type: 'array',
+  description: 'ordering keys other than the namespace',
+  items: {
+    type: 'object',
+    properties: {
+      namespace: { type: 'string', description: 'a template', examples: ['/orders/{id}'] },
+      tag: { type: 'string', description: 'a tag prefix' },
+    },
+  },
+} as const satisfies Schema;
+
 const SETTINGS = {
   filter: FILTER,
   order: { type: 'string', enum: GROUP_ORDERS },
+  orderBy: ORDER_BY,
   ...mapSettings(GROUP_SETTING_NAMES, () => COUNT),
 } as const;
 
@@ -370,8 +383,8 @@ export function startOf({ startAfter, since, fromNow = false }: ValueOf<typeof R
 }
 
 function groupToJson(info: GroupInfo): Record<string, unknown> {
-  const { position: _, ...group } = info;
-  return { ...group, paused: info.paused ?? false, ...backlogOf(info) };
+  const { position: _, failing = 0, declined = 0, ...group } = info;
+  return { ...group, paused: info.paused ?? false, failing, declined, ...backlogOf(info) };
 }
 
 function parkedToJson({ event, copyId, parkedMs, ...parked }: ParkedEvent): Record<string, unknown> {

@@ -5,7 +5,7 @@ import { backlogOf } from '../../service/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
 import * as answers from '../openapi/response-schemas.js';
 import type { Schema } from '../openapi/schema.js';
-import { FILTER, named, START, startOf } from './group-routes.js';
+import { FILTER, named, ORDER_BY, START, startOf } from './group-routes.js';
 import { apiRoute, json, type Route } from './route.js';
 import { linkedPage, nextPath, PAGE_QUERY } from './stream-routes.js';
 
@@ -15,6 +15,7 @@ const SETTINGS = {
   url: { type: 'string', description: 'target URL (http or https)', examples: ['https://shop.example/hook'] },
   filter: FILTER,
   order: { type: 'string', enum: GROUP_ORDERS },
+  orderBy: ORDER_BY,
   format: { type: 'string', enum: WEBHOOK_FORMATS },
   timeoutMs: COUNT,
   ...mapSettings(SHARED_SETTING_NAMES, () => COUNT),
@@ -194,13 +195,15 @@ function actionRoutes(webhooks: Service['webhooks']): Route[] {
 
 function webhookToJson({ settings, ...info }: WebhookInfo): Record<string, unknown> {
   const { name, url, format, timeoutMs, maxRedirects, maxPerMinute, onUndeliverable, pausedFor } = info;
-  const { filter, order } = settings;
+  const { filter, order, orderBy } = settings;
   const { lag, acknowledged, redelivered, parked, skipped } = info;
   return {
     ...{ name, url, pausedFor, filter, order, format, timeoutMs },
     ...mapSettings(SHARED_SETTING_NAMES, (setting) => settings[setting]),
     ...{ onUndeliverable, maxRedirects, maxPerMinute, lag, acknowledged, redelivered, parked, skipped },
     ...backlogOf(info),
+    failing: info.failing ?? 0,
+    ...(orderBy && { orderBy }),
     headerNames: info.headerNames ?? [],
     uniqueIds: info.uniqueIds ?? false,
     ...(info.createdBy && { createdBy: info.createdBy }),

@@ -159,6 +159,7 @@ export class GroupSubscription implements Subscription {
     switch (answer.kind) {
       case 'expired':
       case 'changed':
+      case 'settings':
         return undefined;
       case 'joined':
         socket.allowSilence(answer.group.settings.ackTimeoutMs);

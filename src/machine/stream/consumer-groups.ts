@@ -1,4 +1,5 @@
 import { type Counter, firstWhere, type GroupOrder, type GroupSettingName, LIMITS } from '../../base/index.js';
+import type { OrderRule } from '../../event/index.js';
 import { decodeContent, encodeContent, unknownContent } from '../content.js';
 import type { FilterOrigin, StoredFilter } from './channels.js';
 import { hashedCursors, hasNames, movedCursors, type NamespaceCursor } from './namespace-cursors.js';
@@ -15,6 +16,10 @@ import {
 export interface GroupSettings extends Readonly<Record<GroupSettingName, number>> {
   readonly filter: StoredFilter;
   readonly order: GroupOrder;
+  /** With the order `namespace`: rules for ordering keys other than the namespace. Never empty. Requires version 5. */
+  readonly orderBy?: readonly OrderRule[];
+  /** Set if a client derived `orderBy` from its event definitions, so that new definitions may add to it. */
+  readonly derivedOrder?: true;
 }
 
 /** An inclusive range of event counters. */
@@ -37,7 +42,7 @@ export interface ConsumerGroup extends FilterOrigin, WebhookState {
   readonly position: number;
   /** Settled ranges after `position`, sorted and disjoint. */
   readonly settled: readonly CounterRange[];
-  /** Namespaces that have fallen behind the position. Requires version 4. */
+  /** Ordering keys that have fallen behind the position. Requires version 4. */
   readonly deferred?: readonly NamespaceCursor[];
   /** Nothing is delivered, but consumers keep their leases. Requires version 4. */
   readonly isPaused?: boolean;
@@ -341,6 +346,11 @@ export function lagOf(
 ): number {
   const next = deferred.reduce((least, [, cursor]) => Math.min(least, cursor), position + 1);
   return nextCounter - Math.max(next, firstCounter) + replaying;
+}
+
+/** The number of unsettled events with at least one failed attempt. */
+export function failingCountOf({ failed }: ConsumerGroup): number {
+  return failed.filter(([, attempts]) => attempts > 0).length;
 }
 
 const ZERO_TOTALS = { acknowledged: 0, parked: 0, redelivered: 0, skipped: 0 };

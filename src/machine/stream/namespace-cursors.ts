@@ -7,7 +7,7 @@ import { encodeContent } from '../content.js';
  * therefore identify the same cursor.
  */
 
-/** A namespace's events from this counter on are unsettled, regardless of the group's position and settled ranges. */
+/** An ordering key's events from this counter on are unsettled, whatever the group's position and settled ranges. */
 export type NamespaceCursor = readonly [nameOrHash: string, next: number];
 
 /** No event can have such a namespace. */

@@ -47,6 +47,7 @@ export function versionRequiredByState(machine: StreamMachine): number {
   if (machine.snapshotLedger !== undefined || projections.some(isTracked)) return VERSION_5;
   if ([...projections, ...groups.all(), ...machine.channels].some(hasVersion5Fields)) return VERSION_5;
   if (groups.all().some(({ deferred }) => hasHashes(deferred))) return VERSION_5;
+  if (groups.all().some(({ settings }) => settings.orderBy !== undefined)) return VERSION_5;
   let version = isLegacy || schedule !== undefined || projections.length > 0 ? VERSION_4 : FIRST_VERSION;
   for (const { deferred, isPaused, webhook } of groups.all()) {
     const ofGroup = deferred !== undefined || isPaused === true ? VERSION_4 : FIRST_VERSION;
@@ -65,6 +66,7 @@ function versionRequiredByBatch(payload: Uint8Array): number {
 function versionRequiredByGroupChange(payload: Uint8Array): number {
   const change = decodeGroupChange(payload);
   if (hasVersion5Fields(change)) return VERSION_5;
+  if ('settings' in change && change.settings?.orderBy !== undefined) return VERSION_5;
   const ofWebhook = 'webhook' in change ? versionRequiredByWebhook(change.webhook) : FIRST_VERSION;
   return Math.max(ofWebhook, 'isPaused' in change ? VERSION_4 : FIRST_VERSION);
 }

@@ -1,5 +1,5 @@
 import { type Finding, LIMITS, shellCommand } from '../../base/index.js';
-import { type ConsumerGroup, pauseOf } from '../../machine/stream/index.js';
+import { type ConsumerGroup, failingCountOf, pauseOf } from '../../machine/stream/index.js';
 import type { Stream } from '../../stream/index.js';
 
 /** Checks the consumer groups and webhooks of a stream that this node leads. */
@@ -15,7 +15,7 @@ async function checkGroup(
   stalledAfterMs: number,
 ): Promise<Finding[]> {
   const { name, webhook, settings } = group;
-  const { backlog, backlogAgeMs, members, parked } = await consumers.count(group, LIMITS.backlogScrapeMs);
+  const { backlog, backlogAgeMs, members, parked, declined } = await consumers.count(group, LIMITS.backlogScrapeMs);
   const check = webhook === undefined ? 'consumer-group' : 'webhook';
   const findings: Finding[] = [];
   const add = (problem: string, words: string): void => {
@@ -25,16 +25,25 @@ async function checkGroup(
   };
   const isPaused = webhook === undefined ? group.isPaused === true : pauseOf(webhook, incarnation) !== '';
   const failure = lastFailureOf(group);
+  const failing = failingCountOf(group);
   const allowedMs = stalledAfterMs + (members.length > 0 ? settings.ackTimeoutMs : 0);
   if (failure !== undefined && backlog + parked > 0) {
     add(`${isPaused ? 'is paused' : 'is failing'} with a backlog of ${backlog}: ${failure}`, 'webhook attempts');
+  } else if (failing > 0) {
+    add(`has ${countText(failing, 'failing event')}`, 'group jobs list');
+  } else if (declined > 0 && backlogAgeMs > stalledAfterMs) {
+    add(`has ${countText(declined, 'event')} that no connected consumer knows`, 'group jobs list');
   } else if (!isPaused && backlog > 0 && backlogAgeMs > allowedMs) {
     const waiting = `has a backlog of ${backlog}, whose oldest event has waited ${Math.round(backlogAgeMs / 1000)} s`;
     if (webhook === undefined) add(`${waiting}; connected consumers: ${members.length}`, 'group show');
     else add(waiting, 'webhook show');
   }
-  if (parked > 0) add(`has ${parked} parked event${parked === 1 ? '' : 's'}`, 'group parked list');
+  if (parked > 0) add(`has ${countText(parked, 'parked event')}`, 'group parked list');
   return findings;
+}
+
+function countText(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }
 
 /** Omits the URL and the response, which the monitor permission does not cover. */

@@ -7,8 +7,8 @@ import {
   logIndex,
   mapSettings,
 } from '../../base/index.js';
-import type { EventId } from '../../event/index.js';
-import { type ConsumerGroup, type GroupSettings, pauseOf } from '../../machine/stream/index.js';
+import { areSameRules, checkedOrderRules, type EventId } from '../../event/index.js';
+import { type ConsumerGroup, failingCountOf, type GroupSettings, pauseOf } from '../../machine/stream/index.js';
 import { type BacklogStats, type ConsumerGroupStats, type Stream, unknownGroup } from '../../stream/index.js';
 import type { FilterTerms } from '../../wire/index.js';
 import { firstPosition, lastCounterAt, startPosition } from '../read/read-position.js';
@@ -33,10 +33,13 @@ export type GroupStart =
 /** A leader of release ad8c9e0 reports no backlog. */
 export interface GroupInfo
   extends Pick<ConsumerGroup, 'name' | 'settings' | 'generation' | 'position' | 'acknowledged' | 'redelivered'>,
-    Omit<ConsumerGroupStats, keyof BacklogStats>,
+    Omit<ConsumerGroupStats, keyof BacklogStats | 'declined'>,
     Partial<BacklogStats> {
   /** Absent if the leader is older than 0.2.0. */
   readonly paused?: boolean;
+  /** Unsettled events with a failed attempt, and events that no connected consumer knows. Both are absent if 0. */
+  readonly failing?: number;
+  readonly declined?: number;
 }
 
 /** Describes a consumer group on the leader without reading the log. Throws NOT_FOUND if it does not exist. */
@@ -51,7 +54,8 @@ export async function countedInfoOf(stream: Stream, name: string): Promise<Group
   return describe(stream, group, await stream.consumers.count(group, LIMITS.backlogWaitMs));
 }
 
-function describe(stream: Stream, group: ConsumerGroup, figures: ConsumerGroupStats): GroupInfo {
+function describe(stream: Stream, group: ConsumerGroup, { declined, ...figures }: ConsumerGroupStats): GroupInfo {
+  const failing = failingCountOf(group);
   const { name, settings, generation, position, acknowledged, redelivered } = group;
   return {
     name,
@@ -62,6 +66,8 @@ function describe(stream: Stream, group: ConsumerGroup, figures: ConsumerGroupSt
     redelivered,
     paused: isPausedIn(stream, group),
     ...figures,
+    ...(failing > 0 && { failing }),
+    ...(declined > 0 && { declined }),
   };
 }
 
@@ -106,7 +112,10 @@ export async function positionOf(stream: Stream, start: GroupStart): Promise<num
 /** Applies the changes in `given` to `settings`. Throws INVALID_ARGUMENT if the result is invalid. */
 export function changedSettings(settings: GroupSettings, given: NewGroupSettings): GroupSettings {
   const changes = Object.entries(given).filter(([, value]) => value !== undefined);
-  return settingsOf({ ...settings, ...Object.fromEntries(changes) }, settings);
+  // `order` and `orderBy` are one setting.
+  const keepsOrder = given.order === undefined && given.orderBy === undefined;
+  const kept = keepsOrder ? settings : { ...settings, order: undefined, orderBy: undefined, derivedOrder: undefined };
+  return settingsOf({ ...kept, ...Object.fromEntries(changes) }, settings);
 }
 
 /** Fills in all defaults, so that equivalent settings compare equal. Throws INVALID_ARGUMENT for invalid settings. */
@@ -119,7 +128,19 @@ export function settingsOf({ filter = {}, ...given }: NewGroupSettings, existing
     if (Number.isSafeInteger(value) && value >= 1 && value <= max) return value;
     throw invalidArgument(`${name}: ${value} is not a whole number from 1 to ${max}`);
   });
-  return { filter: stored, order, ...numbers };
+  return { filter: stored, order, ...numbers, ...orderingKeysOf(given, existing) };
+}
+
+/** Rules that equal the existing ones stay as they are stored. */
+function orderingKeysOf(
+  { order = 'namespace', orderBy = [], derivedOrder }: NewGroupSettings,
+  existing: GroupSettings | undefined,
+): Pick<GroupSettings, 'orderBy' | 'derivedOrder'> {
+  if (orderBy.length === 0) return {};
+  if (order !== 'namespace') throw invalidArgument(`orderBy: cannot be combined with the order "${order}"`);
+  const rules = checkedOrderRules(orderBy);
+  const same = areSameRules(rules, existing?.orderBy) ? existing : undefined;
+  return { orderBy: same?.orderBy ?? rules, ...((derivedOrder ?? same?.derivedOrder) && { derivedOrder: true }) };
 }
 
 function isOrder(order: string): order is GroupOrder {

@@ -5,6 +5,7 @@ import {
   errorFromRecord,
   errorToRecord,
   FlotillaError,
+  hasControls,
   invalidArgument,
   LIMITS,
   logIndex,
@@ -27,7 +28,7 @@ import { type Dispatcher, leaderElsewhere } from '../routing/dispatcher.js';
 import { asRetryable, type OutboundCall } from '../routing/relayed-calls.js';
 import { findStream, requireIncarnation, type Streams, withLeader, withLeaderHint } from '../streams/streams.js';
 import { infoOf, requireOpenGroup } from './group-info.js';
-import { requireAccess } from './group-scope.js';
+import { isVisible, requireAccess } from './group-scope.js';
 import type { JoinRequest, MemberAnswer, MemberRequest, NumberedSettlement } from './member-messages.js';
 
 /** The bidirectional call between a consumer and this node. */
@@ -144,6 +145,11 @@ export class MemberSession {
     if (this.joined !== undefined) throw invalidArgument('join: this consumer has already joined');
     const { streams, caller, dispatcher } = this.options;
     const scope = authorizeCall(caller, OPERATIONS.consume, request);
+    const { consumerName = '' } = request;
+    if (consumerName.length > LIMITS.consumerNameLength || hasControls(consumerName))
+      throw invalidArgument(
+        `join.consumer_name: must be at most ${LIMITS.consumerNameLength} characters, without control characters`,
+      );
     const here = async (): Promise<undefined> => {
       const stream = await findStream(streams, request.stream);
       await withLeaderHint(streams, stream, async () => {
@@ -158,10 +164,16 @@ export class MemberSession {
   }
 
   private async joinHere(stream: Stream, request: JoinRequest, scope?: Scope): Promise<void> {
-    const { stream: name, group, incarnation = '', tracksLeases = false } = request;
+    const { stream: name, group, incarnation = '', tracksLeases = false, followsChanges = false } = request;
     requireIncarnation(stream, incarnation, 'join.incarnation');
     const seat = await stream.consumers.join(group, {
       address: this.options.call.address,
+      name: request.consumerName,
+      follows: (settings) => {
+        if (!followsChanges || !isVisible({ settings }, scope)) return false;
+        void this.send({ kind: 'settings', settings });
+        return true;
+      },
       ...(tracksLeases && {
         kind: 'tracking',
         expired: (ids) => void this.send({ kind: 'expired', ids }),
@@ -210,6 +222,7 @@ export class MemberSession {
       group: infoOf(stream, group),
       incarnation: stream.group.incarnation,
       tracksLeases,
+      ...(followsChanges && { followsChanges }),
     });
   }
 

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
-import { type Caller, FlotillaError, LIMITS } from '../../base/index.js';
-import { checkGroupName } from '../../event/index.js';
+import { type Caller, FlotillaError, LIMITS, VERSION_5 } from '../../base/index.js';
+import { checkGroupName, grownRules, needsVersion5, type OrderRule } from '../../event/index.js';
+import type { GroupSettings } from '../../machine/stream/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import {
   type Delivery,
@@ -11,8 +12,10 @@ import {
 } from '../../stream/index.js';
 import { ANY_GROUP, authorize } from '../auth/authorize.js';
 import { originOf, requireAdoptable } from '../auth/filter-origin.js';
+import { requireCluster } from '../cluster/members.js';
 import type { AppendAdmission } from '../produce/append-admission.js';
 import { Reader, type ReadResources } from '../read/read-resources.js';
+import { grownFilter } from '../read/stored-filter.js';
 import { type OnSubscribed, tellingOfMember } from '../read/subscriptions.js';
 import {
   type Call,
@@ -36,6 +39,7 @@ import {
 } from './group-info.js';
 import { MemberSession, type MemberStream, relayedMember } from './group-member.js';
 import { filterWithin, isListedFor, isVisible, requireAccess } from './group-scope.js';
+import { JobUseCases } from './jobs.js';
 import { listParked, type ParkedRequest, type UnparkRequest, unpark } from './parked-events.js';
 
 /** Identifies a consumer group. An empty `stream` means the default stream. */
@@ -47,6 +51,9 @@ export interface GroupName {
 export interface NewGroup extends GroupName {
   readonly settings: NewGroupSettings;
   readonly start: GroupStart;
+  /** See `CreateGroupRequest` in the protocol for these two. */
+  readonly growFilter?: boolean | undefined;
+  readonly derivedOrderBy?: readonly OrderRule[] | undefined;
 }
 
 /** Absent settings are unchanged. */
@@ -83,7 +90,6 @@ export class GroupUseCases {
   readonly create: Call<NewGroup, GroupInfo>;
   readonly show: Call<GroupName, GroupInfo>;
   readonly list: Call<Pick<GroupName, 'stream'>, GroupInfo[]>;
-  /** Consumers must rejoin if the filter or the order changes. */
   readonly change: Call<GroupChanges, GroupInfo>;
   /** Moves a consumer group's position backward or forward. */
   readonly reset: Call<GroupReset, GroupInfo>;
@@ -101,11 +107,13 @@ export class GroupUseCases {
   readonly drop: Call<UnparkRequest, number>;
   /** Lists a consumer group's parked events in the order in which they were parked. */
   readonly parked: IteratedCall<ParkedRequest, readonly ParkedEvent[]>;
+  readonly jobs: JobUseCases;
   private readonly options: GroupUseCasesOptions;
 
   constructor(options: GroupUseCasesOptions) {
     const { reading, dispatcher } = options;
     this.options = options;
+    this.jobs = new JobUseCases(dispatcher);
     this.create = dispatcher.register(OPERATIONS.createGroup, create);
     this.show = dispatcher.register(OPERATIONS.getGroup, show);
     this.list = dispatcher.register(OPERATIONS.listGroups, list);
@@ -161,7 +169,8 @@ async function sendParked(
   });
 }
 
-async function create(context: StreamContext, { name, settings, start }: NewGroup): Promise<GroupInfo> {
+async function create(context: StreamContext, request: NewGroup): Promise<GroupInfo> {
+  const { name, settings, start } = request;
   const { stream, scope, view } = context;
   const filter = filterWithin(settings.filter ?? {}, scope);
   const wanted = settingsOf({ ...settings, filter }, stream.state.groups.get(name)?.settings);
@@ -177,19 +186,21 @@ async function create(context: StreamContext, { name, settings, start }: NewGrou
     await stream.consumers.change({
       action: 'create',
       name,
-      settings: wanted,
+      settings: await withDefaultOrder(context, wanted, request),
       position: await positionOf(stream, start),
       ...originOf(scope, view),
     });
-  const created = infoOf(stream, name);
-  if (isVisible(created, scope)) {
+  const given = { ...request, settings: { ...settings, filter: settings.filter && filter } };
+  const found = groupOf(stream, name);
+  if (isVisible(found, scope)) {
     requireAccess(stream, name, context);
-    const stored = { filter: created.settings.filter, ...groupOf(stream, name) };
+    const stored = { filter: found.settings.filter, ...found };
     if (settings.filter === undefined)
-      requireAdoptable(`consumer group "${created.name}"`, stored, scope, 'change the filter of the group');
+      requireAdoptable(`consumer group "${found.name}"`, stored, scope, 'change the filter of the group');
+    await grow(context, given);
   }
-  // Omitted settings match whatever the existing group has.
-  const asked = changedSettings(created.settings, { ...settings, filter: settings.filter && filter });
+  const created = infoOf(stream, name);
+  const asked = askedOf(created.settings, given);
   if (isVisible(created, scope) && JSON.stringify(created.settings) === JSON.stringify(asked))
     return created.lag > COUNTED_AT_CREATION ? created : await countedInfoOf(stream, name);
   const conflict = `consumer group "${created.name}" already exists with different settings`;
@@ -197,24 +208,76 @@ async function create(context: StreamContext, { name, settings, start }: NewGrou
   throw new FlotillaError('ALREADY_EXISTS', `${conflict}${hint}`);
 }
 
-function settingsHint(stored: object, asked: object): string {
-  const names = Object.entries(asked)
-    .filter(([name, value]) => JSON.stringify(value) !== JSON.stringify(Reflect.get(stored, name)))
-    .map(([name]) => name);
-  return ` (${names.join(', ')}); omit them, or change them with group.set() or "flotilla group set"`;
+async function withDefaultOrder(
+  { view }: StreamContext,
+  wanted: GroupSettings,
+  { settings: { order, orderBy }, derivedOrderBy = [] }: NewGroup,
+): Promise<GroupSettings> {
+  if (order !== undefined || orderBy !== undefined || derivedOrderBy.length === 0) return wanted;
+  try {
+    // This waits for a new cluster, whose first consumer groups would otherwise keep the old default.
+    await requireCluster(view()).requireVersion(VERSION_5, 'an ordering key');
+  } catch (error) {
+    if (error instanceof FlotillaError && error.code === 'UPGRADE_NEEDED') return wanted;
+    throw error;
+  }
+  return changedSettings(wanted, { orderBy: derivedOrderBy, derivedOrder: true });
+}
+
+/** Adds the caller's new definitions to the stored settings, unless the request conflicts with them otherwise. */
+async function grow({ stream, scope, view }: StreamContext, request: NewGroup): Promise<void> {
+  const { name, settings } = groupOf(stream, request.name);
+  const grown = grownSettings(settings, request);
+  if (grown === undefined) return;
+  if (needsVersion5(grown.filter)) await requireCluster(view()).requireVersion(VERSION_5, 'a filter with templates');
+  await stream.consumers.update(name, (group) => {
+    const now = group.webhook === undefined && isVisible(group, scope) && grownSettings(group.settings, request);
+    return now ? { settings: now, ...(group.limitedTo && { limitedTo: group.limitedTo }) } : undefined;
+  });
+}
+
+/** Returns undefined if there is nothing to add, or if the result would still not match the request. */
+function grownSettings(stored: GroupSettings, request: NewGroup): GroupSettings | undefined {
+  const { settings, growFilter = false, derivedOrderBy = [] } = request;
+  const wanted = growFilter && settings.filter ? changedSettings(stored, settings).filter : undefined;
+  const filter = (wanted && grownFilter(stored.filter, wanted)) ?? stored.filter;
+  const orderBy = stored.derivedOrder ? grownRules(stored.orderBy ?? [], derivedOrderBy) : stored.orderBy;
+  if (filter === stored.filter && orderBy === stored.orderBy) return undefined;
+  const grown = settingsOf({ ...stored, filter, orderBy }, stored);
+  return isDeepStrictEqual(grown, askedOf(grown, request)) ? grown : undefined;
+}
+
+/** The settings that a request expects. Those that it omits, or derives and finds covered, are the stored ones. */
+function askedOf(stored: GroupSettings, { settings, growFilter = false }: NewGroup): GroupSettings {
+  const hasDerivedOrder = settings.derivedOrder && stored.derivedOrder;
+  const order = hasDerivedOrder && { order: undefined, orderBy: undefined };
+  const asked = changedSettings(stored, { ...settings, ...order });
+  const isCovered = growFilter && grownFilter(stored.filter, asked.filter) === stored.filter;
+  return isCovered ? { ...asked, filter: stored.filter } : asked;
+}
+
+function settingsHint(stored: GroupSettings, asked: GroupSettings): string {
+  const names = Object.keys({ ...stored, ...asked }).filter(
+    (name) => name !== 'derivedOrder' && !isDeepStrictEqual(Reflect.get(asked, name), Reflect.get(stored, name)),
+  );
+  const how = 'change them with applySettings, group.set() or "flotilla group set"';
+  return ` (${names.join(', ') || 'order'}); omit them, or ${how}`;
 }
 
 async function change(context: StreamContext, { name, settings }: GroupChanges): Promise<GroupInfo> {
   const { stream, view } = context;
   const scope = requireAccess(stream, name, context);
   const filter = settings.filter && filterWithin(settings.filter, scope);
-  const before = requireOpenGroup(stream, name);
-  const wanted = changedSettings(before.settings, { ...settings, filter });
-  // A restricted caller that resubmits the stored filter does not count as choosing it.
-  const choosesFilter =
-    filter !== undefined && (scope === undefined || !isDeepStrictEqual(wanted.filter, before.settings.filter));
-  const origin = choosesFilter ? originOf(scope, view) : before.limitedTo && { limitedTo: before.limitedTo };
-  await stream.consumers.change({ action: 'set', name, settings: wanted, ...origin });
+  await stream.consumers.update(name, () => {
+    requireAccess(stream, name, context);
+    const before = requireOpenGroup(stream, name);
+    const wanted = changedSettings(before.settings, { ...settings, filter });
+    // A restricted caller that resubmits the stored filter does not count as choosing it.
+    const choosesFilter =
+      filter !== undefined && (scope === undefined || !isDeepStrictEqual(wanted.filter, before.settings.filter));
+    const origin = choosesFilter ? originOf(scope, view) : before.limitedTo && { limitedTo: before.limitedTo };
+    return { settings: wanted, ...origin };
+  });
   return await countedInfoOf(stream, name);
 }
 

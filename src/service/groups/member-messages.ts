@@ -1,4 +1,5 @@
 import type { FlotillaError } from '../../base/index.js';
+import type { GroupSettings } from '../../machine/stream/index.js';
 import type { Delivery, Settlement } from '../../stream/index.js';
 import type { NewBatch, Receipt } from '../produce/append-admission.js';
 import type { GroupInfo } from './group-info.js';
@@ -16,8 +17,10 @@ export interface JoinRequest {
   readonly leaderOnly?: boolean;
   /** The join is rejected if the stream's incarnation differs. */
   readonly incarnation?: string | undefined;
-  /** See `JoinGroup.tracks_leases` in the protocol. */
+  /** See `JoinGroup` in the protocol for these three. */
   readonly tracksLeases?: boolean;
+  readonly followsChanges?: boolean;
+  readonly consumerName?: string;
 }
 
 /** A message from a consumer. */
@@ -34,7 +37,10 @@ export type MemberAnswer =
       readonly group: GroupInfo;
       readonly incarnation: string;
       readonly tracksLeases?: boolean;
+      readonly followsChanges?: true;
     }
+  /** Sent only to consumers that follow changes. */
+  | { readonly kind: 'settings'; readonly settings: GroupSettings }
   /** Sent only to consumers that track leases. */
   | { readonly kind: 'expired'; readonly ids: readonly number[] }
   | { readonly kind: 'changed'; readonly ackTimeoutMs: number }

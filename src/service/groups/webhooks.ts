@@ -43,7 +43,7 @@ import {
 import type { GroupName } from './groups.js';
 
 /** The configurable settings of a webhook's consumer group. */
-type Choices = Pick<NewGroupSettings, 'filter' | 'order' | SharedSettingName>;
+type Choices = Pick<NewGroupSettings, 'filter' | 'order' | 'orderBy' | SharedSettingName>;
 
 /** The configurable settings of the webhook itself. */
 type Target = Pick<
@@ -171,7 +171,7 @@ async function create(
     incarnation: stream.group.incarnation,
     ...(account && { createdBy: account }),
   };
-  const { order = 'all' } = settings;
+  const { order = settings.orderBy?.length ? 'namespace' : 'all' } = settings;
   const groupSettings = settingsOf({ ...choicesOf(settings), order, ...OWN });
   const { groups } = stream.state;
   if (groups.get(name) !== undefined)
@@ -200,14 +200,14 @@ async function change(
   isSecured: boolean,
 ): Promise<WebhookInfo> {
   const { stream } = context;
-  const before = webhookOf(stream, name);
-  const target = targetOf(before.webhook, settings);
-  const account = target.url === before.webhook.url ? undefined : recordedAccount(context, isSecured);
-  await stream.consumers.change({
-    action: 'set',
-    name,
-    settings: changedSettings(before.settings, choicesOf(settings)),
-    webhook: { ...target, ...(account && { urlChangedBy: account }) },
+  await stream.consumers.update(webhookOf(stream, name).name, () => {
+    const before = webhookOf(stream, name);
+    const target = targetOf(before.webhook, settings);
+    const account = target.url === before.webhook.url ? undefined : recordedAccount(context, isSecured);
+    return {
+      settings: changedSettings(before.settings, choicesOf(settings)),
+      webhook: { ...target, ...(account && { urlChangedBy: account }) },
+    };
   });
   return webhookInfoOf(context, name);
 }
@@ -328,8 +328,8 @@ async function withSecret(context: StreamContext, name: string, { secret }: Webh
 }
 
 function choicesOf(settings: WebhookSettings): Choices {
-  const { filter, order } = settings;
-  return { filter, order, ...mapSettings(SHARED_SETTING_NAMES, (name) => settings[name]) };
+  const { filter, order, orderBy } = settings;
+  return { filter, order, orderBy, ...mapSettings(SHARED_SETTING_NAMES, (name) => settings[name]) };
 }
 
 /** Applies `settings` to `before`. Throws INVALID_ARGUMENT if the result is invalid. */

@@ -1,7 +1,7 @@
 import { FlotillaError } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
 import type { Proposed } from '../../machine/index.js';
-import type { AttemptReport } from '../../machine/stream/index.js';
+import type { AttemptReport, GroupSettings } from '../../machine/stream/index.js';
 import type { SubmittedBatch } from '../ports.js';
 
 /** An event as a consumer receives it. */
@@ -17,6 +17,8 @@ export interface Delivery {
 export interface ConsumerPort {
   /** IP:PORT, for display. */
   readonly address: string;
+  /** The name that the consumer gave itself, for display. */
+  readonly name?: string | undefined;
   /**
    * `tracking`: a process that reports when its handlers start and time out. `pool`: independent callers, where only
    * events of the same batch fail together. Absent: a process whose deliveries count as started when they are sent.
@@ -28,6 +30,8 @@ export interface ConsumerPort {
   expired?(ids: readonly number[]): void;
   /** Called when the settings change. Leases remain valid. */
   changed?(ackTimeoutMs: number): void;
+  /** Called when the filter or the order changes. Unless it returns true, the session ends, and so do its leases. */
+  follows?(settings: GroupSettings): boolean;
   /** Called when the consumer's session ends. */
   ended(reason: FlotillaError): void;
 }
@@ -43,6 +47,8 @@ export interface Nack {
   readonly error?: string | undefined;
   /** The delivery does not count as an attempt. */
   readonly isReleased?: boolean | undefined;
+  /** With `isReleased`: the consumer does not know the event, which must go to another one. */
+  readonly isDeclined?: boolean | undefined;
 }
 
 /** A consumer's acknowledgements, rejections and lease extensions. */
@@ -94,6 +100,8 @@ export interface ConsumerHandle {
 /** The leader's record of a consumer. */
 export class ConsumerState {
   readonly port: ConsumerPort;
+  /** Unique within a runner. */
+  readonly id: number;
   /** The number of events that the consumer holds. */
   inFlight = 0;
   credit = 0;
@@ -110,8 +118,9 @@ export class ConsumerState {
   /** The number of the newest delivery that the consumer has settled. */
   lastAnswered = 0;
 
-  constructor(port: ConsumerPort) {
+  constructor(port: ConsumerPort, id: number) {
     this.port = port;
+    this.id = id;
   }
 }
 

@@ -1,22 +1,27 @@
-import { SerialQueue } from '../../async/index.js';
+import { SerialQueue, withTimeout } from '../../async/index.js';
 import { type CounterSet, FlotillaError, LIMITS, type Term } from '../../base/index.js';
+import { areSameRules, type EventId, findRegroupedKey } from '../../event/index.js';
 import {
   type ConsumerGroup,
   encodeProgress,
   type GroupChange,
   type GroupSettings,
   groupCommand,
+  groupKey,
+  hasHashes,
   lagOf,
   type Unparking,
+  type Webhook,
 } from '../../machine/stream/index.js';
 import type { EventIndex } from '../event-index/index.js';
 import { firstOf, type StreamOptions } from '../stream-group.js';
 import { Backlog, type CountedStats } from './backlog.js';
 import type { ConsumerHandle, ConsumerPort, Delivery, Settlement } from './consumer.js';
 import { GroupShare } from './group-memory.js';
+import type { Job } from './jobs.js';
 import type { AppendProgress } from './progress-committer.js';
 import { PullConsumer, type PullLimits } from './pull-consumer.js';
-import { Runner, type RunnerStats } from './runner.js';
+import { changedGroup, Runner, type RunnerStats } from './runner.js';
 import { SkipCount } from './skip-count.js';
 import type { CountedLog } from './tally.js';
 
@@ -42,6 +47,11 @@ interface Counts {
 
 export type ConsumerGroupStats = RunnerStats & CountedStats;
 
+/** New settings for a consumer group or webhook, and the origin of their filter. */
+type SettingsChange = Pick<ConsumerGroup, 'settings' | 'limitedTo'> & { readonly webhook?: Partial<Webhook> };
+
+type IsVisible = (event: { readonly namespace: string }) => boolean;
+
 /** Manages the consumer groups of a stream on this node. They run only on the stream's leader. */
 export class Consumers {
   private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'activeVersion'> & {
@@ -50,16 +60,17 @@ export class Consumers {
   private readonly append: AppendProgress;
   private readonly running = new Map<string, Running>();
   private readonly pulling = new Map<string, PullConsumer>();
-  /** The number of progress entries that are proposed but not yet applied, per consumer group. */
-  private readonly writing = new Map<string, number>();
+  /** The progress entries that are proposed but not yet applied, per consumer group. */
+  private readonly writing = new Map<string, Set<Promise<unknown>>>();
   private readonly counts = new Map<string, Counts>();
   private runs = 0;
   private readonly unparks = new SerialQueue();
-  /** Each resolves when a progress entry is applied or has failed. */
-  private readonly inFlight = new Set<Promise<void>>();
   /** The value of `erasures` when a runner stopped. It is not notified of later ones. */
   private readonly stoppedAfter = new WeakMap<Runner, number>();
   private erasures = 0;
+  private readonly updates = new SerialQueue();
+  /** The consumer group whose filter or order is being changed. No runner may start for it meanwhile. */
+  private regrouping: { readonly name: string; readonly ended: Promise<unknown> } | undefined;
 
   constructor(options: Consumers['options'], append: AppendProgress) {
     this.options = options;
@@ -95,7 +106,7 @@ export class Consumers {
     const mayWrite = group.isEstablishedLeader && group.state.machine.settings?.maxBytes === undefined;
     for (const state of lagging().filter(({ name }) => !this.running.has(name))) {
       this.countsOf(state).skips.whileIdle();
-      if (mayWrite && !this.writing.has(state.name)) this.startRunner(state);
+      if (mayWrite && !this.writing.has(state.name) && this.regrouping?.name !== state.name) this.startRunner(state);
     }
   }
 
@@ -108,7 +119,7 @@ export class Consumers {
 
   /** Resolves when the progress entries and parked copies that are in flight have been applied or have failed. */
   async flushed(): Promise<void> {
-    await Promise.all(this.inFlight);
+    await Promise.allSettled([...this.writing.values()].flatMap((entries) => [...entries]));
   }
 
   private get log(): CountedLog {
@@ -119,7 +130,7 @@ export class Consumers {
   private runnerFigures(state: ConsumerGroup): RunnerStats {
     const running = this.running.get(state.name);
     if (running !== undefined) return running.runner.figures;
-    return { inFlight: 0, members: [], skipped: state.skipped + this.countsOf(state).skips.whileIdle() };
+    return { inFlight: 0, members: [], declined: 0, skipped: state.skipped + this.countsOf(state).skips.whileIdle() };
   }
 
   private countsOf({ name, generation }: ConsumerGroup): Counts {
@@ -148,6 +159,83 @@ export class Consumers {
   }
 
   /**
+   * Stores the settings that `decide` returns, if any. Must be called on the leader. Calls are serialized, so `decide`
+   * sees every earlier change. Deliveries in flight keep their leases, and block their key under the new order.
+   */
+  update(name: string, decide: (state: ConsumerGroup) => SettingsChange | undefined): Promise<void> {
+    return this.updates.run(async () => {
+      const before = this.stateOf(name);
+      const change = decide(before);
+      if (change === undefined) return;
+      const store = (): Promise<void> => this.change({ action: 'set', name, ...change });
+      if (haveSameFilterAndOrder(before.settings, change.settings)) return await store();
+      const ended = this.regroup(before, change.settings, store).finally(() => {
+        this.regrouping = undefined;
+      });
+      this.regrouping = { name: before.name, ended: ended.catch(() => undefined) };
+      await ended;
+    });
+  }
+
+  private async regroup(before: ConsumerGroup, settings: GroupSettings, store: () => Promise<void>): Promise<void> {
+    const { name } = before;
+    requireStableCursors(before, settings);
+    // A webhook finishes its requests before it joins again, so its runner can simply stop.
+    if (before.webhook !== undefined) this.running.get(name)?.runner.stop(changedGroup(name));
+    const running = this.running.get(name);
+    try {
+      await running?.runner.suspend();
+      while (this.writing.has(name)) await Promise.allSettled(this.writing.get(name) ?? []);
+      await this.options.group.confirmReadIndex();
+    } catch (error) {
+      running?.runner.stop(changedGroup(name));
+      throw error;
+    }
+    try {
+      requireStableCursors(this.stateOf(name), settings);
+      await store();
+    } finally {
+      this.notice();
+      const state = this.options.group.state.machine.groups.get(name);
+      if (running !== undefined && state !== undefined) {
+        running.settings = state.settings;
+        running.runner.resume(state, state.settings !== before.settings);
+      }
+    }
+  }
+
+  /** Lists running, retrying and declined events. Must be called on the leader, like the next two methods. */
+  async jobs(name: string, limit: number, isVisible: IsVisible): Promise<Job[]> {
+    return (await this.runnerWithJobs(name))?.jobs(limit, isVisible) ?? [];
+  }
+
+  /** Ends the backoff of the events with these ids, or of all events. Returns their number. */
+  async retryNow(name: string, ids: readonly EventId[] | undefined, isVisible: IsVisible): Promise<number> {
+    return (await this.runnerWithJobs(name))?.retryNow(ids, isVisible) ?? 0;
+  }
+
+  /** Parks retrying or declined events, and returns their number. */
+  async parkNow(name: string, ids: readonly EventId[], isVisible: IsVisible): Promise<number> {
+    return (await (await this.runnerWithJobs(name))?.parkNow(ids, isVisible)) ?? 0;
+  }
+
+  /** Starts a runner if necessary, because a consumer group without consumers can still have failed events. */
+  private async runnerWithJobs(name: string): Promise<Runner | undefined> {
+    const state = this.stateOf(name);
+    if (state.failed.length > 0) {
+      const runner = await this.runnerOf(name);
+      await withTimeout(LIMITS.backlogWaitMs, runner.loadFailed(), this.options.clock);
+    }
+    return this.running.get(state.name)?.runner;
+  }
+
+  private stateOf(name: string): ConsumerGroup {
+    const state = this.options.group.state.machine.groups.get(name);
+    if (state === undefined) throw unknownGroup(name);
+    return state;
+  }
+
+  /**
    * Unparks the events that `choose` selects. Must be called on the leader. Calls are serialized so that no event is
    * selected twice. Rejects with NOT_READY, without any effect, if the consumer group changed concurrently.
    */
@@ -159,8 +247,7 @@ export class Consumers {
     const { group } = this.options;
     const { term } = group;
     await group.confirmReadIndex();
-    const state = group.state.machine.groups.get(name);
-    if (state === undefined) throw unknownGroup(name);
+    const state = this.stateOf(name);
     const unparking = await choose(state);
     if (unparking === undefined || unparking.count + unparking.lost === 0) return;
     const { generation } = state;
@@ -181,15 +268,22 @@ export class Consumers {
 
   /** Rejects with NOT_FOUND if the consumer group does not exist, or with NOT_LEADER on a follower. */
   async join(name: string, port: ConsumerPort): Promise<ConsumerHandle> {
-    const { group } = this.options;
     // Ensures that a new leader has applied all entries from earlier terms.
-    await group.confirmReadIndex();
+    await this.options.group.confirmReadIndex();
+    for (;;) {
+      const runner = await this.runnerOf(name);
+      if (!runner.isSuspended) return runner.join(port);
+    }
+  }
+
+  private async runnerOf(name: string): Promise<Runner> {
+    const { group } = this.options;
+    while (this.regrouping !== undefined && groupKey(this.regrouping.name) === groupKey(name))
+      await this.regrouping.ended;
     if (group.role !== 'leader')
       throw new FlotillaError('NOT_LEADER', "consumer groups run on the stream's leader; connect to the leader");
-    const state = group.state.machine.groups.get(name);
-    if (state === undefined) throw unknownGroup(name);
-    const { runner } = this.running.get(state.name) ?? this.startRunner(state);
-    return runner.join(port);
+    const state = this.stateOf(name);
+    return (this.running.get(state.name) ?? this.startRunner(state)).runner;
   }
 
   /** Leases events to a caller, which must then {@link settle} them. Rejects like {@link join}. */
@@ -204,8 +298,7 @@ export class Consumers {
 
   private pullConsumer(name: string): PullConsumer {
     const { clock, group } = this.options;
-    const state = group.state.machine.groups.get(name);
-    if (state === undefined) throw unknownGroup(name);
+    const state = this.stateOf(name);
     const known = this.pulling.get(state.name);
     if (known !== undefined) return known;
     const member: PullConsumer = new PullConsumer({
@@ -234,7 +327,7 @@ export class Consumers {
       const state = group.state.machine.groups.get(name);
       const reason = this.reasonToEnd(running, state);
       if (reason !== undefined) running.runner.stop(reason);
-      else if (state !== undefined) {
+      else if (state !== undefined && !running.runner.isSuspended) {
         running.settings = state.settings;
         running.runner.update(state);
       }
@@ -247,7 +340,7 @@ export class Consumers {
   }
 
   private reasonToEnd(
-    { term, settings, group: { name, generation, webhook } }: Running,
+    { term, settings, runner, group: { name, generation, webhook } }: Running,
     state: ConsumerGroup | undefined,
   ): FlotillaError | undefined {
     const { group } = this.options;
@@ -256,9 +349,11 @@ export class Consumers {
       return new FlotillaError('NOT_LEADER', "this node is no longer the stream's leader; connect to the new leader");
     if (state === undefined) return unknownGroup(name);
     const keepsLeases =
-      state.settings === settings || (webhook === undefined && haveSameFilterAndOrder(state.settings, settings));
+      state.settings === settings ||
+      runner.isSuspended ||
+      (webhook === undefined && haveSameFilterAndOrder(state.settings, settings));
     if (state.generation === generation && keepsLeases && state.webhook === webhook) return undefined;
-    return new FlotillaError('NOT_READY', `consumer group "${name}" was reset or changed; join it again`);
+    return changedGroup(name);
   }
 
   private startRunner(state: ConsumerGroup): Running {
@@ -306,25 +401,35 @@ export class Consumers {
         'DELIVERY_EXPIRED',
         `consumer group "${name}" was changed; the events will be redelivered`,
       );
-    const count = (entries: number): void => {
-      const open = (this.writing.get(name) ?? 0) + entries;
-      if (open === 0) this.writing.delete(name);
-      else this.writing.set(name, open);
-    };
-    const done = (): void => {
-      count(-1);
-      this.inFlight.delete(applied);
-    };
-    count(1);
+    const entries = this.writing.get(name) ?? new Set();
     const appended = this.append(progress, batch);
-    const applied = appended.then(({ index }) => this.options.group.state.reached(index)).then(done, done);
-    this.inFlight.add(applied);
+    const applied = appended.then(({ index }) => this.options.group.state.reached(index));
+    this.writing.set(name, entries.add(applied));
+    const done = (): void => {
+      entries.delete(applied);
+      if (entries.size === 0) this.writing.delete(name);
+    };
+    applied.then(done, done);
     return await appended;
   }
 }
 
 function haveSameFilterAndOrder(one: GroupSettings, other: GroupSettings): boolean {
-  return one.order === other.order && JSON.stringify(one.filter) === JSON.stringify(other.filter);
+  if (one.order !== other.order || !areSameRules(one.orderBy, other.orderBy)) return false;
+  return JSON.stringify(one.filter) === JSON.stringify(other.filter);
+}
+
+/** A cursor is valid only for the key under which its events were deferred. */
+function requireStableCursors({ name, settings, deferred = [] }: ConsumerGroup, { orderBy }: GroupSettings): void {
+  const keys = deferred.map(([key]) => key);
+  // A hash does not reveal which templates its key matches.
+  if (areSameRules(settings.orderBy, orderBy)) return;
+  if (!hasHashes(deferred) && findRegroupedKey(keys, settings.orderBy, orderBy) === undefined) return;
+  throw new FlotillaError(
+    'NOT_READY',
+    `the ordering keys of consumer group "${name}" cannot change while a key is far behind the others; nothing was ` +
+      'changed: let the consumers catch up, or park the event that blocks them',
+  );
 }
 
 const NO_PROGRESS = { position: 0, settled: [], failed: [], acknowledged: 0, parked: 0, skipped: 0 };

@@ -1,5 +1,6 @@
 import { LIMITS } from '../../base/index.js';
 import type { FailedEvent } from '../../machine/stream/index.js';
+import type { Clock } from '../../raft-group/index.js';
 import type { ConsumerState } from './consumer.js';
 
 /** Each repeated loss of an event divides its batch limit by this factor. */
@@ -16,11 +17,17 @@ export class DeliveryHistory {
   lastError: string | undefined = undefined;
   /** The consumer on which the event timed out. The handler may still be running there, so others are preferred. */
   lastMember: ConsumerState | undefined = undefined;
+  /** The end of the backoff, on the monotonic clock. */
+  retryAtMs = Number.NEGATIVE_INFINITY;
+  /** The consumers that do not know the event. */
+  declinedBy: readonly ConsumerState[] | undefined = undefined;
 
-  static from([, failures, retryMs, batchLimit]: FailedEvent): DeliveryHistory {
+  static from([, failures, retryMs, pauseOrLimit]: FailedEvent, clock: Clock): DeliveryHistory {
     const history = new DeliveryHistory();
     history.failures = failures;
-    if (retryMs === 0 && batchLimit > 0) history.batchLimit = batchLimit;
+    if (retryMs === 0 && pauseOrLimit > 0) history.batchLimit = pauseOrLimit;
+    // The clock of the leader that set the retry time may have been ahead.
+    else history.retryAtMs = clock.nowMs() + Math.min(retryMs - clock.utcMs(), pauseOrLimit);
     return history;
   }
 

@@ -2,25 +2,27 @@ import { BoundedQueue, LIMITS, present } from '../../base/index.js';
 import type { GroupSettings } from '../../machine/stream/index.js';
 import type { Clock, Timer } from '../../raft-group/index.js';
 import type { ConsumerState, Delivery, Lease } from './consumer.js';
+import { DeclinedEvents } from './declined.js';
 import { type Lanes, takeFrom } from './lanes.js';
 import type { Leases } from './leases.js';
 import type { OpenEvent } from './open-event.js';
 
 export interface DispatcherOptions {
   readonly clock: Clock;
-  readonly lanes: Lanes;
   readonly leases: Leases;
   /** Schedules another call of `dispatch`. */
   readonly plan: () => void;
 }
 
-/** Assigns ready events to consumers: first isolated events, then other redeliveries, then new events. */
+/** Assigns ready events to consumers: first isolated and declined events, then other redeliveries, then new events. */
 export class Dispatcher {
   readonly members = new Set<ConsumerState>();
   settings: GroupSettings;
+  lanes: Lanes;
   private readonly options: DispatcherOptions;
   private readonly isolated = new BoundedQueue<OpenEvent>(Number.POSITIVE_INFINITY);
   private readonly returned = new BoundedQueue<OpenEvent>(Number.POSITIVE_INFINITY);
+  private readonly declined = new DeclinedEvents();
   /** The assignments of the current round, and how many more `maxInFlight` allows. */
   private readonly batches = new Map<ConsumerState, OpenEvent[]>();
   private left = 0;
@@ -29,13 +31,14 @@ export class Dispatcher {
   /** Limits draining, because a long job would otherwise keep the rest of its consumer idle. */
   private drainTimer: Timer | 'expired' | undefined;
 
-  constructor(options: DispatcherOptions, settings: GroupSettings) {
+  constructor(options: DispatcherOptions, settings: GroupSettings, lanes: Lanes) {
     this.options = options;
+    this.lanes = lanes;
     this.settings = settings;
   }
 
   get readyCount(): number {
-    return this.returned.length + this.options.lanes.readyCount;
+    return this.returned.length + this.lanes.readyCount;
   }
 
   /** Whether a consumer could take an event, but none is ready. */
@@ -47,13 +50,40 @@ export class Dispatcher {
 
   /** Queues an event for redelivery. */
   again(open: OpenEvent): void {
-    (open.history?.isIsolated === true ? this.isolated : this.returned).push(open);
+    const { history } = open;
+    if (history?.declinedBy !== undefined) this.declined.add(open, history.declinedBy);
+    else (history?.isIsolated === true ? this.isolated : this.returned).push(open);
+  }
+
+  /** The events that are queued for redelivery. */
+  queued(): OpenEvent[] {
+    const events: OpenEvent[] = [];
+    this.takeReturned((open) => events.push(open) === 0);
+    return events;
+  }
+
+  /** The number of events that every connected consumer has declined. */
+  get declinedCount(): number {
+    let count = 0;
+    for (const { by, events } of this.declined.all()) if (this.areAll(by)) count += events.length;
+    return count;
+  }
+
+  /** Whether a list includes every connected consumer. */
+  areAll(consumers: readonly ConsumerState[]): boolean {
+    return [...this.members].every((member) => consumers.includes(member));
+  }
+
+  /** Removes matching events from the queues for redelivery. */
+  takeReturned(matches: (open: OpenEvent) => boolean): OpenEvent[] {
+    return [this.isolated, this.returned]
+      .flatMap((queue) => takeFrom(queue, matches))
+      .concat(this.declined.take(matches));
   }
 
   /** Removes matching events from all ready queues. */
   takeReady(matches: (open: OpenEvent) => boolean): OpenEvent[] {
-    const again = [this.isolated, this.returned].flatMap((queue) => takeFrom(queue, matches));
-    return again.concat(this.options.lanes.takeReady(matches));
+    return this.takeReturned(matches).concat(this.lanes.takeReady(matches));
   }
 
   newLease(member: ConsumerState, isStarted: boolean): Lease {
@@ -64,6 +94,7 @@ export class Dispatcher {
   dispatch(): void {
     this.left = this.settings.maxInFlight - this.options.leases.size;
     this.assignIsolated();
+    if (!this.declined.isEmpty) this.assignDeclined();
     this.assignReturned();
     this.assignNew();
     for (const [member, events] of this.batches) this.send(member, events);
@@ -102,6 +133,16 @@ export class Dispatcher {
     });
   }
 
+  private assignDeclined(): void {
+    for (const { by, events } of this.declined.all())
+      for (let open = events.peek(); open !== undefined && this.left > 0; open = events.peek()) {
+        const member = this.leastLoaded(by);
+        if (member === undefined) break;
+        events.shift();
+        this.assign(open, member, this.batchOf(member));
+      }
+  }
+
   private assignReturned(): void {
     for (let open = this.returned.peek(); open !== undefined && this.left > 0; open = this.returned.peek()) {
       const member = this.consumerFor(open);
@@ -112,7 +153,7 @@ export class Dispatcher {
   }
 
   private assignNew(): void {
-    const { lanes } = this.options;
+    const { lanes } = this;
     this.left = Math.min(this.left, lanes.readyCount);
     // Adjacent events go to the same consumer, so that their acknowledgements form one range.
     const share = Math.ceil(this.left / this.members.size);
@@ -141,14 +182,18 @@ export class Dispatcher {
   }
 
   private consumerFor({ history }: OpenEvent): ConsumerState | undefined {
-    return this.leastLoaded(history?.lastMember) ?? this.leastLoaded();
+    return (history?.lastMember && this.leastLoaded([history.lastMember])) ?? this.leastLoaded();
   }
 
   /** Returns the least loaded consumer that can accept another event. */
-  private leastLoaded(except?: ConsumerState): ConsumerState | undefined {
+  private leastLoaded(except?: readonly ConsumerState[]): ConsumerState | undefined {
     let idlest: ConsumerState | undefined;
     for (const member of this.members)
-      if (member !== except && this.hasRoom(member) && (idlest === undefined || member.inFlight < idlest.inFlight))
+      if (
+        except?.includes(member) !== true &&
+        this.hasRoom(member) &&
+        (idlest === undefined || member.inFlight < idlest.inFlight)
+      )
         idlest = member;
     return idlest;
   }

@@ -1,4 +1,6 @@
-import { BoundedQueue, type GroupOrder } from '../../base/index.js';
+import { BoundedQueue, type GroupOrder, present } from '../../base/index.js';
+import { Ordering } from '../../event/index.js';
+import type { GroupSettings } from '../../machine/stream/index.js';
 import type { Lane, OpenEvent } from './open-event.js';
 
 /** Empty lanes are kept for reuse and dropped in bulk, because inserting into a large map is expensive. */
@@ -7,37 +9,68 @@ const SPARE_LANES = 64;
 
 /**
  * Decides which events are ready for their first delivery. The events of a lane become ready one at a time, each when
- * its predecessor is settled. Depending on the order, a lane is a namespace or the whole stream.
+ * its predecessor is settled. Depending on the order, a lane is an ordering key or the whole stream.
  *
  * The queues are limited by `ReadAhead`, which fills them.
  */
 export class Lanes {
+  readonly ordering: Ordering;
   private readonly order: GroupOrder;
   private lanes = new Map<string, Lane>();
   /** The number of lanes with events. */
   private busy = 0;
   private readonly ready = new BoundedQueue<OpenEvent>(Number.POSITIVE_INFINITY);
+  /** The lanes that carried events hold, by event key. */
+  private readonly held = new Map<number, Lane>();
 
-  constructor(order: GroupOrder) {
+  constructor({ order, orderBy }: Pick<GroupSettings, 'order' | 'orderBy'>) {
     this.order = order;
+    this.ordering = new Ordering(orderBy);
   }
 
   /** Returns true if the event is first in its lane and was delivered before. The caller must then redeliver it. */
   add(open: OpenEvent): boolean {
-    // The cursor of a deferred namespace needs its events in order, even if the order has been changed to `none`.
-    const last = this.order === 'none' && !open.isReloaded ? undefined : this.enter(open);
-    if (last !== undefined) last.behind = open;
-    else if (open.history !== undefined) return true;
-    else this.ready.push(open);
+    const lane = (this.held.size === 0 ? undefined : this.held.get(open.key)) ?? this.laneOf(open);
+    if (lane !== undefined) {
+      this.enter(open, lane);
+      if (lane.first !== open || lane.holds > 0) return false;
+    }
+    if (open.history !== undefined) return true;
+    this.ready.push(open);
     return false;
   }
 
-  get(namespace: string): Lane | undefined {
-    return this.lanes.get(namespace);
+  /** Blocks the lane of a carried event until {@link release}. Call it before any event is added. */
+  hold(carried: OpenEvent): void {
+    const lane = this.laneOf(carried) ?? newLane('');
+    lane.holds++;
+    lane.lastSettled = Math.max(lane.lastSettled, carried.counter);
+    this.held.set(carried.key, lane);
+  }
+
+  /**
+   * Ends a hold. If the carried event is settled, its `duplicate` leaves the lane. The caller must deliver `first`,
+   * which no longer waits for any hold.
+   */
+  release({ key }: OpenEvent, isSettled: boolean): Record<'duplicate' | 'first', OpenEvent | undefined> {
+    const lane = present(this.held.get(key), 'the carried event holds no lane');
+    this.held.delete(key);
+    const [duplicate] = isSettled ? this.takeWaiting(lane, (open) => open.key === key) : [];
+    return { duplicate, first: --lane.holds === 0 ? lane.first : undefined };
+  }
+
+  get(key: string): Lane | undefined {
+    return this.lanes.get(key);
+  }
+
+  /** Records that an event is settled although earlier ones with its key may still be waiting. */
+  overtaken(key: string, counter: number): void {
+    const lane = this.lanes.get(key);
+    if (lane !== undefined) lane.lastSettled = Math.max(lane.lastSettled, counter);
   }
 
   all(): Iterable<Lane> {
-    return this.lanes.values();
+    return this.held.size === 0 ? this.lanes.values() : new Set([...this.lanes.values(), ...this.held.values()]);
   }
 
   get readyCount(): number {
@@ -51,10 +84,8 @@ export class Lanes {
   settled(open: OpenEvent): void {
     const { lane, behind } = open;
     if (lane === undefined) return;
-    open.behind = undefined;
-    lane.first = behind;
+    this.shift(lane, open);
     if (behind !== undefined) this.ready.push(behind);
-    else if (lane.last === open) this.vacate(lane);
   }
 
   /** Removes matching events from the ready queue. They stay first in their lanes until they are settled. */
@@ -62,9 +93,13 @@ export class Lanes {
     return takeFrom(this.ready, matches);
   }
 
-  /** Removes the matching events that wait after the first one of a lane. */
+  /** Removes the matching events that wait after the first one of a lane, or for its holds. */
   takeWaiting(lane: Lane, matches: (open: OpenEvent) => boolean): OpenEvent[] {
     const taken: OpenEvent[] = [];
+    while (lane.holds > 0 && lane.first !== undefined && matches(lane.first)) {
+      taken.push(lane.first);
+      this.shift(lane, lane.first);
+    }
     let last = lane.first;
     while (last?.behind !== undefined) {
       if (matches(last.behind)) {
@@ -76,24 +111,33 @@ export class Lanes {
     return taken;
   }
 
-  /** Appends an event to its lane and returns its predecessor. */
-  private enter(open: OpenEvent): OpenEvent | undefined {
-    const name = this.order === 'all' ? '' : open.namespace;
+  private laneOf(open: OpenEvent): Lane | undefined {
+    // The cursor of a deferred key needs its events in order, even if the order has been changed to `none`.
+    if (this.order === 'none' && open.reloadedFor === undefined) return undefined;
+    const name = this.order === 'all' ? '' : this.ordering.keyOf(open);
     let lane = this.lanes.get(name);
     if (lane === undefined) {
-      lane = { name, first: undefined, last: undefined, lastSettled: 0 };
+      lane = newLane(name);
       this.lanes.set(name, lane);
     }
     // Sharing the string lets the event's own copy be collected in the young generation.
-    if (this.order === 'namespace') open.namespace = lane.name;
-    const { last } = lane;
-    if (last === undefined) {
+    if (name === open.namespace) open.namespace = lane.name;
+    return lane;
+  }
+
+  private enter(open: OpenEvent, lane: Lane): void {
+    if (lane.last === undefined) {
       this.busy++;
       lane.first = open;
-    }
+    } else lane.last.behind = open;
     lane.last = open;
     open.lane = lane;
-    return last;
+  }
+
+  private shift(lane: Lane, first: OpenEvent): void {
+    lane.first = first.behind;
+    first.behind = undefined;
+    if (lane.last === first) this.vacate(lane);
   }
 
   private vacate(lane: Lane): void {
@@ -101,9 +145,13 @@ export class Lanes {
     this.busy--;
     if (this.lanes.size <= LANES_PER_BUSY_LANE * this.busy + SPARE_LANES) return;
     const kept = new Map<string, Lane>();
-    for (const each of this.lanes.values()) if (each.last !== undefined) kept.set(each.name, each);
+    for (const each of this.lanes.values()) if (each.last !== undefined || each.holds > 0) kept.set(each.name, each);
     this.lanes = kept;
   }
+}
+
+function newLane(name: string): Lane {
+  return { name, first: undefined, last: undefined, lastSettled: 0, holds: 0 };
 }
 
 /** Removes the matching events from a queue. */

@@ -27,8 +27,10 @@ export interface Lane {
   /** Both are undefined if the lane is empty. */
   first: OpenEvent | undefined;
   last: OpenEvent | undefined;
-  /** The newest event that was settled before the runner started. Under another order, it may have overtaken others. */
+  /** The newest event that was settled or held before the feed started. It may have overtaken others. */
   lastSettled: number;
+  /** The number of carried events with this lane's key. Until they are released, no event of the lane is ready. */
+  holds: number;
 }
 
 /**
@@ -40,12 +42,15 @@ export class OpenEvent {
   /** The size of the event's strings and data, in bytes. */
   readonly size: number;
   namespace: string;
+  readonly tags: Event['tags'];
   /** The start of the counter range that settling this event covers. It may include preceding non-matching events. */
   first: number;
   /** For a replayed event, the counters of the parked copies, which are settled instead of its own counter. */
   copies: CounterRange | undefined = undefined;
-  /** Whether the event belongs to a deferred namespace. If so, settling it advances that namespace's cursor. */
-  isReloaded = false;
+  /** The deferred ordering key for which the event was reloaded. Settling the event advances that key's cursor. */
+  reloadedFor: string | undefined = undefined;
+  /** Whether the event was in flight when the filter or the order changed. The new feed reads it again as a duplicate. */
+  isCarried = false;
   /** Undefined until a delivery ends without an acknowledgement. */
   history: DeliveryHistory | undefined = undefined;
   lane: Lane | undefined = undefined;
@@ -62,7 +67,6 @@ export class OpenEvent {
   private readonly length: number;
   private readonly parentId: Event['parentId'];
   private readonly metadata: Event['metadata'];
-  private readonly tags: Event['tags'];
 
   /** See {@link EventCopier}. */
   constructor(event: Event, shared: Shared, offset: number) {

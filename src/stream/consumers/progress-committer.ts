@@ -77,8 +77,8 @@ export class ProgressCommitter {
   private readonly passes: Passed[] = [];
   private waiting: Waiting[] = [];
   private isWriting = false;
-  /** The number of in-flight entries that carry a batch. */
-  private batches = 0;
+  /** The in-flight entries that carry a batch. */
+  private readonly batches = new Set<Promise<Proposed>>();
   /** Set once the stream has an erasure. Cursors are then written under hashes. */
   hidesNames = false;
 
@@ -93,7 +93,21 @@ export class ProgressCommitter {
 
   /** Whether an entry is in flight. */
   get isBusy(): boolean {
-    return this.isWriting || this.batches > 0;
+    return this.isWriting || this.batches.size > 0;
+  }
+
+  /** Resolves when all earlier changes have ended, and rejects if the passes could not be committed. */
+  async drain(): Promise<void> {
+    await Promise.allSettled(this.batches);
+    await this.flush();
+  }
+
+  /** Forgets what the feed has read. Call it after {@link drain}, when all unsettled deliveries are carried. */
+  rewind(position: number): void {
+    this.open = [];
+    this.openCount = 0;
+    this.known = position;
+    this.committed = position;
   }
 
   /** Whether the position has advanced over non-matching events, with no pending settlement that would commit it. */
@@ -140,14 +154,15 @@ export class ProgressCommitter {
   /** Like {@link commit}, but commits the changes atomically with a batch. */
   async commitWithBatch(changes: Changes, batch: SubmittedBatch): Promise<Proposed> {
     // The events stay open until the commit, so that concurrent entries cannot advance the position past them.
-    this.batches++;
+    const { ranges, count, settled } = settlementOf([changes]);
+    const appended = this.append(this.encoded([changes], settled, 0, NOTHING_PASSED), batch);
+    this.batches.add(appended);
     try {
-      const settled = rangesOf(changes.settled);
-      const place = await this.append(this.encoded([changes], settled, 0, NOTHING_PASSED), batch);
-      this.closed(settled, changes.settled.length);
+      const place = await appended;
+      this.closed(ranges, count);
       return place;
     } finally {
-      this.batches--;
+      this.batches.delete(appended);
     }
   }
 
@@ -159,9 +174,8 @@ export class ProgressCommitter {
       const written = this.waiting.splice(0);
       const passed = merged(this.passes);
       const passes = this.passes.length;
-      const settled = mergeRanges(written.flatMap((each) => rangesOf(each.settled)));
-      const count = written.reduce((sum, each) => sum + each.settled.length, 0);
-      this.closed(settled, count);
+      const { ranges, count, settled } = settlementOf(written);
+      this.closed(ranges, count);
       const { position } = this;
       try {
         await this.append(this.encoded(written, settled, position, passed));
@@ -170,7 +184,7 @@ export class ProgressCommitter {
         for (const { resolve } of written) resolve();
       } catch (error) {
         // The append failed. Reopen the events so that the next entry does not advance the position past them.
-        this.open = mergeRanges([...this.open, ...settled]);
+        this.open = mergeRanges([...this.open, ...ranges]);
         this.openCount += count;
         if (passes > 1) this.passes.splice(0, passes, passed);
         for (const { reject } of written) reject(error);
@@ -194,12 +208,12 @@ export class ProgressCommitter {
     const replayed = [...passed.replayed];
     const deferred: NamespaceCursor[] = [];
     for (const { settled: events, retried } of changes) {
-      for (const { copies, isReloaded, namespace, counter } of events) {
+      for (const { copies, reloadedFor, counter } of events) {
         if (copies !== undefined) replayed.push(copies);
-        else if (isReloaded) deferred.push([namespace, counter + 1]);
+        else if (reloadedFor !== undefined) deferred.push([reloadedFor, counter + 1]);
       }
       // The state keeps the failures of a deferred event only while the cursor points at it.
-      if (retried?.isReloaded === true) deferred.push([retried.namespace, retried.counter]);
+      if (retried?.reloadedFor !== undefined) deferred.push([retried.reloadedFor, retried.counter]);
     }
     deferred.push(...passed.cursors);
     const reports = changes.flatMap(reportOf);
@@ -239,11 +253,23 @@ function merged(passes: readonly Passed[]): Passed {
   };
 }
 
+/**
+ * `ranges` and `count` leave the open events, and `settled` is committed. They differ by the carried events, whose
+ * duplicates stay open until the runner drops them.
+ */
+function settlementOf(changes: readonly Changes[]): { ranges: CounterRange[]; count: number; settled: CounterRange[] } {
+  const events = changes.flatMap(({ settled }) => settled);
+  const settled = rangesOf(events);
+  if (!events.some(({ isCarried }) => isCarried)) return { ranges: settled, count: events.length, settled };
+  const open = events.filter(({ isCarried }) => !isCarried);
+  return { ranges: rangesOf(open), count: open.length, settled };
+}
+
 /** The ranges that these events settle, ascending and disjoint. Replayed and reloaded events settle none. */
 function rangesOf(events: readonly OpenEvent[]): CounterRange[] {
   const ranges: [number, number][] = [];
-  for (const { first, counter, copies, isReloaded } of events) {
-    if (copies !== undefined || isReloaded) continue;
+  for (const { first, counter, copies, reloadedFor } of events) {
+    if (copies !== undefined || reloadedFor !== undefined) continue;
     const before = ranges.at(-1);
     if (before?.[1] === first - 1) before[1] = counter;
     else ranges.push([first, counter]);

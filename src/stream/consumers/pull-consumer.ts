@@ -50,6 +50,7 @@ export class PullConsumer {
       changed: (ackTimeoutMs) => {
         this.leaseMs = Math.max(this.leaseMs, ackTimeoutMs);
       },
+      follows: () => true,
       deliver: (deliveries) => this.distribute(deliveries),
       ended: (reason) => this.end(reason),
     });

@@ -2,7 +2,7 @@ import { FlotillaError, LIMITS, VERSION_4 } from '../../base/index.js';
 import { type ConsumerGroup, mergeRanges, without } from '../../machine/stream/index.js';
 import type { ActiveVersion, Clock, Timer } from '../../raft-group/index.js';
 import { firstOf } from '../stream-group.js';
-import { DeferredNamespaces } from './deferred-namespaces.js';
+import { DeferredKeys } from './deferred-keys.js';
 import type { Dispatcher } from './dispatcher.js';
 import { Feed } from './feed.js';
 import type { Demand, GroupShare } from './group-memory.js';
@@ -14,7 +14,7 @@ import { Replays } from './replays.js';
 import type { SkipCount } from './skip-count.js';
 
 export interface ReadAheadOptions {
-  /** The consumer group's state when the runner started. */
+  /** The consumer group's state when reading started. */
   readonly group: ConsumerGroup;
   readonly log: ScannedLog;
   readonly clock: Clock;
@@ -24,6 +24,8 @@ export interface ReadAheadOptions {
   readonly lanes: Lanes;
   readonly progress: ProgressCommitter;
   readonly dispatcher: Pick<Dispatcher, 'members' | 'readyCount' | 'isStarved'>;
+  /** The newest event that was in flight when reading started, or 0. */
+  readonly carriedThrough: number;
   readonly signal: AbortSignal;
   /** Must add the events to the lanes. */
   readonly onRead: (events: readonly OpenEvent[]) => void;
@@ -40,20 +42,22 @@ export class ReadAhead {
   private readonly options: ReadAheadOptions;
   private readonly feed: Feed;
   private readonly replays: Replays;
-  private readonly deferred: DeferredNamespaces;
+  private readonly deferred: DeferredKeys;
   /** The counter after which the range of the next event starts. */
   private covered: number;
   private firstCounter = 1;
   /** A timer that runs while consumers are idle because memory is full. */
   private starving: Timer | 'expired' | undefined;
   private resume: (() => void) | undefined;
+  /** The callers of {@link fill} that are waiting. */
+  private readonly filling: (() => void)[] = [];
 
   constructor(options: ReadAheadOptions) {
     const { log, group, lanes } = options;
     this.options = options;
     this.feed = new Feed(log, group);
     this.replays = new Replays(log, group.name);
-    this.deferred = new DeferredNamespaces(log, lanes, group);
+    this.deferred = new DeferredKeys(log, lanes, group);
     this.covered = group.position;
   }
 
@@ -62,6 +66,15 @@ export class ReadAhead {
     this.resume?.();
     this.resume = undefined;
   };
+
+  /** Reads ahead even without consumers. Resolves when there is nothing more to read or no room for it. */
+  fill(): Promise<void> {
+    if (this.options.signal.aborted) return Promise.resolve();
+    return new Promise((resolve) => {
+      this.filling.push(resolve);
+      this.wake();
+    });
+  }
 
   /** Records that these events have been settled or skipped. */
   closed(events: readonly OpenEvent[]): void {
@@ -82,15 +95,21 @@ export class ReadAhead {
       } else if (!wantsEvents || !this.makeRoom())
         await new Promise<void>((resolve) => {
           this.resume = resolve;
+          this.filled();
         });
       else await this.commit();
     }
     this.endStarving();
+    this.filled();
+  }
+
+  private filled(): void {
+    while (this.filling.length > 0) this.filling.pop()?.();
   }
 
   private get wantsEvents(): boolean {
     const { members, readyCount } = this.options.dispatcher;
-    if (members.size === 0 || readyCount >= LIMITS.groupReadyEvents) return false;
+    if (members.size + this.filling.length === 0 || readyCount >= LIMITS.groupReadyEvents) return false;
     return this.feed.hasMore || this.replays.hasMore || this.deferred.due(this.feed.through) !== undefined;
   }
 
@@ -98,7 +117,11 @@ export class ReadAhead {
     const { group, dispatcher, progress } = this.options;
     if (group.settings.order === 'all') return 'reserve';
     if (!dispatcher.isStarved) return group.webhook === undefined ? 'ahead' : 'reserve';
-    return progress.openCount < FEW_EVENTS || this.feed.isCatchingUp ? 'urgent' : 'ahead';
+    return progress.openCount < FEW_EVENTS || this.isCatchingUp ? 'urgent' : 'ahead';
+  }
+
+  private get isCatchingUp(): boolean {
+    return this.feed.isCatchingUp || this.feed.through < this.options.carriedThrough;
   }
 
   private get hasRoom(): boolean {
@@ -134,7 +157,7 @@ export class ReadAhead {
       feed.read({
         quota: () => memory.quota(demand),
         isDeferred: (event) => deferred.includes(event),
-        onSettled: ({ namespace, id }) => void settled.set(namespace, id.counter),
+        onSettled: (event) => void settled.set(lanes.ordering.keyOf(event), event.id.counter),
       }),
     );
     if (deferred.size === 0)
@@ -149,10 +172,7 @@ export class ReadAhead {
       this.covered = feed.through;
     }
     this.add(events);
-    for (const [namespace, counter] of settled) {
-      const lane = lanes.get(namespace);
-      if (lane !== undefined) lane.lastSettled = counter;
-    }
+    for (const [key, counter] of settled) lanes.overtaken(key, counter);
   }
 
   private async reload(): Promise<void> {
@@ -164,7 +184,7 @@ export class ReadAhead {
       const due = this.deferred.due(through);
       if (due === undefined) break;
       const events = await memory.reading(() => this.deferred.reload(due, through));
-      if (events.length === 0) progress.pass({ cursors: [[due.namespace, 0]] });
+      if (events.length === 0) progress.pass({ cursors: [[due.key, 0]] });
       this.add(events);
     }
     await this.commit();
@@ -176,12 +196,12 @@ export class ReadAhead {
     if (!signal.aborted) onRead(events);
   }
 
-  /** Defers namespaces if consumers have been idle for a while. Returns whether that freed memory. */
+  /** Defers ordering keys if consumers have been idle for a while. Returns whether that freed memory. */
   private makeRoom(): boolean {
     const { group, dispatcher, activeVersion, clock, memory, progress } = this.options;
     if (group.settings.order !== 'namespace' || activeVersion.current < VERSION_4) return false;
-    // Until the feed has caught up, it is unknown whether a namespace has settled events after its waiting ones.
-    if (!dispatcher.isStarved || this.feed.isCatchingUp) return false;
+    // Until the feed has caught up, it is unknown whether a key has settled events after its waiting ones.
+    if (!dispatcher.isStarved || this.isCatchingUp) return false;
     this.starving ??= clock.after(LIMITS.groupDeferMs, () => {
       this.starving = 'expired';
       this.wake();
@@ -217,7 +237,7 @@ export class ReadAhead {
     const { firstCounter } = firstOf(log.group);
     if (firstCounter === this.firstCounter) return;
     this.firstCounter = firstCounter;
-    const skipped = skips.take(this.feed.through, (namespace) => this.deferred.nextOf(namespace));
+    const skipped = skips.take(this.feed.through, (key) => this.deferred.nextOf(key));
     // Settling the range together with its count keeps the next leader from counting it again.
     if (this.feed.through < firstCounter - 1) {
       progress.pass({ gaps: [[this.covered + 1, firstCounter - 1]] });

@@ -1,7 +1,8 @@
 import { CoalescedTask } from '../../async/index.js';
 import { CounterSet, FlotillaError, invalidArgument, LIMITS, type Term, toFlotillaError } from '../../base/index.js';
+import type { EventId } from '../../event/index.js';
 import type { Proposed } from '../../machine/index.js';
-import type { AttemptReport, ConsumerGroup, FailedEvent } from '../../machine/stream/index.js';
+import type { AttemptReport, ConsumerGroup } from '../../machine/stream/index.js';
 import type { Timer } from '../../raft-group/index.js';
 import { firstOf } from '../stream-group.js';
 import { shortReason } from '../system-copy.js';
@@ -15,6 +16,7 @@ import {
 } from './consumer.js';
 import { DeliveryHistory } from './delivery-history.js';
 import { Dispatcher } from './dispatcher.js';
+import { byUrgency, type Job, jobOf, selecting } from './jobs.js';
 import { Lanes } from './lanes.js';
 import { Leases, leaseOf } from './leases.js';
 import { endLostLeases, type LossCause } from './lost-leases.js';
@@ -36,8 +38,17 @@ export interface RunnerOptions
 export interface RunnerStats {
   /** The number of events that consumers hold. */
   readonly inFlight: number;
-  readonly members: readonly { readonly address: string; readonly inFlight: number }[];
+  readonly members: readonly { readonly address: string; readonly name?: string; readonly inFlight: number }[];
+  /** The number of events that wait because no connected consumer knows them. */
+  readonly declined: number;
   readonly skipped: number;
+}
+
+/** One pass over the log, with one filter and order. */
+interface Reading {
+  readonly readAhead: ReadAhead;
+  readonly ending: AbortController;
+  ended: Promise<void>;
 }
 
 /** Finding expired leases scans all of them, so the minimum time between scans grows with their number. */
@@ -46,13 +57,16 @@ const EXPIRY_PAUSE_MS_PER_LEASE = 0.005;
 /** Runs a consumer group on the leader. Leases are only in memory, so a new leader redelivers all unsettled events. */
 export class Runner {
   private readonly options: RunnerOptions;
-  private readonly lanes: Lanes;
   private readonly progress: ProgressCommitter;
   private readonly leases: Leases;
   private readonly dispatcher: Dispatcher;
-  private readonly readAhead: ReadAhead;
-  /** Failures recorded before this runner started, by event key. */
-  private readonly failed: ReadonlyMap<number, FailedEvent>;
+  private reading: Reading;
+  /** The histories of events that were delivered before reading started, by event key. */
+  private histories: ReadonlyMap<number, DeliveryHistory> = new Map();
+  /** The carried events that are still in flight, and the keys of those that are settled. */
+  private readonly carried = new Set<OpenEvent>();
+  private readonly settledCarried = new Set<number>();
+  private joins = 0;
   /** Events that are waiting for a retry. */
   private readonly pauses = new Map<OpenEvent, Timer>();
   /** Events whose parked copies are being written. */
@@ -71,37 +85,130 @@ export class Runner {
     const { group, clock } = options;
     this.options = options;
     this.dispatchTask = new CoalescedTask(() => this.dispatch(), clock);
-    this.lanes = new Lanes(group.settings.order);
     this.progress = new ProgressCommitter(group, options.term, options.append);
     this.progress.hidesNames = options.log.group.state.machine.erasureIndex > 0;
     this.leases = new Leases(options.firstDelivery);
-    const { lanes, leases, progress } = this;
-    this.dispatcher = new Dispatcher(
-      { clock, lanes, leases, plan: () => this.dispatchTask.schedule() },
-      group.settings,
-    );
-    this.failed = new Map(group.failed.map((event) => [event[0], event]));
+    const plan = (): void => this.dispatchTask.schedule();
+    this.dispatcher = new Dispatcher({ clock, leases: this.leases, plan }, group.settings, new Lanes(group.settings));
     this.isPaused = group.isPaused === true;
-    this.readAhead = new ReadAhead({
-      ...{ lanes, progress, dispatcher: this.dispatcher, signal: this.ending.signal },
-      onRead: (events) => this.add(events),
-      onRemoved: (firstCounter) => this.drop(({ key }) => key < firstCounter, true),
-      ...options,
-    });
+    this.reading = this.newReading(group);
   }
 
   start(): void {
-    this.readAhead.run().catch((error: unknown) => this.stop(toFlotillaError(error)));
+    this.read();
     this.scheduleIdleStop();
   }
 
   get figures(): RunnerStats {
-    const members = [...this.dispatcher.members].map(({ port: { address }, inFlight }) => ({ address, inFlight }));
-    return { inFlight: this.leases.size, members, skipped: this.progress.totalSkipped };
+    const { members: all, declinedCount: declined } = this.dispatcher;
+    const members = [...all].map(({ port: { address, name }, inFlight }) => ({
+      address,
+      ...(name && { name }),
+      inFlight,
+    }));
+    return { inFlight: this.leases.size, members, declined, skipped: this.progress.totalSkipped };
+  }
+
+  get isSuspended(): boolean {
+    return this.reading.ending.signal.aborted;
+  }
+
+  private get lanes(): Lanes {
+    return this.dispatcher.lanes;
+  }
+
+  private get readAhead(): ReadAhead {
+    return this.reading.readAhead;
+  }
+
+  /**
+   * Prepares a change of the filter or the order. Events in flight are *carried*: they keep their leases, and all others
+   * leave memory. Resolves when all progress of the old settings is committed. Call {@link resume} or `stop` afterwards.
+   */
+  async suspend(): Promise<void> {
+    const { reading, dispatcher, options } = this;
+    this.endReading();
+    for (const open of [...this.leases.all(), ...this.parking]) {
+      // The events just before it may match the new filter.
+      open.first = open.counter;
+      open.isCarried = true;
+      open.requireHistory();
+      this.carried.add(open);
+    }
+    const waiting = [...this.takePaused(() => true), ...dispatcher.takeReady(() => true)];
+    this.histories = new Map(
+      [...waiting, ...this.carried].flatMap(({ key, history }) => (history === undefined ? [] : [[key, history]])),
+    );
+    this.settledCarried.clear();
+    await reading.ended;
+    await this.progress.drain();
+    options.memory.changed(-options.memory.bytes);
+  }
+
+  /** Reads the unsettled events again. The key of a carried event stays blocked until that event's delivery ends. */
+  resume(group: ConsumerGroup, hasChanged: boolean): void {
+    if (this.ending.signal.aborted) return;
+    const { dispatcher } = this;
+    dispatcher.lanes = new Lanes(group.settings);
+    for (const open of this.carried) this.lanes.hold(open);
+    this.progress.rewind(group.position);
+    this.reading = this.newReading(group);
+    this.read();
+    this.update(group);
+    if (!hasChanged) return;
+    for (const member of [...dispatcher.members]) {
+      if (member.port.follows?.(group.settings) === true) continue;
+      this.leave(member, true);
+      member.port.ended(changedGroup(group.name));
+    }
+  }
+
+  /** Resolves when the events with earlier failures are in memory, as far as there is room. */
+  async loadFailed(): Promise<void> {
+    await Promise.race([this.readAhead.fill(), this.reading.ended]);
+  }
+
+  /** Lists up to `limit` jobs, those that need attention first. */
+  jobs(limit: number, isVisible: (open: OpenEvent) => boolean): Job[] {
+    const { clock } = this.options;
+    const waiting = this.dispatcher.queued().filter(({ history }) => history?.failures || history?.declinedBy);
+    return [...this.leases.all(), ...this.pauses.keys(), ...waiting]
+      .filter((open) => !open.isErased && isVisible(open))
+      .sort(byUrgency)
+      .slice(0, limit)
+      .map((open) => {
+        if (open.lease !== undefined) return jobOf(open, 'running');
+        const { declinedBy, retryAtMs } = open.requireHistory();
+        if (declinedBy !== undefined && this.dispatcher.areAll(declinedBy)) return jobOf(open, 'declined');
+        return jobOf(
+          open,
+          'retrying',
+          this.pauses.has(open) ? Math.round(clock.utcMs() + retryAtMs - clock.nowMs()) : 0,
+        );
+      });
+  }
+
+  /** Ends the backoff of the selected events, and returns their number. */
+  retryNow(ids: readonly EventId[] | undefined, isVisible: (open: OpenEvent) => boolean): number {
+    const isSelected = selecting(ids);
+    const events = this.takePaused((open) => isVisible(open) && isSelected(open));
+    for (const open of events) this.redeliverAfter(0, open);
+    return events.length;
+  }
+
+  /** Parks the selected events unless they are running, and returns their number. */
+  async parkNow(ids: readonly EventId[], isVisible: (open: OpenEvent) => boolean): Promise<number> {
+    const isSelected = selecting(ids);
+    const matches = (open: OpenEvent): boolean => isVisible(open) && isSelected(open);
+    const events = [...this.takePaused(matches), ...this.dispatcher.takeReturned(matches)];
+    const reasonOf = (error: string | undefined): string =>
+      `parked by an operator${error ? `; last error: ${error}` : ''}`;
+    await Promise.all(events.map((open) => this.park(open, reasonOf(open.history?.lastError))));
+    return events.length;
   }
 
   join(port: ConsumerPort): ConsumerHandle {
-    const member = new ConsumerState(port);
+    const member = new ConsumerState(port, ++this.joins);
     this.dispatcher.members.add(member);
     this.idleTimer?.cancel();
     this.readAhead.wake();
@@ -115,7 +222,7 @@ export class Runner {
     };
   }
 
-  /** Call after records were applied. The filter, order and generation must be unchanged. */
+  /** Call after records were applied. The filter, order and generation must be those that the runner reads with. */
   update({ settings, isPaused = false }: ConsumerGroup): void {
     const { dispatcher } = this;
     this.readAhead.wake();
@@ -131,7 +238,7 @@ export class Runner {
     this.progress.hidesNames = true;
     this.erased = CounterSet.union([this.erased, counters]);
     for (const open of [...this.leases.all(), ...this.parking]) open.isErased ||= counters.has(open.key);
-    this.drop(({ key }) => counters.has(key), false);
+    if (!this.isSuspended) this.drop(({ key }) => counters.has(key), false);
   }
 
   /** Disconnects all consumers. The next runner redelivers the unsettled events. */
@@ -143,19 +250,42 @@ export class Runner {
       timer?.cancel();
     this.dispatcher.stopDraining();
     this.options.memory.close();
-    this.readAhead.wake();
+    this.endReading();
     for (const { port } of this.dispatcher.members) port.ended(reason);
     this.dispatcher.members.clear();
   }
 
+  private newReading(group: ConsumerGroup): Reading {
+    const { lanes, progress, dispatcher, options } = this;
+    const stored = group.failed.map((failure) => [failure[0], DeliveryHistory.from(failure, options.clock)] as const);
+    this.histories = new Map([...stored, ...this.histories]);
+    const ending = new AbortController();
+    const carriedKeys = [...this.settledCarried, ...[...this.carried].map(({ key }) => key)];
+    const readAhead = new ReadAhead({
+      ...options,
+      ...{ group, lanes, progress, dispatcher, signal: ending.signal },
+      carriedThrough: carriedKeys.reduce((most, key) => Math.max(most, key), 0),
+      onRead: (events) => this.add(events),
+      onRemoved: (firstCounter) => this.drop(({ key }) => key < firstCounter, true),
+    });
+    return { readAhead, ending, ended: Promise.resolve() };
+  }
+
+  private read(): void {
+    this.reading.ended = this.readAhead.run().catch((error: unknown) => this.stop(toFlotillaError(error)));
+  }
+
+  private endReading(): void {
+    this.reading.ending.abort();
+    this.readAhead.wake();
+  }
+
   private add(events: readonly OpenEvent[]): void {
+    const { histories, settledCarried, lanes } = this;
     for (const open of events) {
-      const failure = this.failed.size === 0 ? undefined : this.failed.get(open.key);
-      if (failure !== undefined) open.history = DeliveryHistory.from(failure);
-      if (!this.lanes.add(open) || failure === undefined) continue;
-      // The clock of the leader that set the retry time may have been ahead.
-      const [, , retryMs, pauseMs] = failure;
-      this.redeliverAfter(Math.min(retryMs - this.options.clock.utcMs(), pauseMs), open);
+      if (histories.size > 0) open.history = histories.get(open.key);
+      if (settledCarried.size > 0 && settledCarried.has(open.key)) this.dropDuplicate(open);
+      else if (lanes.add(open)) this.redeliverWhenDue(open);
     }
     const { erased } = this;
     this.erased = CounterSet.EMPTY;
@@ -164,8 +294,24 @@ export class Runner {
     this.schedulePositionCommit();
   }
 
+  /** Ends the delivery of a carried event. Unless it is settled, its duplicate takes its place. */
+  private endCarried(open: OpenEvent, isSettled: boolean): void {
+    this.carried.delete(open);
+    if (isSettled) this.settledCarried.add(open.key);
+    if (this.isSuspended) return;
+    const { duplicate, first } = this.lanes.release(open, isSettled);
+    if (duplicate !== undefined) this.dropDuplicate(duplicate);
+    if (first !== undefined) this.redeliverWhenDue(first);
+  }
+
+  private dropDuplicate(open: OpenEvent): void {
+    this.lanes.overtaken(this.lanes.ordering.keyOf(open), open.counter);
+    this.progress.pass({ events: [open] });
+    this.readAhead.closed([open]);
+  }
+
   private dispatch(): void {
-    if (this.ending.signal.aborted || this.isPaused) return;
+    if (this.isSuspended || this.isPaused) return;
     this.dispatcher.dispatch();
     this.readAhead.wake();
     this.scheduleExpiry();
@@ -236,8 +382,12 @@ export class Runner {
   }
 
   private closed(settled: readonly OpenEvent[]): void {
-    for (const open of settled) this.lanes.settled(open);
-    this.readAhead.closed(settled);
+    const hasCarried = this.carried.size > 0;
+    for (const open of settled) {
+      if (open.isCarried) this.endCarried(open, true);
+      else this.lanes.settled(open);
+    }
+    this.readAhead.closed(hasCarried ? settled.filter(({ isCarried }) => !isCarried) : settled);
     this.dispatchTask.schedule();
     this.schedulePositionCommit();
   }
@@ -263,6 +413,10 @@ export class Runner {
     this.dispatchTask.schedule();
     const history = open.requireHistory();
     history.lastMember = member;
+    if (refusal.isDeclined === true) {
+      history.declinedBy = [...(history.declinedBy ?? []).filter((each) => this.dispatcher.members.has(each)), member];
+      return this.redeliverAfter(0, open);
+    }
     // A consumer that cannot start an isolated event must get time for other work before it is drained again.
     if (refusal.isReleased === true)
       return this.redeliverAfter(history.isIsolated && member.credit > 0 ? ackTimeoutMs : 0, open);
@@ -292,22 +446,38 @@ export class Runner {
   }
 
   private retry(open: OpenEvent, pauseMs: number, report?: AttemptReport): Promise<void> {
+    open.requireHistory().declinedBy = undefined;
     const failed = [open.requireHistory().toFailedEvent(open.key, this.options.clock.utcMs(), pauseMs)];
     const noted = this.progress.commit({ ...NO_CHANGES, failed, retried: open, report });
     this.redeliverAfter(pauseMs, open);
     return noted;
   }
 
+  private redeliverWhenDue(open: OpenEvent): void {
+    this.redeliverAfter((open.history?.retryAtMs ?? Number.NEGATIVE_INFINITY) - this.options.clock.nowMs(), open);
+  }
+
   private redeliverAfter(pauseMs: number, open: OpenEvent): void {
     if (this.ending.signal.aborted) return;
+    if (open.history !== undefined) open.history.retryAtMs = this.options.clock.nowMs() + pauseMs;
     const again = (): void => {
       this.pauses.delete(open);
       this.dispatcher.again(open);
       this.dispatchTask.schedule();
     };
-    if (open.isErased || open.key < firstOf(this.options.log.group).firstCounter) this.skip([open], [], !open.isErased);
+    if (open.isCarried) this.endCarried(open, false);
+    else if (open.isErased || open.key < firstOf(this.options.log.group).firstCounter) this.skip([open], [], !open.isErased);
     else if (pauseMs <= 0) again();
     else this.pauses.set(open, this.options.clock.after(pauseMs, again));
+  }
+
+  private takePaused(matches: (open: OpenEvent) => boolean): OpenEvent[] {
+    const taken = [...this.pauses.keys()].filter(matches);
+    for (const open of taken) {
+      this.pauses.get(open)?.cancel();
+      this.pauses.delete(open);
+    }
+    return taken;
   }
 
   /** Appends the parked copy atomically with the progress. */
@@ -330,12 +500,7 @@ export class Runner {
   /** Drops removed events, and counts them as skipped if `isLoss`. Those that consumers hold may still be settled. */
   private drop(isRemoved: (open: OpenEvent) => boolean, isLoss: boolean): void {
     const waiting = [...this.lanes.all()].flatMap((lane) => this.lanes.takeWaiting(lane, isRemoved));
-    const paused = [...this.pauses.keys()].filter(isRemoved);
-    for (const open of paused) {
-      this.pauses.get(open)?.cancel();
-      this.pauses.delete(open);
-    }
-    this.skip(paused.concat(this.dispatcher.takeReady(isRemoved)), waiting, isLoss);
+    this.skip(this.takePaused(isRemoved).concat(this.dispatcher.takeReady(isRemoved)), waiting, isLoss);
   }
 
   private skip(heads: readonly OpenEvent[], waiting: readonly OpenEvent[], isLoss: boolean): void {
@@ -391,6 +556,10 @@ export class Runner {
     // A lease does not end while its acknowledgement is being committed.
     this.renew(ending.filter(({ isSettling }) => isSettling));
   }
+}
+
+export function changedGroup(name: string): FlotillaError {
+  return new FlotillaError('NOT_READY', `consumer group "${name}" was reset or changed; join it again`);
 }
 
 /** Optimized for ascending ids, because events are nearly always settled in delivery order. */

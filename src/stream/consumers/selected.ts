@@ -1,5 +1,14 @@
 import type { Work } from '../../base/index.js';
-import { type Event, NAME_END } from '../../event/index.js';
+import {
+  ANY_NAMESPACE,
+  canonicalTags,
+  type Event,
+  NAME_END,
+  type NamespaceFilter,
+  narrowed,
+  type Ordering,
+  tagOfKey,
+} from '../../event/index.js';
 import {
   batchesOf,
   compileStoredFilter,
@@ -12,13 +21,30 @@ import {
 import type { LogMatches } from '../ports.js';
 import { type GroupFilter, type QueuedEvent, withDueCopies } from '../schedule/due-copies.js';
 
-/** Compiles a consumer group's filter, optionally narrowed to one namespace. */
-export function groupFilter(terms: FilterTerms, only?: string): GroupFilter {
+export function groupFilter(terms: FilterTerms): GroupFilter {
+  return withDueCopies(compileStoredFilter(terms));
+}
+
+/** Narrows a consumer group's filter to the events of one ordering key. */
+export function keyFilter(terms: FilterTerms, ordering: Ordering, key: string): GroupFilter {
   const filter = compileStoredFilter(terms);
-  if (only === undefined) return withDueCopies(filter);
-  const isWanted = filter.namespaces.matches(only);
-  const matches = (name: string): boolean => isWanted && name === only;
-  return withDueCopies({ ...filter, namespaces: { prefixes: [only + NAME_END], names: [only], matches } });
+  const tag = tagOfKey(key);
+  const { items = [{ namespaces: ANY_NAMESPACE, types: [], tags: [] }] } = filter;
+  const candidates = withDueCopies(
+    tag === undefined
+      ? { ...filter, namespaces: narrowed(filter.namespaces, namespacesOfKey(key, ordering)) }
+      : { ...filter, items: items.map((item) => ({ ...item, tags: canonicalTags([...item.tags, tag]) })) },
+  );
+  const view = (stored: Event): QueuedEvent | undefined => {
+    const event = viewed(stored, candidates);
+    return event !== undefined && ordering.keyOf(event) === key ? event : undefined;
+  };
+  return { ...candidates, view };
+}
+
+function namespacesOfKey(key: string, { hasRules }: Ordering): NamespaceFilter {
+  if (!hasRules) return { prefixes: [key + NAME_END], names: [key], matches: (name) => name === key };
+  return { prefixes: [key + NAME_END, `${key}/`], matches: (name) => name === key || name.startsWith(`${key}/`) };
 }
 
 /** Returns the events after a counter that match a filter, in order. */

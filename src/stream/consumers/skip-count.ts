@@ -7,7 +7,7 @@ import { type CountedLog, EventSet, scanToCount } from './tally.js';
 
 /** Unsettled events that retention is about to remove. */
 interface Preview {
-  /** The events' counters by deferred namespace. Events of other namespaces are under the empty string. */
+  /** The events' counters by deferred ordering key. Other events are under the empty string. */
   readonly counters: Map<string, number[]>;
   readonly first: number;
   /** The lowest cursor of a deferred namespace, or infinity. */
@@ -49,8 +49,9 @@ export class SkipCount {
     this.preview = preview;
     try {
       await scanToCount(this.log, groupFilter(group.settings.filter), [range[0], set.end], ({ events, through }) => {
-        for (const { id, namespace } of events.filter((event) => set.has(event))) {
-          const key = id.counter >= (set.cursorOf(namespace) ?? firstKept) ? namespace : '';
+        for (const event of events.filter((each) => set.has(each))) {
+          const { id } = event;
+          const key = set.deferredKeyOf(event) ?? '';
           if (preview.counters.get(key)?.push(id.counter) === undefined) preview.counters.set(key, [id.counter]);
         }
         preview.through = through;

@@ -1,6 +1,6 @@
 import type { Semaphore } from '../../async/index.js';
 import { FlotillaError, firstWhere } from '../../base/index.js';
-import type { Event } from '../../event/index.js';
+import { type Event, Ordering } from '../../event/index.js';
 import {
   type ConsumerGroup,
   type CounterRange,
@@ -13,16 +13,23 @@ import {
 import type { GroupFilter } from '../schedule/due-copies.js';
 import { type ScannedLog, type ScanStep, scanLog } from './log-scan.js';
 
-/** A set of events, defined by counter ranges plus per-namespace cursors, each of which extends to `end`. */
+/** A set of events, defined by counter ranges plus cursors of ordering keys, each of which extends to `end`. */
 export class EventSet {
   readonly ranges: readonly CounterRange[];
   readonly cursors: ReadonlyMap<string, number>;
+  readonly ordering: Ordering;
   readonly end: number;
   /** The counter ranges that may contain events of the set. */
   readonly extent: readonly CounterRange[];
   private readonly usesHashes: boolean;
 
-  constructor(ranges: readonly CounterRange[], end: number, cursors: ReadonlyMap<string, number> = new Map()) {
+  constructor(
+    ranges: readonly CounterRange[],
+    end: number,
+    cursors: ReadonlyMap<string, number> = new Map(),
+    ordering = new Ordering(),
+  ) {
+    this.ordering = ordering;
     this.ranges = ranges;
     this.cursors = cursors;
     this.usesHashes = [...cursors.keys()].some(isHashed);
@@ -31,23 +38,31 @@ export class EventSet {
   }
 
   /** The events from `first` to `end` that a consumer group has not settled. */
-  static unsettled({ position, settled, deferred = [] }: ConsumerGroup, first: number, end: number): EventSet {
-    const cursors = new Map(deferred.map(([namespace, next]) => [namespace, Math.max(first, next)]));
-    return new EventSet(without(rangeOf(Math.max(first, position + 1), end), settled), end, cursors);
+  static unsettled(
+    { position, settled, settings, deferred = [] }: ConsumerGroup,
+    first: number,
+    end: number,
+  ): EventSet {
+    const cursors = new Map(deferred.map(([key, next]) => [key, Math.max(first, next)]));
+    const ordering = new Ordering(cursors.size === 0 ? [] : settings.orderBy);
+    return new EventSet(without(rangeOf(Math.max(first, position + 1), end), settled), end, cursors, ordering);
   }
 
-  has({ id: { counter }, namespace }: Event): boolean {
-    return isIn(this.ranges, counter) || counter >= (this.cursorOf(namespace) ?? Number.POSITIVE_INFINITY);
+  has(event: Event): boolean {
+    return isIn(this.ranges, event.id.counter) || this.deferredKeyOf(event) !== undefined;
   }
 
-  cursorOf(namespace: string): number | undefined {
-    return this.cursors.get(this.usesHashes ? hashedName(namespace) : namespace);
+  /** The event's ordering key, if a cursor puts the event in the set. */
+  deferredKeyOf(event: Event): string | undefined {
+    const key = this.ordering.keyOf(event);
+    const next = this.cursors.get(this.usesHashes ? hashedName(key) : key);
+    return event.id.counter >= (next ?? Number.POSITIVE_INFINITY) ? key : undefined;
   }
 
   /** The counters at which the two sets may differ. */
   difference(other: EventSet): CounterRange[] {
-    const moves = [...new Set([...this.cursors.keys(), ...other.cursors.keys()])].flatMap((namespace) => {
-      const both = [this, other].map(({ cursors }) => cursors.get(namespace) ?? this.end + 1);
+    const moves = [...new Set([...this.cursors.keys(), ...other.cursors.keys()])].flatMap((key) => {
+      const both = [this, other].map(({ cursors }) => cursors.get(key) ?? this.end + 1);
       return rangeOf(Math.min(...both), Math.max(...both) - 1);
     });
     return mergeRanges([...without(this.ranges, other.ranges), ...without(other.ranges, this.ranges), ...moves]);

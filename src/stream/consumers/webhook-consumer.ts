@@ -155,7 +155,7 @@ export class WebhookConsumer {
     const backoffMs = Math.min(settings.backoffMaxMs, settings.backoffMs * 2 ** (attempt.attempt - 1));
     // Jitter keeps deliveries that failed together from being retried together.
     const pauseMs = Math.max(retryAfterMs, backoffMs * (0.75 + random() / 2));
-    return { retryMs: Math.ceil(Math.min(PAUSE_MS_MAX, pauseMs)) };
+    return { retryMs: Math.ceil(Math.min(PAUSE_MS_MAX, pauseMs)), error: outcomeOf(attempt) };
   }
 }
 
@@ -170,6 +170,11 @@ export async function attemptDelivery(
   const { retryAfterMs, status, error, answer } = await transport.post(request, signal);
   const tookMs = Math.round(clock.nowMs() - beganMs);
   return { attempt: { id: request.event.id, attempt, atMs, tookMs, status, error, answer }, retryAfterMs };
+}
+
+/** Names the status only, because callers that may not see the webhook's URL can list its jobs. */
+function outcomeOf({ status }: WebhookAttempt): string {
+  return status === 0 ? 'no response' : `status ${status}`;
 }
 
 function reasonFor({ attempt, status, error }: WebhookAttempt): string {

@@ -58,12 +58,25 @@ export class TestGroup {
     );
   }
 
+  /** Like {@link set}, but as the service does it: connected consumers keep their events. */
+  async update(changes: Partial<GroupSettings>): Promise<void> {
+    let isDone = false;
+    const updated = this.stream.consumers.update('a', ({ settings }) => ({ settings: { ...settings, ...changes } }));
+    const done = (): void => {
+      isDone = true;
+    };
+    updated.then(done, done);
+    while (!isDone) await this.cluster.propagateCommit();
+    await this.run(updated);
+  }
+
   async join(credit = 1000, kind?: ConsumerPort['kind']): Promise<TestConsumer> {
     const inbox: Delivery[] = [];
     const port: ConsumerPort = {
       address: '',
       kind,
       deliver: (some) => void inbox.push(...some),
+      follows: () => true,
       ended: () => undefined,
     };
     const seat = await this.run(this.stream.consumers.join('a', port));

@@ -16,6 +16,13 @@ export enum GroupOrder {
   NONE = 3,
 }
 
+export enum JobState {
+  UNSPECIFIED = 0,
+  RUNNING = 1,
+  RETRYING = 2,
+  DECLINED = 3,
+}
+
 export interface GroupSettings {
   filter: Filter | undefined;
   order: GroupOrder;
@@ -25,6 +32,13 @@ export interface GroupSettings {
   backoffMaxMs: number;
   maxInFlight: number;
   maxInFlightPerMember: number;
+  orderBy: OrderRule[];
+  derivedOrder: boolean;
+}
+
+export interface OrderRule {
+  namespace: string;
+  tag: string;
 }
 
 export interface CreateGroupRequest {
@@ -32,6 +46,8 @@ export interface CreateGroupRequest {
   name: string;
   settings: GroupSettings | undefined;
   start: GroupStart | undefined;
+  growFilter: boolean;
+  derivedOrderBy: OrderRule[];
 }
 
 export interface CreateGroupResponse {
@@ -129,11 +145,55 @@ export interface Group {
   backlogComplete: boolean;
   backlogCountedThrough: number;
   paused: boolean;
+  failing: number;
+  declined: number;
 }
 
 export interface GroupMember {
   address: string;
   inFlight: number;
+  name: string;
+}
+
+export interface ListJobsRequest {
+  stream: string;
+  name: string;
+  limit: number;
+}
+
+export interface ListJobsResponse {
+  jobs: Job[];
+}
+
+export interface Job {
+  id: string;
+  namespace: string;
+  type: string;
+  state: JobState;
+  attempt: number;
+  lastError: string;
+  nextTryMs: number;
+  consumer: string;
+}
+
+export interface RetryJobsRequest {
+  stream: string;
+  name: string;
+  ids: string[];
+}
+
+export interface RetryJobsResponse {
+  count: number;
+}
+
+export interface ParkJobsRequest {
+  stream: string;
+  name: string;
+  ids: string[];
+}
+
+export interface ParkJobsResponse {
+  count: number;
 }
 
 export interface ListParkedRequest {
@@ -192,6 +252,8 @@ export interface JoinGroup {
   packed: boolean;
   incarnation: string;
   tracksLeases: boolean;
+  followsChanges: boolean;
+  consumerName: string;
 }
 
 export interface Settlement {
@@ -211,6 +273,7 @@ export interface Answer {
     | { $case: "extend"; value: boolean }
     | { $case: "release"; value: boolean }
     | { $case: "hold"; value: boolean }
+    | { $case: "decline"; value: boolean }
     | undefined;
 }
 
@@ -227,9 +290,11 @@ export interface ConsumeResponse {
     | { $case: "packed"; value: PackedDeliveries }
     | { $case: "expired"; value: ExpiredDeliveries }
     | { $case: "ackTimeoutMs"; value: number }
+    | { $case: "settings"; value: GroupSettings }
     | undefined;
   incarnation: string;
   tracksLeases: boolean;
+  followsChanges: boolean;
 }
 
 export interface ExpiredDeliveries {
@@ -267,6 +332,8 @@ function createBaseGroupSettings(): GroupSettings {
     backoffMaxMs: 0,
     maxInFlight: 0,
     maxInFlightPerMember: 0,
+    orderBy: [],
+    derivedOrder: false,
   };
 }
 
@@ -295,6 +362,12 @@ export const GroupSettings: MessageFns<GroupSettings> = {
     }
     if (message.maxInFlightPerMember !== 0) {
       writer.uint32(64).int32(message.maxInFlightPerMember);
+    }
+    for (const v of message.orderBy) {
+      OrderRule.encode(v!, writer.uint32(74).fork()).join();
+    }
+    if (message.derivedOrder !== false) {
+      writer.uint32(80).bool(message.derivedOrder);
     }
     return writer;
   },
@@ -376,6 +449,79 @@ export const GroupSettings: MessageFns<GroupSettings> = {
             message.maxInFlightPerMember = reader.int32();
             continue;
           }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.orderBy.push(OrderRule.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.derivedOrder = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseOrderRule(): OrderRule {
+  return { namespace: "", tag: "" };
+}
+
+export const OrderRule: MessageFns<OrderRule> = {
+  encode(message: OrderRule, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.namespace !== "") {
+      writer.uint32(10).string(message.namespace);
+    }
+    if (message.tag !== "") {
+      writer.uint32(18).string(message.tag);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): OrderRule {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseOrderRule();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.namespace = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.tag = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -390,7 +536,7 @@ export const GroupSettings: MessageFns<GroupSettings> = {
 };
 
 function createBaseCreateGroupRequest(): CreateGroupRequest {
-  return { stream: "", name: "", settings: undefined, start: undefined };
+  return { stream: "", name: "", settings: undefined, start: undefined, growFilter: false, derivedOrderBy: [] };
 }
 
 export const CreateGroupRequest: MessageFns<CreateGroupRequest> = {
@@ -406,6 +552,12 @@ export const CreateGroupRequest: MessageFns<CreateGroupRequest> = {
     }
     if (message.start !== undefined) {
       GroupStart.encode(message.start, writer.uint32(34).fork()).join();
+    }
+    if (message.growFilter !== false) {
+      writer.uint32(40).bool(message.growFilter);
+    }
+    for (const v of message.derivedOrderBy) {
+      OrderRule.encode(v!, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -453,6 +605,22 @@ export const CreateGroupRequest: MessageFns<CreateGroupRequest> = {
             }
 
             message.start = GroupStart.decode(reader, reader.uint32());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.growFilter = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.derivedOrderBy.push(OrderRule.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -1366,6 +1534,8 @@ function createBaseGroup(): Group {
     backlogComplete: false,
     backlogCountedThrough: 0,
     paused: false,
+    failing: 0,
+    declined: 0,
   };
 }
 
@@ -1415,6 +1585,12 @@ export const Group: MessageFns<Group> = {
     }
     if (message.paused !== false) {
       writer.uint32(120).bool(message.paused);
+    }
+    if (message.failing !== 0) {
+      writer.uint32(128).int32(message.failing);
+    }
+    if (message.declined !== 0) {
+      writer.uint32(136).int32(message.declined);
     }
     return writer;
   },
@@ -1552,6 +1728,22 @@ export const Group: MessageFns<Group> = {
             message.paused = reader.bool();
             continue;
           }
+          case 16: {
+            if (tag !== 128) {
+              break;
+            }
+
+            message.failing = reader.int32();
+            continue;
+          }
+          case 17: {
+            if (tag !== 136) {
+              break;
+            }
+
+            message.declined = reader.int32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1566,7 +1758,7 @@ export const Group: MessageFns<Group> = {
 };
 
 function createBaseGroupMember(): GroupMember {
-  return { address: "", inFlight: 0 };
+  return { address: "", inFlight: 0, name: "" };
 }
 
 export const GroupMember: MessageFns<GroupMember> = {
@@ -1576,6 +1768,9 @@ export const GroupMember: MessageFns<GroupMember> = {
     }
     if (message.inFlight !== 0) {
       writer.uint32(16).int32(message.inFlight);
+    }
+    if (message.name !== "") {
+      writer.uint32(26).string(message.name);
     }
     return writer;
   },
@@ -1607,6 +1802,479 @@ export const GroupMember: MessageFns<GroupMember> = {
             }
 
             message.inFlight = reader.int32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseListJobsRequest(): ListJobsRequest {
+  return { stream: "", name: "", limit: 0 };
+}
+
+export const ListJobsRequest: MessageFns<ListJobsRequest> = {
+  encode(message: ListJobsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stream !== "") {
+      writer.uint32(10).string(message.stream);
+    }
+    if (message.name !== "") {
+      writer.uint32(18).string(message.name);
+    }
+    if (message.limit !== 0) {
+      writer.uint32(24).uint32(message.limit);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListJobsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListJobsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stream = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.limit = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseListJobsResponse(): ListJobsResponse {
+  return { jobs: [] };
+}
+
+export const ListJobsResponse: MessageFns<ListJobsResponse> = {
+  encode(message: ListJobsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.jobs) {
+      Job.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListJobsResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListJobsResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.jobs.push(Job.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseJob(): Job {
+  return { id: "", namespace: "", type: "", state: 0, attempt: 0, lastError: "", nextTryMs: 0, consumer: "" };
+}
+
+export const Job: MessageFns<Job> = {
+  encode(message: Job, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.namespace !== "") {
+      writer.uint32(18).string(message.namespace);
+    }
+    if (message.type !== "") {
+      writer.uint32(26).string(message.type);
+    }
+    if (message.state !== 0) {
+      writer.uint32(32).int32(message.state);
+    }
+    if (message.attempt !== 0) {
+      writer.uint32(40).uint32(message.attempt);
+    }
+    if (message.lastError !== "") {
+      writer.uint32(50).string(message.lastError);
+    }
+    if (message.nextTryMs !== 0) {
+      writer.uint32(56).int64(message.nextTryMs);
+    }
+    if (message.consumer !== "") {
+      writer.uint32(66).string(message.consumer);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Job {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseJob();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.namespace = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.type = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.state = reader.int32() as any;
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.attempt = reader.uint32();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.lastError = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.nextTryMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.consumer = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRetryJobsRequest(): RetryJobsRequest {
+  return { stream: "", name: "", ids: [] };
+}
+
+export const RetryJobsRequest: MessageFns<RetryJobsRequest> = {
+  encode(message: RetryJobsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stream !== "") {
+      writer.uint32(10).string(message.stream);
+    }
+    if (message.name !== "") {
+      writer.uint32(18).string(message.name);
+    }
+    for (const v of message.ids) {
+      writer.uint32(26).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RetryJobsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRetryJobsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stream = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.ids.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRetryJobsResponse(): RetryJobsResponse {
+  return { count: 0 };
+}
+
+export const RetryJobsResponse: MessageFns<RetryJobsResponse> = {
+  encode(message: RetryJobsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.count !== 0) {
+      writer.uint32(8).int64(message.count);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RetryJobsResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRetryJobsResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.count = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseParkJobsRequest(): ParkJobsRequest {
+  return { stream: "", name: "", ids: [] };
+}
+
+export const ParkJobsRequest: MessageFns<ParkJobsRequest> = {
+  encode(message: ParkJobsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stream !== "") {
+      writer.uint32(10).string(message.stream);
+    }
+    if (message.name !== "") {
+      writer.uint32(18).string(message.name);
+    }
+    for (const v of message.ids) {
+      writer.uint32(26).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ParkJobsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseParkJobsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stream = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.ids.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseParkJobsResponse(): ParkJobsResponse {
+  return { count: 0 };
+}
+
+export const ParkJobsResponse: MessageFns<ParkJobsResponse> = {
+  encode(message: ParkJobsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.count !== 0) {
+      writer.uint32(8).int64(message.count);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ParkJobsResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseParkJobsResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.count = longToNumber(reader.int64());
             continue;
           }
         }
@@ -2191,7 +2859,16 @@ export const ConsumeRequest: MessageFns<ConsumeRequest> = {
 };
 
 function createBaseJoinGroup(): JoinGroup {
-  return { stream: "", group: "", leaderOnly: false, packed: false, incarnation: "", tracksLeases: false };
+  return {
+    stream: "",
+    group: "",
+    leaderOnly: false,
+    packed: false,
+    incarnation: "",
+    tracksLeases: false,
+    followsChanges: false,
+    consumerName: "",
+  };
 }
 
 export const JoinGroup: MessageFns<JoinGroup> = {
@@ -2213,6 +2890,12 @@ export const JoinGroup: MessageFns<JoinGroup> = {
     }
     if (message.tracksLeases !== false) {
       writer.uint32(48).bool(message.tracksLeases);
+    }
+    if (message.followsChanges !== false) {
+      writer.uint32(56).bool(message.followsChanges);
+    }
+    if (message.consumerName !== "") {
+      writer.uint32(66).string(message.consumerName);
     }
     return writer;
   },
@@ -2276,6 +2959,22 @@ export const JoinGroup: MessageFns<JoinGroup> = {
             }
 
             message.tracksLeases = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.followsChanges = reader.bool();
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.consumerName = reader.string();
             continue;
           }
         }
@@ -2401,6 +3100,9 @@ export const Answer: MessageFns<Answer> = {
       case "hold":
         writer.uint32(64).bool(message.outcome.value);
         break;
+      case "decline":
+        writer.uint32(72).bool(message.outcome.value);
+        break;
     }
     return writer;
   },
@@ -2482,6 +3184,14 @@ export const Answer: MessageFns<Answer> = {
             message.outcome = { $case: "hold", value: reader.bool() };
             continue;
           }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.outcome = { $case: "decline", value: reader.bool() };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2553,7 +3263,7 @@ export const Retry: MessageFns<Retry> = {
 };
 
 function createBaseConsumeResponse(): ConsumeResponse {
-  return { response: undefined, incarnation: "", tracksLeases: false };
+  return { response: undefined, incarnation: "", tracksLeases: false, followsChanges: false };
 }
 
 export const ConsumeResponse: MessageFns<ConsumeResponse> = {
@@ -2577,12 +3287,18 @@ export const ConsumeResponse: MessageFns<ConsumeResponse> = {
       case "ackTimeoutMs":
         writer.uint32(56).int64(message.response.value);
         break;
+      case "settings":
+        GroupSettings.encode(message.response.value, writer.uint32(74).fork()).join();
+        break;
     }
     if (message.incarnation !== "") {
       writer.uint32(42).string(message.incarnation);
     }
     if (message.tracksLeases !== false) {
       writer.uint32(64).bool(message.tracksLeases);
+    }
+    if (message.followsChanges !== false) {
+      writer.uint32(80).bool(message.followsChanges);
     }
     return writer;
   },
@@ -2648,6 +3364,14 @@ export const ConsumeResponse: MessageFns<ConsumeResponse> = {
             message.response = { $case: "ackTimeoutMs", value: longToNumber(reader.int64()) };
             continue;
           }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.response = { $case: "settings", value: GroupSettings.decode(reader, reader.uint32()) };
+            continue;
+          }
           case 5: {
             if (tag !== 42) {
               break;
@@ -2662,6 +3386,14 @@ export const ConsumeResponse: MessageFns<ConsumeResponse> = {
             }
 
             message.tracksLeases = reader.bool();
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.followsChanges = reader.bool();
             continue;
           }
         }
@@ -3078,6 +3810,30 @@ export const GroupServiceDefinition = {
       requestStream: true,
       responseType: ConsumeResponse as typeof ConsumeResponse,
       responseStream: true,
+      options: {},
+    },
+    listJobs: {
+      name: "ListJobs",
+      requestType: ListJobsRequest as typeof ListJobsRequest,
+      requestStream: false,
+      responseType: ListJobsResponse as typeof ListJobsResponse,
+      responseStream: false,
+      options: {},
+    },
+    retryJobs: {
+      name: "RetryJobs",
+      requestType: RetryJobsRequest as typeof RetryJobsRequest,
+      requestStream: false,
+      responseType: RetryJobsResponse as typeof RetryJobsResponse,
+      responseStream: false,
+      options: {},
+    },
+    parkJobs: {
+      name: "ParkJobs",
+      requestType: ParkJobsRequest as typeof ParkJobsRequest,
+      requestStream: false,
+      responseType: ParkJobsResponse as typeof ParkJobsResponse,
+      responseStream: false,
       options: {},
     },
     listParked: {

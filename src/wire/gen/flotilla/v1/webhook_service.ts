@@ -7,7 +7,7 @@
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import { Filter } from "./event_service.js";
-import { Group, GroupOrder, GroupStart } from "./group_service.js";
+import { Group, GroupOrder, GroupStart, OrderRule } from "./group_service.js";
 
 export enum WebhookFormat {
   UNSPECIFIED = 0,
@@ -41,6 +41,7 @@ export interface WebhookSettings {
   maxPerMinute: number;
   headers: WebhookHeaders | undefined;
   ids: WebhookIds;
+  orderBy: OrderRule[];
 }
 
 export interface WebhookHeaders {
@@ -186,6 +187,7 @@ function createBaseWebhookSettings(): WebhookSettings {
     maxPerMinute: 0,
     headers: undefined,
     ids: 0,
+    orderBy: [],
   };
 }
 
@@ -229,6 +231,9 @@ export const WebhookSettings: MessageFns<WebhookSettings> = {
     }
     if (message.ids !== 0) {
       writer.uint32(104).int32(message.ids);
+    }
+    for (const v of message.orderBy) {
+      OrderRule.encode(v!, writer.uint32(114).fork()).join();
     }
     return writer;
   },
@@ -348,6 +353,14 @@ export const WebhookSettings: MessageFns<WebhookSettings> = {
             }
 
             message.ids = reader.int32() as any;
+            continue;
+          }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.orderBy.push(OrderRule.decode(reader, reader.uint32()));
             continue;
           }
         }

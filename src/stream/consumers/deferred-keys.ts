@@ -10,27 +10,27 @@ import {
 import type { Lanes } from './lanes.js';
 import { type ScannedLog, scanLog } from './log-scan.js';
 import { EventCopier, type Lane, type OpenEvent, weightOf } from './open-event.js';
-import { groupFilter } from './selected.js';
+import { groupFilter, keyFilter } from './selected.js';
 
 export interface Deferred {
-  /** A hash until the first event of the namespace is read. */
-  namespace: string;
-  /** The namespace's events from this counter on are only in the log. */
+  /** A hash until the first event of the key is read. */
+  key: string;
+  /** The key's events from this counter on are only in the log. */
   next: number;
   /** The number of reloaded events that are not settled. */
   loaded: number;
 }
 
 /**
- * Namespaces whose backlog stays in the log, so that it cannot fill their consumer group's memory. The feed skips them.
+ * Ordering keys whose backlog stays in the log, so that it cannot fill their consumer group's memory. The feed skips them.
  * Each has its own cursor and is reloaded through the index, a few events at a time, until it has caught up.
  */
-export class DeferredNamespaces {
+export class DeferredKeys {
   private readonly log: ScannedLog;
   private readonly lanes: Lanes;
   private readonly filter: StoredFilter;
   private readonly all = new Map<string, Deferred>();
-  /** Deferred namespaces that may have run out of loaded events. */
+  /** Deferred keys that may have run out of loaded events. */
   private readonly candidates = new Set<Deferred>();
   /** Those that are still known only by their hashes. */
   private readonly unnamed = new Set<Deferred>();
@@ -39,19 +39,20 @@ export class DeferredNamespaces {
     this.log = log;
     this.lanes = lanes;
     this.filter = settings.filter;
-    for (const [namespace, next] of deferred) this.candidates.add(this.add(namespace, next));
+    for (const [key, next] of deferred) this.candidates.add(this.add(key, next));
   }
 
   get size(): number {
     return this.all.size;
   }
 
-  nextOf(namespace: string): number | undefined {
-    return this.find(namespace)?.next;
+  nextOf(key: string): number | undefined {
+    return this.find(key)?.next;
   }
 
-  includes({ namespace, id }: Event): boolean {
-    return this.all.size > 0 && id.counter >= (this.nextOf(namespace) ?? Number.POSITIVE_INFINITY);
+  includes(event: Event): boolean {
+    if (this.all.size === 0) return false;
+    return event.id.counter >= (this.nextOf(this.lanes.ordering.keyOf(event)) ?? Number.POSITIVE_INFINITY);
   }
 
   /** Evicts about `bytes` from the longest lanes. The new cursors must be committed before the feed continues. */
@@ -72,36 +73,36 @@ export class DeferredNamespaces {
   /** Records that these events have been settled or skipped. */
   closed(events: readonly OpenEvent[]): void {
     if (this.all.size === 0) return;
-    for (const { namespace, isReloaded } of events) {
-      const deferred = this.all.get(namespace);
+    for (const open of events) {
+      const deferred = this.all.get(this.lanes.ordering.keyOf(open));
       if (deferred === undefined) continue;
-      if (isReloaded) deferred.loaded--;
+      if (open.reloadedFor !== undefined) deferred.loaded--;
       this.candidates.add(deferred);
     }
   }
 
-  /** Returns a namespace that needs reloading: it has no events in memory, and the feed has read up to its cursor. */
+  /** Returns a key that needs reloading: it has no events in memory, and the feed has read up to its cursor. */
   due(feedThrough: number): Deferred | undefined {
     for (const deferred of this.candidates) {
-      const { namespace, loaded, next } = deferred;
-      if (loaded > 0 || this.lanes.get(namespace)?.first !== undefined) this.candidates.delete(deferred);
+      const { key, loaded, next } = deferred;
+      if (loaded > 0 || this.lanes.get(key)?.first !== undefined) this.candidates.delete(deferred);
       else if (next <= feedThrough + 1) return deferred;
     }
     return undefined;
   }
 
-  /** Reads a namespace's next events. If there are none, it has caught up with the feed and is no longer deferred. */
+  /** Reads a key's next events. If there are none, it has caught up with the feed and is no longer deferred. */
   async reload(deferred: Deferred, feedThrough: number): Promise<OpenEvent[]> {
     if (this.unnamed.has(deferred)) await this.findNames(feedThrough);
     this.candidates.delete(deferred);
     const copier = new EventCopier();
     const loaded: OpenEvent[] = [];
     let bytesLeft = Math.min(LIMITS.groupReserveBytes, LIMITS.groupBytes / 2 / this.all.size);
-    const filter = groupFilter(this.filter, deferred.namespace);
+    const filter = keyFilter(this.filter, this.lanes.ordering, deferred.key);
     for await (const { events } of scanLog(this.log, filter, [deferred.next, feedThrough])) {
       for (const event of events) {
         const open = copier.copy(event);
-        open.isReloaded = true;
+        open.reloadedFor = deferred.key;
         deferred.next = open.counter + 1;
         deferred.loaded = loaded.push(open);
         bytesLeft -= open.weight;
@@ -109,27 +110,27 @@ export class DeferredNamespaces {
       }
       if (loaded.length > 0) return loaded;
     }
-    this.all.delete(deferred.namespace);
+    this.all.delete(deferred.key);
     this.unnamed.delete(deferred);
     return loaded;
   }
 
-  private find(namespace: string): Deferred | undefined {
-    const named = this.all.get(namespace);
-    const hashed = named !== undefined || this.unnamed.size === 0 ? undefined : this.all.get(hashedName(namespace));
+  private find(key: string): Deferred | undefined {
+    const named = this.all.get(key);
+    const hashed = named !== undefined || this.unnamed.size === 0 ? undefined : this.all.get(hashedName(key));
     if (hashed === undefined) return named;
     this.unnamed.delete(hashed);
-    this.all.delete(hashed.namespace);
-    hashed.namespace = namespace;
-    this.all.set(namespace, hashed);
+    this.all.delete(hashed.key);
+    hashed.key = key;
+    this.all.set(key, hashed);
     return hashed;
   }
 
-  /** One scan names all namespaces that have events up to `through`. The cursors of the others move past it. */
+  /** One scan names all keys that have events up to `through`. The cursors of the others move past it. */
   private async findNames(through: number): Promise<void> {
     const first = Math.min(...[...this.unnamed].map(({ next }) => next));
     for await (const { events } of scanLog(this.log, groupFilter(this.filter), [first, through])) {
-      for (const { namespace } of events) this.find(namespace);
+      for (const event of events) this.find(this.lanes.ordering.keyOf(event));
       if (this.unnamed.size === 0) return;
     }
     for (const deferred of this.unnamed) deferred.next = Math.max(deferred.next, through + 1);
@@ -140,7 +141,9 @@ export class DeferredNamespaces {
     if (known === undefined && this.all.size >= LIMITS.deferredNamespaces) return [];
     // A cursor must not precede a settled event, or that event would be redelivered.
     const events = this.lanes.takeWaiting(lane, (open) =>
-      known === undefined ? open.copies === undefined && open.counter > lane.lastSettled : open.isReloaded,
+      known === undefined
+        ? open.copies === undefined && open.counter > lane.lastSettled
+        : open.reloadedFor !== undefined,
     );
     const [first] = events;
     if (first === undefined) return events;
@@ -154,10 +157,10 @@ export class DeferredNamespaces {
     return events;
   }
 
-  private add(namespace: string, next: number): Deferred {
-    const deferred = { namespace, next, loaded: 0 };
-    this.all.set(namespace, deferred);
-    if (isHashed(namespace)) this.unnamed.add(deferred);
+  private add(key: string, next: number): Deferred {
+    const deferred = { key, next, loaded: 0 };
+    this.all.set(key, deferred);
+    if (isHashed(key)) this.unnamed.add(deferred);
     return deferred;
   }
 }

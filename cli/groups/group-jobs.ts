@@ -1,0 +1,79 @@
+import { Command } from 'commander';
+import { oneLine } from '../../src/base/index.js';
+import type { GroupJob } from '../../src/client/index.js';
+import { checkGroupName, parseEventId } from '../../src/event/index.js';
+import { collect } from '../command-word.js';
+import { clientCommand, Settings, withClient, withReader } from '../io/options.js';
+import { printResult, tableOf } from '../io/output.js';
+import { type Family, NOUNS } from './group-parked.js';
+
+/** `flotilla group jobs …`: manages the events that a consumer group is working on. */
+export function jobsCommand(family: Family = 'group'): Command {
+  return new Command('jobs')
+    .description('list, retry and park running or failing events')
+    .addCommand(listCommand(family))
+    .addCommand(changeCommand(family, 'retry'))
+    .addCommand(changeCommand(family, 'park'));
+}
+
+function listCommand(family: Family): Command {
+  const help = `An event is running, retrying after a failure, or declined because no connected
+consumer knows it. Failures are listed first.
+
+Example:
+  $ flotilla ${family} jobs list billing`;
+  const command = clientCommand('list', 'list events with their attempt, last error and next try', help)
+    .argument('<name>', `${NOUNS[family]} name`)
+    .option('-l, --limit <number>', 'maximum number of events (default and maximum: 1000)')
+    .option('--json', 'print a JSON array');
+  return command.action(async (name: string) => {
+    const settings = new Settings(command);
+    settings.checkedArgument('name', () => checkGroupName(name, 'name'));
+    const limit = settings.integer('limit', 0, Number.MAX_SAFE_INTEGER);
+    const jobs = await withReader(settings, (client) => client.group(name).jobs({ limit }));
+    await printResult(settings.flag('json') ? jobs : tableOf([TITLES, ...jobs.map(rowOf)]));
+  });
+}
+
+const TITLES = ['EVENT', 'STATE', 'ATTEMPT', 'NEXT TRY', 'CONSUMER', 'NAMESPACE', 'LAST ERROR'];
+
+function rowOf({ id, state, attempt, nextTryAt, consumer, namespace, lastError }: GroupJob): string[] {
+  const cells = [id, state, String(attempt), nextTryAt?.toISOString(), consumer, namespace, lastError];
+  return cells.map((cell) => oneLine(cell || '-'));
+}
+
+const CHANGES = {
+  retry: {
+    description: 'retry failed events without waiting for their backoff',
+    ids: 'event id; repeatable (default: all failed events)',
+    done: 'Retrying',
+    method: 'retryNow',
+  },
+  park: {
+    description: 'park retrying or declined events, so that later events can run',
+    ids: 'event id; repeatable (required)',
+    done: 'Parked',
+    method: 'parkNow',
+  },
+} as const;
+
+function changeCommand(family: Family, word: keyof typeof CHANGES): Command {
+  const { description, ids: idHelp, done, method } = CHANGES[word];
+  const help = `Running events are not affected.\n\nExample:\n  $ flotilla ${family} jobs ${word} billing --id 12345.1`;
+  const command = clientCommand(word, description, help)
+    .argument('<name>', `${NOUNS[family]} name`)
+    .option('--id <id>', idHelp, collect)
+    .option('--json', 'print the result as JSON');
+  return command.action(async (name: string) => {
+    const settings = new Settings(command);
+    settings.checkedArgument('name', () => checkGroupName(name, 'name'));
+    const ids = settings.list('id') ?? [];
+    settings.checked('id', () => ids.map((id) => parseEventId(id, 'id')));
+    if (word === 'park' && ids.length === 0) settings.missing('id');
+    const count = await withClient(settings, (client) =>
+      ids.length === 0 ? client.group(name).retryNow() : client.group(name)[method]({ ids }),
+    );
+    const text = `${done} ${count} ${count === 1 ? 'event' : 'events'} of ${family} ${name}\n`;
+    await printResult(settings.flag('json') ? { count } : text);
+  });
+}

@@ -1,0 +1,72 @@
+import { invalidArgument, LIMITS } from '../../base/index.js';
+import { parseEventId } from '../../event/index.js';
+import { proto } from '../../wire/index.js';
+import { checkTexts } from '../arguments.js';
+import { callWithRetry } from '../connection/call-with-retry.js';
+import type { ClientContext } from '../connection/retry-state.js';
+import { type CallOptions, signalOf } from '../connection/signals.js';
+import { optionsCheck } from '../option-check.js';
+import { countOf } from '../read/bounds.js';
+
+const GROUP = proto.GroupServiceDefinition;
+
+/** The protocol encodes each value as its index plus one. */
+const STATES = ['running', 'retrying', 'declined'] as const;
+
+/** An event that a consumer group has delivered and not yet settled. */
+export interface GroupJob {
+  /** The event's id. */
+  readonly id: string;
+  readonly namespace: string;
+  readonly type: string;
+  /** `retrying`: it failed, and waits for its backoff or a consumer. `declined`: no connected consumer knows it. */
+  readonly state: (typeof STATES)[number];
+  /** The number of the running attempt, or of the next one. */
+  readonly attempt: number;
+  /** Empty if no attempt has failed under the current leader. */
+  readonly lastError: string;
+  /** The end of the backoff. Absent if the event is not waiting for one. */
+  readonly nextTryAt?: Date;
+  /** The name or address of the consumer that holds the event, or empty. */
+  readonly consumer: string;
+}
+
+export interface JobsOptions extends CallOptions {
+  /** The maximum number of jobs. Default and maximum: 1,000. */
+  readonly limit?: number | undefined;
+}
+
+export interface JobSelection extends CallOptions {
+  /** Up to 1,000 event ids. */
+  readonly ids?: readonly string[] | undefined;
+}
+
+const checkJobsOptions = optionsCheck<JobsOptions>({ limit: 'any', signal: 'signal' });
+const checkSelection = optionsCheck<JobSelection>({ ids: 'any', signal: 'signal' }, { refused: /^(?:event)?ids?$/i });
+
+export async function listJobs(context: ClientContext, name: string, options: JobsOptions): Promise<GroupJob[]> {
+  const signal = signalOf(options, checkJobsOptions);
+  const request = { stream: context.stream, name, limit: Math.min(countOf(options.limit, 'limit'), LIMITS.listedJobs) };
+  const { jobs } = await callWithRetry(context, GROUP, 'listJobs', request, { signal });
+  return jobs.map(({ id, namespace, type, state, attempt, lastError, nextTryMs, consumer }) => ({
+    ...{ id, namespace, type, state: STATES[state - 1] ?? 'running', attempt, lastError },
+    ...(nextTryMs > 0 && { nextTryAt: new Date(nextTryMs) }),
+    consumer,
+  }));
+}
+
+/** Resolves with the number of events affected. */
+export async function changeJobs(
+  context: ClientContext,
+  name: string,
+  method: 'retryJobs' | 'parkJobs',
+  selection: JobSelection,
+): Promise<number> {
+  const signal = signalOf(selection, checkSelection);
+  const { ids = [] } = selection;
+  checkTexts(ids, 'ids');
+  if (ids.length === 0 && selection.ids !== undefined) throw invalidArgument('ids: is empty');
+  for (const [at, id] of ids.entries()) parseEventId(id, `ids[${at}]`);
+  const request = { stream: context.stream, name, ids: [...ids] };
+  return (await callWithRetry(context, GROUP, method, request, { signal })).count;
+}

@@ -1,0 +1,170 @@
+import { hasControls, invalidArgument, LIMITS } from '../base/index.js';
+import { excerpt, utf8Length } from './text.js';
+
+/** Assigns an ordering key to some events. It has at least one of the two fields. */
+export interface OrderRule {
+  /** A template such as `/orders/{id}`. The rule applies to its namespaces and everything below them. */
+  readonly namespace?: string | undefined;
+  /** The key is the event's tag with this prefix. If absent, it is the part of the namespace that the template matches. */
+  readonly tag?: string | undefined;
+}
+
+export interface OrderedEvent {
+  readonly namespace: string;
+  /** Sorted. */
+  readonly tags?: readonly string[] | undefined;
+}
+
+/** Starts a key that is a tag. No namespace contains this character. */
+const TAG_MARK = '\0';
+const PARAMETER = /^\{[A-Za-z]\w*\}$/;
+const ANY = '*';
+
+/** A node of the trie of templates. */
+interface Branch {
+  readonly children: Map<string, Branch>;
+  readonly tags: string[];
+  isKey: boolean;
+}
+
+interface Match {
+  readonly key: string;
+  /** The length of the namespace's matching part. */
+  readonly length: number;
+}
+
+/** Maps events to ordering keys. The longest template that yields a key wins, and the default key is the namespace. */
+export class Ordering {
+  private readonly root = newBranch();
+  readonly hasRules: boolean;
+
+  constructor(rules: readonly OrderRule[] = []) {
+    this.hasRules = rules.length > 0;
+    for (const { namespace, tag } of rules) {
+      let branch = this.root;
+      for (const part of partsOf(namespace)) {
+        const child = branch.children.get(part) ?? newBranch();
+        branch.children.set(part, child);
+        branch = child;
+      }
+      if (tag === undefined) branch.isKey = true;
+      else branch.tags.push(tag);
+    }
+  }
+
+  keyOf(event: OrderedEvent): string {
+    return (this.hasRules ? longestMatch(this.root, event, -1)?.key : undefined) ?? event.namespace;
+  }
+}
+
+/** The tag that a key stands for, or undefined if the key is a namespace. */
+export function tagOfKey(key: string): string | undefined {
+  return key.startsWith(TAG_MARK) ? key.slice(1) : undefined;
+}
+
+function newBranch(): Branch {
+  return { children: new Map(), tags: [], isKey: false };
+}
+
+/** `length` characters of the namespace lead to `branch`. It is -1 at the root. */
+function longestMatch(branch: Branch, event: OrderedEvent, length: number): Match | undefined {
+  const { namespace } = event;
+  if (length < namespace.length && branch.children.size > 0) {
+    const slash = namespace.indexOf('/', length + 1);
+    const end = slash === -1 ? namespace.length : slash;
+    const part = namespace.slice(length + 1, end);
+    const [exact, any] = [branch.children.get(part), part === '' ? undefined : branch.children.get(ANY)];
+    const [one, other] = [exact && longestMatch(exact, event, end), any && longestMatch(any, event, end)];
+    const longer = other !== undefined && other.length > (one?.length ?? -1) ? other : one;
+    if (longer !== undefined) return longer;
+  }
+  for (const prefix of branch.tags) {
+    const tag = event.tags?.find((each) => each.startsWith(prefix));
+    if (tag !== undefined) return { key: TAG_MARK + tag, length };
+  }
+  return branch.isKey ? { key: namespace.slice(0, length), length } : undefined;
+}
+
+function partsOf(template: string | undefined): string[] {
+  return template?.split('/').map((part) => (PARAMETER.test(part) ? ANY : part)) ?? [];
+}
+
+/** Rules with the same shape apply to the same namespaces. */
+function shapeOf({ namespace }: OrderRule): string {
+  return partsOf(namespace).join('/');
+}
+
+function identityOf(rule: OrderRule): string {
+  return `${shapeOf(rule)}${TAG_MARK}${rule.tag ?? ''}`;
+}
+
+/** Validates rules, and removes duplicates and absent fields. Throws INVALID_ARGUMENT. */
+export function checkedOrderRules(rules: readonly OrderRule[], field = 'orderBy'): OrderRule[] {
+  const distinct = new Map<string, OrderRule>();
+  let bytes = 0;
+  for (const [at, { namespace, tag }] of rules.entries()) {
+    const name = rules.length === 1 ? field : `${field}[${at}]`;
+    if (namespace === undefined && tag === undefined)
+      throw invalidArgument(`${name}: specify a namespace template, such as /orders/{id}, or a tag prefix`);
+    if (namespace !== undefined) bytes += checkTemplate(namespace, name);
+    if (tag !== undefined) bytes += checkText(tag, `${name}.tag`);
+    const rule = { ...(namespace !== undefined && { namespace }), ...(tag !== undefined && { tag }) };
+    if (!distinct.has(identityOf(rule))) distinct.set(identityOf(rule), rule);
+  }
+  if (distinct.size > LIMITS.orderRules || bytes > LIMITS.orderRuleBytes)
+    throw invalidArgument(`${field}: exceeds the limit of ${LIMITS.orderRules} keys or ${LIMITS.orderRuleBytes} bytes`);
+  return [...distinct.values()];
+}
+
+function checkText(text: string, field: string): number {
+  const bytes = utf8Length(text);
+  if (bytes !== undefined && bytes > 0 && bytes <= LIMITS.namespaceBytes && !hasControls(text)) return bytes;
+  throw invalidArgument(`${field}: must be 1 to ${LIMITS.namespaceBytes} bytes of text without control characters`);
+}
+
+function checkTemplate(template: string, field: string): number {
+  const bytes = checkText(template, field);
+  const parts = template.split('/');
+  if (parts.at(-1) !== '' && parts.every((part) => PARAMETER.test(part) || !/[{}*?[]/.test(part))) return bytes;
+  throw invalidArgument(
+    `${field}: ${excerpt(template)} is not a template such as /orders/{id}; each parameter must fill a path ` +
+      'component, and wildcards and a trailing slash are not allowed',
+  );
+}
+
+/** Whether two lists of rules assign the same keys. Parameter names do not matter. */
+export function areSameRules(one: readonly OrderRule[] = [], other: readonly OrderRule[] = []): boolean {
+  const identities = (rules: readonly OrderRule[]): string =>
+    // Only tag prefixes of the same template depend on their order, which a stable sort by shape preserves.
+    JSON.stringify(
+      rules
+        .map((rule) => [`${shapeOf(rule)}${rule.tag === undefined ? '' : TAG_MARK}`, rule.tag ?? ''] as const)
+        .sort(([left], [right]) => (left === right ? 0 : left < right ? -1 : 1)),
+    );
+  return one === other || identities(one) === identities(other);
+}
+
+/** Adds the rules for templates that have none yet. Existing rules never change, so old callers cannot undo new ones. */
+export function grownRules(stored: readonly OrderRule[], wanted: readonly OrderRule[]): readonly OrderRule[] {
+  const shapes = new Set(stored.map(shapeOf));
+  const added = wanted.filter((rule) => !shapes.has(shapeOf(rule)));
+  return added.length === 0 ? stored : [...stored, ...added];
+}
+
+/** Returns one of the keys whose events may differ between two lists of rules. It errs on the side of finding one. */
+export function findRegroupedKey(
+  keys: readonly string[],
+  before: readonly OrderRule[] = [],
+  after: readonly OrderRule[] = [],
+): string | undefined {
+  if (areSameRules(before, after)) return undefined;
+  if ([...before, ...after].some(({ tag }) => tag !== undefined)) return keys[0];
+  const [old, now] = [new Set(before.map(shapeOf)), new Set(after.map(shapeOf))];
+  const changed = [...old, ...now]
+    .filter((shape) => old.has(shape) !== now.has(shape))
+    .map((shape) => shape.split('/'));
+  return keys.find((key) => {
+    const parts = key.split('/');
+    return changed.some((template) => template.every((part, at) => part === ANY || part === (parts[at] ?? part)));
+  });
+}

@@ -1,0 +1,10 @@
+import type { OrderRule } from '../../event/index.js';
+import type * as proto from './proto.js';
+
+export function orderRulesToProto(rules: readonly OrderRule[] = []): proto.OrderRule[] {
+  return rules.map(({ namespace = '', tag = '' }) => ({ namespace, tag }));
+}
+
+export function orderRulesFromProto(rules: readonly proto.OrderRule[]): OrderRule[] {
+  return rules.map(({ namespace, tag }) => ({ ...(namespace !== '' && { namespace }), ...(tag !== '' && { tag }) }));
+}

@@ -1,0 +1,121 @@
+/** Consumer groups while an application changes: ordering keys, growing filters, unknown events and new settings. */
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import { ConsumerGroup, type Event, type FlotillaClient, type GroupOptions } from '../../../src/client/index.js';
+import { UNTYPED_FORM } from '../../../src/client/typed/event-form.js';
+import { createTestCluster } from '../../../src/testing/index.js';
+import { until } from '../../support/until.js';
+import { captureWarnings } from '../../support/warnings.js';
+
+async function newClient(context: TestContext): Promise<FlotillaClient> {
+  const cluster = await createTestCluster();
+  context.after(() => cluster.close());
+  return cluster.client;
+}
+
+/** The consumer group `g` as a typed client with these definitions sets it up. */
+function deployed(client: FlotillaClient, kinds: readonly string[], options: GroupOptions = {}): ConsumerGroup {
+  const templates = kinds.map((kind) => kind.replace('{id}', '*'));
+  const knows = ({ namespace }: Event): boolean => templates.includes(namespace.replace(/\d+/, '*'));
+  const keys = kinds.map((kind) => kind.replace(/\}.*/, '}'));
+  const derived = { templates, growFilter: true, ...options };
+  return new ConsumerGroup(client['context'], 'g', derived, { ...UNTYPED_FORM, knows }, keys);
+}
+
+/** Runs a worker until the client closes, and returns the namespaces whose handlers have started. */
+function work(group: ConsumerGroup, failures: unknown[], wait?: (event: Event) => unknown): string[] {
+  const started: string[] = [];
+  const handler = async ({ event }: { event: Event }): Promise<void> => {
+    started.push(event.namespace);
+    await wait?.(event);
+  };
+  group.run(handler, { onFailure: (error) => failures.push(error) }).catch(() => undefined);
+  return started;
+}
+
+function append(client: FlotillaClient, ...namespaces: string[]): Promise<unknown> {
+  return client.append(namespaces.map((namespace) => ({ namespace })));
+}
+
+const OLD = ['/orders/{id}/placed'];
+const NEW = [...OLD, '/orders/{id}/refunded', '/carts/{id}/opened'];
+
+test('a running job survives a change of the order, and blocks its entity', async (context) => {
+  const client = await newClient(context);
+  const [group, failures] = [client.group('g'), [] as unknown[]];
+  let finish = (): void => undefined;
+  const finished = new Promise<void>((resolve) => {
+    finish = resolve;
+  });
+  await append(client, '/orders/7/placed');
+  const started = work(group, failures, ({ namespace }) => namespace === '/orders/7/placed' && finished);
+  await until('the job runs', () => started.length === 1);
+  assert.deepEqual((await group.set({ orderBy: '/orders/{id}' })).orderBy, ['/orders/{id}']);
+  await append(client, '/orders/7/cancelled', '/orders/8/placed');
+  await until('another order is done', async () => (await group.info()).acknowledged === 1);
+  assert.deepEqual(started, ['/orders/7/placed', '/orders/8/placed']);
+  finish();
+  await until('all are done', async () => (await group.info()).acknowledged === 3);
+  assert.deepEqual([started.length, failures], [3, []]);
+});
+
+test('the order and its keys are one setting', async (context) => {
+  const client = await newClient(context);
+  const created = await client.group('g', { orderBy: ['/orders/{id}', { tag: 'order:' }] }).create();
+  assert.deepEqual([created.order, created.orderBy], ['namespace', ['/orders/{id}', { tag: 'order:' }]]);
+  await client.group('g', { orderBy: [{ tag: 'order:' }, '/orders/{other}'] }).create();
+  await assert.rejects(client.group('g', { order: 'namespace' }).create(), { message: /\(orderBy\)/ });
+  const group = client.group('g');
+  assert.deepEqual((await group.set({ ...created, maxDeliveries: 3 })).orderBy, created.orderBy);
+  await assert.rejects(group.set({ order: 'all', orderBy: '/a' }), { message: /cannot be combined/ });
+  await assert.rejects(group.set({ orderBy: '/orders/*' }), { message: /is not a template/ });
+  await assert.rejects(group.set({ order: 'entity' }), { message: /needs a typed client/ });
+  assert.equal((await group.set({ order: 'none' })).orderBy, undefined);
+});
+
+test('an event that an old worker does not know waits for a new one, in order', async (context) => {
+  const client = await newClient(context);
+  const failures: unknown[] = [];
+  await append(client, '/orders/1/placed');
+  const old = work(deployed(client, OLD, { maxDeliveries: 1 }), failures);
+  const group = deployed(client, NEW);
+  await until('the old worker runs', () => old.length === 1);
+  assert.deepEqual((await group.create()).orderBy, ['/orders/{id}', '/carts/{id}']);
+  await append(client, '/orders/1/refunded', '/orders/1/placed', '/orders/2/placed', '/other');
+  await until('one event is declined', async () => (await group.info()).declined === 1 && old.length === 2);
+  assert.deepEqual(old, ['/orders/1/placed', '/orders/2/placed']);
+  assert.equal((await group.jobs())[0]?.state, 'declined');
+  const newer = work(group, failures);
+  await until('all are done', async () => (await group.info()).acknowledged === 4);
+  const { redelivered, parked } = await group.info();
+  assert.deepEqual([newer[0], failures, redelivered, parked], ['/orders/1/refunded', [], 0, 0]);
+});
+
+test('concurrent deployments all add their definitions, and only an explicit call narrows the filter', async (context) => {
+  const client = await newClient(context);
+  await deployed(client, OLD).create();
+  await Promise.all(NEW.map((kind) => deployed(client, [kind]).create()));
+  const restarted = deployed(client, OLD, { applySettings: true, order: 'entity', maxDeliveries: 3 });
+  const { templates, orderBy, maxDeliveries } = await restarted.create();
+  assert.deepEqual([templates?.length, orderBy?.length, maxDeliveries], [3, 2, 3]);
+  assert.deepEqual((await restarted.setFilter()).templates, ['/orders/*/placed']);
+});
+
+test('a rejected start does not grow the filter', async (context) => {
+  const client = await newClient(context);
+  await deployed(client, OLD).create();
+  await assert.rejects(deployed(client, NEW, { maxDeliveries: 3 }).create(), { code: 'ALREADY_EXISTS' });
+  assert.equal((await client.group('g').info()).templates?.length, 1);
+});
+
+test('an existing group keeps its order until someone changes it, and the client warns', async (context) => {
+  const client = await newClient(context);
+  const warnings = captureWarnings(context);
+  await client.group('g', { glob: ['/orders/*/placed'] }).create();
+  const group = deployed(client, NEW, { applySettings: true });
+  assert.equal((await group.create()).orderBy, undefined);
+  await until('the client warns', () => warnings.some((text) => text.includes('keeps order per namespace')));
+  assert.deepEqual((await group.set({ order: 'entity' })).orderBy, ['/orders/{id}', '/carts/{id}']);
+  await group.set({ orderBy: { tag: 'order:' } });
+  assert.deepEqual((await group.create()).orderBy, [{ tag: 'order:' }]);
+});

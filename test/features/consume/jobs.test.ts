@@ -1,0 +1,102 @@
+/** Running and failing jobs through the client, the CLI and HTTP. */
+import assert from 'node:assert/strict';
+import { after, test } from 'node:test';
+import { createTestCluster } from '../../../src/testing/index.js';
+import { Cluster } from '../../support/processes/cluster.js';
+import { until } from '../../support/until.js';
+
+const HOUR_MS = 3_600_000;
+const SLOW = { backoffMs: HOUR_MS, backoffMaxMs: HOUR_MS };
+
+const cluster: Cluster = await Cluster.plan({ isEmbedded: true, nodes: 1, args: ['--webhook-allow', '127.0.0.1'] });
+const node = cluster.node(1);
+after(() => cluster.close());
+await cluster.start();
+
+async function cli(...args: string[]): Promise<string> {
+  const { code, stdout, stderr } = await cluster.command(node, args);
+  assert.equal(code, 0, stderr);
+  return stdout;
+}
+
+async function http(method: string, path: string, body?: object) {
+  const request = { method, headers: { 'content-type': 'application/json' }, body: body && JSON.stringify(body) };
+  const response = await fetch(`http://127.0.0.1:${node.port + 1000}/v1/streams/default${path}`, request);
+  return JSON.parse(await response.text());
+}
+
+test('a failing job shows its attempt, error and next try, and can be retried or parked', async (context) => {
+  const client = cluster.client();
+  const stop = new AbortController();
+  context.after(() => stop.abort());
+  const { id } = await client.produce({ namespace: '/mail/1/requested' });
+  await client.append([{ namespace: '/mail/1/sent' }, { namespace: '/mail/2/slow' }]);
+  const group = client.group('mail', { orderBy: '/mail/{id}', ...SLOW });
+  const worker = group.run(
+    async ({ event, signal }) => {
+      if (event.id === id) throw new Error('SMTP refused the login');
+      if (event.namespace.endsWith('slow')) await new Promise((resolve) => signal.addEventListener('abort', resolve));
+    },
+    { signal: stop.signal, stopTimeoutMs: 0, consumerName: 'mailer-1', onFailure: () => undefined },
+  );
+  const nextAttempt = (attempt: number) =>
+    until(`attempt ${attempt} is waiting`, async () => {
+      const [job] = await group.jobs();
+      return job?.state === 'retrying' && job.attempt === attempt && (await group.info()).redelivered === attempt - 1;
+    });
+  await nextAttempt(2);
+
+  const [failing, running] = await group.jobs();
+  assert.deepEqual([failing?.id, failing?.lastError], [id, 'SMTP refused the login']);
+  assert.ok(Number(failing?.nextTryAt) > Date.now() + HOUR_MS / 2);
+  assert.deepEqual([running?.state, running?.attempt, running?.consumer], ['running', 1, 'mailer-1']);
+  assert.match(await cli('group', 'show', 'mail'), /by \/mail\/\{id\}.*state +1 failing.*mailer-1 \(.*group jobs list mail/s);
+  assert.match(await cli('group', 'list'), /1 failing/);
+  assert.match(await cli('group', 'jobs', 'list', 'mail'), /retrying +2 .*SMTP refused the login/);
+  assert.equal((await http('GET', '/groups/mail')).failing, 1);
+  assert.equal((await http('GET', '/groups/mail/jobs?limit=1')).jobs[0].nextTry.length, 24);
+  assert.match((await cluster.command(node, ['doctor'])).stdout, /"mail" has 1 failing event/);
+
+  assert.equal(await group.retryNow({ ids: [String(running?.id)] }), 0);
+  assert.equal(await group.retryNow(), 1);
+  await nextAttempt(3);
+  assert.match(await cli('group', 'jobs', 'retry', 'mail', '--id', id), /Retrying 1 event/);
+  await nextAttempt(4);
+  assert.deepEqual(await http('POST', '/groups/mail/jobs/retry'), { count: 1 });
+  await nextAttempt(5);
+
+  assert.equal((await http('POST', '/groups/mail/jobs/park')).error.code, 'INVALID_ARGUMENT');
+  assert.equal(await group.parkNow({ ids: [id, String(running?.id)] }), 1);
+  await until('the next event of the key is done', async () => (await group.info()).acknowledged === 1);
+  assert.equal((await group.info()).failing, 0);
+  assert.match(await cli('group', 'parked', 'list', 'mail'), /operator; last error: SMTP refused the login/);
+  stop.abort();
+  await worker;
+});
+
+test('the CLI and HTTP set the ordering keys of consumer groups and webhooks', async () => {
+  const orderBy = [{ namespace: '/orders/{id}' }, { tag: 'order:' }];
+  await cli('group', 'create', 'a', '--order-by', '/orders/{id}', '--order-by-tag', 'order:');
+  assert.deepEqual((await http('GET', '/groups/a')).settings.orderBy, orderBy);
+  assert.equal((await http('PATCH', '/groups/a', { order: 'all' })).settings.orderBy, undefined);
+  const url = `http://127.0.0.1:${node.port + 1000}/missing`;
+  const hook = await http('POST', '/webhooks', { name: 'b', fromNow: true, settings: { url, orderBy } });
+  assert.deepEqual([hook.order, hook.orderBy], ['namespace', orderBy]);
+  assert.match(await cli('webhook', 'set', 'b', '--order-by', '/carts/{id}'), /order +by \/carts\/\{id\}\n/);
+});
+
+test('a new leader lists and parks failed events while no consumer is connected', async (context) => {
+  const memory = await createTestCluster();
+  context.after(() => memory.close());
+  const { id } = await memory.client.produce({ namespace: '/a' });
+  const group = memory.client.group('g', SLOW);
+  for await (const delivery of group) {
+    await delivery.retry();
+    break;
+  }
+  await memory.restart(1);
+  const [job] = await group.jobs();
+  assert.deepEqual([job?.id, job?.state, job?.attempt, job?.nextTryAt instanceof Date], [id, 'retrying', 2, true]);
+  assert.equal(await group.parkNow({ ids: [id] }), 1);
+  assert.deepEqual(await group.jobs(), []);
+});
