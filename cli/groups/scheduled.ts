@@ -11,6 +11,7 @@ export function scheduledCommand(): Command {
   return new Command('scheduled')
     .description('list and cancel scheduled events')
     .addCommand(listCommand())
+    .addCommand(showCommand())
     .addCommand(cancelCommand());
 }
 
@@ -50,6 +51,19 @@ function textOf({ id, deliverAt, namespace }: Event): string {
 
 function jsonOf(event: Event): string {
   return JSON.stringify(event);
+}
+
+function showCommand(): Command {
+  const help = 'Example:\n  $ flotilla scheduled show 12345.1';
+  const command = clientCommand('show', 'show whether an event is pending, due or cancelled', help)
+    .argument('<id>', 'event id (25 digits, or COUNTER.ACTOR)')
+    .option('--json', 'print a JSON object');
+  return command.action(async (text: string) => {
+    const settings = new Settings(command);
+    const id = formatEventId(settings.checkedArgument('id', () => parseEventId(text, 'id')));
+    const state = await withReader(settings, (client) => client.scheduledState(id));
+    await printResult(settings.flag('json') ? { id, state } : `Event ${id} is ${state}\n`);
+  });
 }
 
 const CANCEL_HELP = `No consumer group or webhook will receive the event, but it stays in the stream.

@@ -47,7 +47,7 @@ import { getEvent } from './read/get-event.js';
 import { NamespaceRead, type NamespaceSummary, type NamespacesOptions } from './read/namespaces.js';
 import type { ReadOptions } from './read/read-options.js';
 import { type Trace, type TraceOptions, traceEvent } from './read/trace.js';
-import { cancelScheduled, type ScheduledOptions, scheduledEvents } from './schedule.js';
+import { cancelScheduled, type ScheduledOptions, type ScheduledState, scheduledEvents, scheduledState } from './schedule.js';
 import type { EventDefinitions } from './typed/event-definitions.js';
 import { UNTYPED_FORM } from './typed/event-form.js';
 import type { EventSchemas } from './typed/event-types.js';
@@ -295,7 +295,15 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
     return scheduledEvents(this.context, options);
   }
 
-  /** Cancels the delivery of a scheduled event. Rejects with NOT_FOUND if it is already due or was cancelled. */
+  /** Returns whether a scheduled event is pending, due or cancelled. Rejects with NOT_FOUND if it is not retained. */
+  scheduledState(id: string, options: CallOptions = {}): Promise<ScheduledState> {
+    return scheduledState(this.context, id, options);
+  }
+
+  /**
+   * Cancels the delivery of a scheduled event. If it is no longer pending, rejects with NOT_FOUND and the reason
+   * ALREADY_DUE or ALREADY_CANCELLED.
+   */
   cancelScheduled(id: string, options: CallOptions = {}): Promise<void> {
     return cancelScheduled(this.context, id, options);
   }

@@ -82,7 +82,7 @@ export type { NamespaceSummary, NamespacesOptions } from './read/namespaces.js';
 export type { ReadOptions, ReadStarted } from './read/read-options.js';
 export type { Trace, TracedEvent, TraceOptions } from './read/trace.js';
 export type { LogCopy, RestoreLogOptions } from './restore-log.js';
-export type { ScheduledOptions } from './schedule.js';
+export type { ScheduledOptions, ScheduledState } from './schedule.js';
 export { AggregateDefinition, type AggregateRules, type EntityScope } from './typed/aggregate-definition.js';
 export { defineEvents, EventDefinitions, type EventOf, type InputOf, type StateOf } from './typed/event-definitions.js';
 export type { EventDefinition } from './typed/event-kind.js';

@@ -1,4 +1,4 @@
-import { LIMITS } from '../base/index.js';
+import { LIMITS, present } from '../base/index.js';
 import { parseEventId } from '../event/index.js';
 import { eventFromProto, proto } from '../wire/index.js';
 import { checkText } from './arguments.js';
@@ -11,6 +11,12 @@ import { type Event, plainEvent } from './read/event.js';
 import { filterOf } from './read/filter-options.js';
 
 const SCHEDULE = proto.ScheduleServiceDefinition;
+
+/** The protocol encodes each value as its index plus one. */
+const STATES = ['pending', 'due', 'cancelled'] as const;
+
+/** `due`: the event has been released to consumer groups and webhooks. */
+export type ScheduledState = (typeof STATES)[number];
 
 /** Selects scheduled events. By default, all are selected. */
 export interface ScheduledOptions extends CallOptions {
@@ -39,9 +45,18 @@ export async function* scheduledEvents(
   } while (after !== '' && left > 0);
 }
 
+export async function scheduledState(context: ClientContext, id: string, options: CallOptions): Promise<ScheduledState> {
+  const asking = { signal: signalOf(options) };
+  const { state } = await callWithRetry(context, SCHEDULE, 'getScheduled', requestFor(context, id), asking);
+  return present(STATES[state - 1], 'the node reports a known state');
+}
+
 export async function cancelScheduled(context: ClientContext, id: string, options: CallOptions): Promise<void> {
+  await callWithRetry(context, SCHEDULE, 'cancelScheduled', requestFor(context, id), { signal: signalOf(options) });
+}
+
+function requestFor({ stream, incarnation }: ClientContext, id: string): proto.CancelScheduledRequest {
   checkText(id, 'id');
   parseEventId(id, 'id');
-  const request = { stream: context.stream, id, incarnation: context.incarnation.first };
-  await callWithRetry(context, SCHEDULE, 'cancelScheduled', request, { signal: signalOf(options) });
+  return { stream, id, incarnation: incarnation.first };
 }

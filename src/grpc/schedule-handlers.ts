@@ -1,6 +1,12 @@
 import type { Handlers } from '../rpc/index.js';
 import type { ScheduleUseCases } from '../service/index.js';
-import { eventToProto, type proto } from '../wire/index.js';
+import { eventToProto, proto } from '../wire/index.js';
+
+const STATES = {
+  pending: proto.ScheduledState.PENDING,
+  due: proto.ScheduledState.DUE,
+  cancelled: proto.ScheduledState.CANCELLED,
+} as const;
 
 /** Implements proto/flotilla/v1/schedule_service.proto. */
 export function scheduleHandlers(schedule: ScheduleUseCases): Handlers<typeof proto.ScheduleServiceDefinition> {
@@ -9,6 +15,7 @@ export function scheduleHandlers(schedule: ScheduleUseCases): Handlers<typeof pr
       const { events, next = '' } = await schedule.list(caller, request, signal);
       return { events: events.map(eventToProto), next };
     },
+    getScheduled: async (request, { caller, signal }) => ({ state: STATES[await schedule.show(caller, request, signal)] }),
     cancelScheduled: async (request, { caller }) => {
       await schedule.cancel(caller, request);
       return {};

@@ -24,6 +24,8 @@ export interface Command {
   readonly eventCount: number;
   /** Whether the command is appended regardless of the state, without any lookup. */
   readonly isUnconditional?: boolean;
+  /** Whether the command is accepted on a nearly full disk, although its kind is not. */
+  readonly isTakenUnderPressure?: boolean;
   /** Overrides the record's log time, in UTC milliseconds. Defaults to the time of the append. */
   readonly appendedMs?: number;
 }

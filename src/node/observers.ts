@@ -74,13 +74,8 @@ export function observeStream(
       paused: (reason) => logger.warn({ group, reason }, 'failed to update the index; will retry'),
     },
     schedule: {
-      removed: (events, firstCounter) => {
-        metrics.scheduledRemoved.inc(events);
-        logger.warn(
-          { group, events, firstCounter },
-          'retention removed scheduled events before their delivery; raise the retention limits of the stream',
-        );
-      },
+      holdsRetention: (hold) =>
+        logger.warn({ group, ...hold }, 'the stream exceeds its retention limits until a scheduled event is due or cancelled'),
       releaseFailed: ({ code, message }) =>
         logger.warn({ group, code, reason: message }, 'failed to release scheduled events; will retry'),
     },

@@ -177,6 +177,16 @@ export const OPERATIONS = {
     effect: 'read',
     requires: [SCHEDULING],
   },
+  getScheduled: {
+    rpc: 'ScheduleService/GetScheduled',
+    relayName: 'schedule.show',
+    permission: 'read',
+    scoped: true,
+    runsOn: 'stream-leader',
+    confirmsLeadership: true,
+    effect: 'read',
+    requires: [{ version: VERSION_5, feature: 'the state of a scheduled event' }],
+  },
   cancelScheduled: {
     rpc: 'ScheduleService/CancelScheduled',
     relayName: 'schedule.cancel',

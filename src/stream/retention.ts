@@ -10,6 +10,12 @@ interface Applied {
   readonly nextCounter: number;
 }
 
+interface Removal {
+  /** Lowers the first retained counter, so that no pending scheduled event is removed. */
+  firstToKeep(wanted: number): Promise<number>;
+  removeBefore(begin: LogBegin): Promise<void>;
+}
+
 /**
  * Enforces a stream's retention settings. At most once per interval, the leader computes the new start of the log and
  * commits it in a record, so it takes effect at the same log position on every replica. This costs one lookup and one
@@ -20,7 +26,7 @@ interface Applied {
 export class Retention {
   private readonly options: Omit<StreamOptions, 'random'>;
   private readonly deadline: Deadline;
-  private readonly removeBefore: (begin: LogBegin) => Promise<void>;
+  private readonly removal: Removal;
   private dueMs = Number.POSITIVE_INFINITY;
   private isChecking = false;
   /** The applied index and the time of the last check. */
@@ -29,9 +35,9 @@ export class Retention {
   /** When the oldest retained event expires, or a failed check is retried. */
   private nextCheckMs = Number.POSITIVE_INFINITY;
 
-  constructor(options: Omit<StreamOptions, 'random'>, removeBefore: Retention['removeBefore']) {
+  constructor(options: Omit<StreamOptions, 'random'>, removal: Removal) {
     this.options = options;
-    this.removeBefore = removeBefore;
+    this.removal = removal;
     this.deadline = options.deadlines.add(() => void this.check());
   }
 
@@ -96,13 +102,15 @@ export class Retention {
       return;
     }
     const applied = { index: appliedIndex, nextCounter };
-    const firstCounter = await this.firstToKeep(settings, applied);
+    const wanted = await this.firstToKeep(settings, applied);
+    const firstCounter = await this.removal.firstToKeep(wanted);
     if (firstCounter > firstOf(group).firstCounter) {
       const index = firstCounter >= applied.nextCounter ? applied.index : await this.indexBefore(firstCounter);
-      if (index !== undefined) await this.removeBefore({ firstCounter: counter(firstCounter), index });
+      if (index !== undefined) await this.removal.removeBefore({ firstCounter: counter(firstCounter), index });
     }
     const { maxAgeMs } = this.state.settings ?? {};
-    if (maxAgeMs !== undefined) await this.scheduleExpiry(maxAgeMs);
+    // A pending event ends its hold with a record, which causes the next check.
+    if (maxAgeMs !== undefined && firstCounter === wanted) await this.scheduleExpiry(maxAgeMs);
   }
 
   private async firstToKeep({ maxEvents, maxBytes, maxAgeMs }: StreamSettings, applied: Applied): Promise<number> {

@@ -39,8 +39,8 @@ export interface ErasureObserver {
 
 /** Called on the stream's leader. */
 export interface ScheduleObserver {
-  /** Called when retention has removed pending events. The stream now starts at `firstCounter`. */
-  removed(events: number, firstCounter: number): void;
+  /** Called when a pending event starts to hold back retention. */
+  holdsRetention(hold: RetentionHold): void;
   /** Called when due events temporarily cannot be released. */
   releaseFailed(error: FlotillaError): void;
 }
@@ -127,4 +127,12 @@ export async function retryIfOvertaken<Result>(group: StreamGroup, search: () =>
  */
 export function incarnationOf(clusterId: string, stream: string): string {
   return createHash('sha256').update(`${clusterId}/${stream}`).digest('hex').slice(0, 32);
+}
+
+/** A pending scheduled event at which retention has stopped. */
+export interface RetentionHold {
+  readonly counter: number;
+  readonly dueMs: number;
+  /** The number of events that retention would otherwise have removed. */
+  readonly events: number;
 }

@@ -33,6 +33,7 @@ import {
   settingsCommand,
   type UnplacedEvents,
   type ValidationChanges,
+  logBeginCommand,
 } from '../machine/stream/index.js';
 import { CommitWaiters } from '../raft-group/index.js';
 import {
@@ -159,9 +160,12 @@ export class Stream {
       this.append(group.self, { body, schedule, isOwn: true }, (command) => group.propose(command)),
     );
     this.schedule = scheduler;
-    const retention = new Retention(options, async (begin) => {
-      await this.projectionMonitor.noteIdle(begin.firstCounter);
-      await consumers.removing(begin.firstCounter, () => scheduler.removeBefore(begin));
+    const retention = new Retention(options, {
+      firstToKeep: (wanted) => scheduler.firstToKeep(wanted),
+      removeBefore: async (begin) => {
+        await this.projectionMonitor.noteIdle(begin.firstCounter);
+        await consumers.removing(begin.firstCounter, () => group.execute(logBeginCommand(group.self, begin)));
+      },
     });
     const parts = { group, index, events: this.events, turns, scheduler, consumers };
     this.erasures = new Eraser({ observer: streamObserver?.erasure, ...parts });

@@ -206,7 +206,7 @@ function storageMetrics({ counter, gauge, gaugeByStream, histogram, state }: Ins
     scheduledEvents: gaugeByStream('flotilla_scheduled_events', 'Scheduled events that are not yet due.'),
     scheduledRemoved: counter(
       'flotilla_scheduled_events_removed_total',
-      'Scheduled events that retention deleted before their delivery, counted by the leader.',
+      'Always 0, because retention keeps scheduled events until they are due.',
     ),
     scrubbedBytes: counter('flotilla_scrubbed_bytes_total', 'Size of the data that was verified in the background.'),
     damageFound: counter('flotilla_damage_found_total', 'Number of times that corruption was detected in a replica.'),

@@ -66,6 +66,7 @@ const INVALID: Readonly<Record<Call, InvalidCases>> = {
   exportErasures: [],
   projections: [],
   scheduled: [[[{ limit: -1 }], 'limit: ']],
+  scheduledState: [[['x'], 'id: ']],
   cancelScheduled: [
     [[5], 'id: '],
     [['x'], 'id: '],
@@ -221,6 +222,7 @@ const VALID: Readonly<Record<Call, readonly unknown[]>> = {
   channels: [],
   projections: [],
   scheduled: [],
+  scheduledState: ['1.1'],
   cancelScheduled: ['1.1'],
   discardSnapshots: [],
   erase: [{ glob: '/a' }],

@@ -223,6 +223,7 @@ async function events(node: Node): Promise<string[]> {
   const delayed = () => node.call('append', { events: [newEvent(node, { namespace: '/d', delayMs: 3_600_000 })] });
   const scheduled = [await delayed(), await delayed()].map(({ receipt }) => receipt.firstId);
   await node.call('listScheduled', { globs: ['/d'], limit: 1 });
+  await node.call('getScheduled', { id: scheduled[0], incarnation });
   await node.call('cancelScheduled', { id: scheduled[0], incarnation });
   const appender = { ...ADMIN, permissions: [{ actions: ['append'], streams: [], namespaces: [] }] };
   await node.service.schedule.cancel(appender, { stream: node.stream, id: scheduled[1] });

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { ConsumerGroup, Delivery } from '../../src/client/index.js';
 import { createTestCluster } from '../../src/testing/index.js';
 import { Receiver } from '../support/clients/receiver.js';
-import { textsOf } from '../support/in-memory.js';
+import { textsOf, withTestCluster } from '../support/in-memory.js';
 
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;
@@ -108,3 +108,36 @@ test('advanceTime() completes while the application produces continuously', asyn
   await advancing;
   assert.equal((await cluster.client.stream()).events, count);
 });
+
+test(
+  'due copies do not push pending events out of a stream with a size limit',
+  withTestCluster({}, async (cluster) => {
+    const { client } = cluster;
+    await client.setStream({ maxEvents: 10 });
+    const seen: string[] = [];
+    client.group('g').run(({ event }) => void seen.push(event.id)).catch(() => undefined);
+    const events = Array.from({ length: 8 }, (_, at) => ({ namespace: '/a', delayMs: (8 - at) * 60_000 }));
+    const ids = (await client.append(events)).ids();
+    await cluster.advanceTime(10 * 60_000);
+    assert.deepEqual(seen, ids.toReversed());
+  }),
+);
+
+test(
+  'a caller can learn whether a scheduled event is pending, due or cancelled',
+  withTestCluster({ nodes: 3 }, async (cluster) => {
+    const { client } = cluster;
+    const events = [1, 2, 3, 4, 5, 60].map((minutes) => ({ namespace: '/a', delayMs: minutes * 60_000 }));
+    const ids = (await client.append(events)).ids();
+    const [due = '', cancelled = ''] = ids;
+    await client.cancelScheduled(cancelled);
+    await assert.rejects(client.cancelScheduled(cancelled), { code: 'NOT_FOUND', reason: 'ALREADY_CANCELLED' });
+    await cluster.advanceTime(6 * 60_000);
+    await cluster.kill(cluster.leader() ?? 1);
+    const states = await Promise.all(ids.map((id) => client.scheduledState(id)));
+    assert.deepEqual(states, ['due', 'cancelled', 'due', 'due', 'due', 'pending']);
+    await assert.rejects(client.cancelScheduled(due), { code: 'NOT_FOUND', reason: 'ALREADY_DUE' });
+    await assert.rejects(client.cancelScheduled(cancelled), { code: 'NOT_FOUND', reason: 'ALREADY_CANCELLED' });
+    await assert.rejects(client.scheduledState('999.1'), { code: 'NOT_FOUND', reason: undefined });
+  }),
+);

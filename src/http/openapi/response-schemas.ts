@@ -74,6 +74,7 @@ export const APPENDED_LINE: Schema = {
 
 export const EVENTS = object({ events: listOf(EVENT), incarnation: INCARNATION }, { next: NEXT, total: COUNT });
 
+export const SCHEDULED_STATE = object({ state: { type: 'string', enum: ['pending', 'due', 'cancelled'] } });
 export const SCHEDULED = object(
   { events: listOf(EVENT) },
   { next: NEXT, total: count('number of pending events; absent if globs or permissions restrict the listing') },

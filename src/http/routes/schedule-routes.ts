@@ -34,6 +34,17 @@ export function scheduleRoutes({ schedule }: Service): Route[] {
       },
     ),
     apiRoute(
+      'GET',
+      `${SCHEDULED}/{id}`,
+      {
+        call: 'ScheduleService/GetScheduled',
+        summary: 'Get whether a scheduled event is pending, due or cancelled',
+        answer: answers.SCHEDULED_STATE,
+      },
+      async ({ caller, names: { stream = '', id = '' }, signal }) =>
+        json(200, { state: await schedule.show(caller, { stream, id }, signal) }),
+    ),
+    apiRoute(
       'DELETE',
       `${SCHEDULED}/{id}`,
       { call: 'ScheduleService/CancelScheduled', summary: 'Cancel the delivery of a scheduled event' },

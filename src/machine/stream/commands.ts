@@ -131,7 +131,7 @@ interface SettingsContent extends StreamSettings {
 }
 
 export interface LogBeginContent extends LogBegin {
-  /** The number of pending scheduled events that it removes. Omitted if 0. */
+  /** The number of pending scheduled events that it removes. Only 0.2.0 writes this. */
   readonly scheduled?: number;
 }
 
@@ -286,6 +286,7 @@ export function appendCommand(
     payloadBytes: keyBytes + bytesOf(body.body) + bytesOf(progress?.payload) + bytesOf(schedule?.payload),
     savedBytes: plainLengthOf(body.body) - body.body.byteLength,
     eventCount: body.count,
+    isTakenUnderPressure: schedule?.freesSpace === true,
     body,
     stamp,
     lastEvents,
@@ -347,8 +348,8 @@ export function settingsCommand(
   return { ...command, isUnconditional: validation === undefined, validation };
 }
 
-export function logBeginCommand(actor: ActorId, { firstCounter, index }: LogBegin, scheduled = 0): StateCommand {
-  return stateCommand('log-begin', actor, encodeContent({ firstCounter, index, ...(scheduled > 0 && { scheduled }) }));
+export function logBeginCommand(actor: ActorId, { firstCounter, index }: LogBegin): StateCommand {
+  return stateCommand('log-begin', actor, encodeContent({ firstCounter, index }));
 }
 
 /** Resets log time to `timeMs`, in UTC milliseconds. */

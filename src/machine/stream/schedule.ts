@@ -10,7 +10,7 @@ export const END_OF_SCHEDULE: ScheduleKey = [NEVER_MS, 0];
 /** A summary of a stream's schedule, of constant size. The pending events themselves are only in the log. */
 export interface ScheduleState {
   readonly pending: number;
-  /** The number of events that retention removed while they were pending. */
+  /** The number of events that retention removed while they were pending. Only 0.2.0 did that. */
   readonly removed: number;
   /** No pending event has a lower key. */
   readonly next: ScheduleKey;
@@ -32,6 +32,8 @@ export interface ScheduleUpdate {
 
 export interface EncodedScheduleUpdate extends Pick<ScheduleUpdate, 'through'> {
   readonly payload: Uint8Array;
+  /** Whether retention is waiting for a pending event. */
+  readonly freesSpace?: boolean;
 }
 
 export function encodeScheduleUpdate(update: ScheduleUpdate): EncodedScheduleUpdate {

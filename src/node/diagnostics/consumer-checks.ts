@@ -2,10 +2,19 @@ import { type Finding, LIMITS, shellCommand } from '../../base/index.js';
 import { type ConsumerGroup, failingCountOf, pauseOf } from '../../machine/stream/index.js';
 import type { Stream } from '../../stream/index.js';
 
-/** Checks the consumer groups and webhooks of a stream that this node leads. */
+/** Checks the consumer groups, webhooks and schedule of a stream that this node leads. */
 export async function checkConsumers(name: string, stream: Stream, stalledAfterMs: number): Promise<Finding[]> {
   const checks = stream.state.groups.all().map((group) => checkGroup(name, stream, group, stalledAfterMs));
-  return (await Promise.all(checks)).flat();
+  return [...(await Promise.all(checks)).flat(), ...checkSchedule(name, stream)];
+}
+
+function checkSchedule(stream: string, { schedule: { retentionHold: hold } }: Stream): Finding[] {
+  if (hold === undefined) return [];
+  const evidence =
+    `the stream keeps ${countText(hold.events, 'event')} beyond its retention limits, because the event with the ` +
+    `counter ${hold.counter} is scheduled for ${new Date(hold.dueMs).toISOString()}`;
+  const command = shellCommand`flotilla scheduled list --stream ${stream}`;
+  return [{ check: 'schedule', severity: 'warning', stream, evidence, command }];
 }
 
 async function checkGroup(

@@ -82,8 +82,8 @@ export class Proposer<C extends Command, M extends StateMachine> {
   }
 
   /** Returns the error for a command that must be rejected because of disk pressure, if any. */
-  private diskPressureError({ kind }: C): FlotillaError | undefined {
-    if (traitsOf(kind).isTakenUnderPressure === true) return undefined;
+  private diskPressureError({ kind, isTakenUnderPressure }: C): FlotillaError | undefined {
+    if (isTakenUnderPressure === true || traitsOf(kind).isTakenUnderPressure === true) return undefined;
     const refusal = this.parts.core.eventRejection();
     if (refusal === undefined) return undefined;
     // Run a turn, because the check may have started a leadership transfer or woken the leader to poll the disks.

@@ -1,7 +1,7 @@
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
-import { type Event, excerpt, formatEventId, parseEventId, type ScheduleKey } from '../../event/index.js';
+import { type Event, type EventId, excerpt, formatEventId, parseEventId, type ScheduleKey } from '../../event/index.js';
 import { OPERATIONS, type Operation } from '../../operations/index.js';
-import { retryIfOvertaken, type Stream } from '../../stream/index.js';
+import { retryIfOvertaken, type ScheduledState, type Stream } from '../../stream/index.js';
 import { compileFilter } from '../../wire/index.js';
 import { actionOf, isPermitted, type Scope } from '../auth/authorize.js';
 import { countOf } from '../read/read-request.js';
@@ -38,6 +38,7 @@ export interface CancelRequest {
 export class ScheduleUseCases {
   /** Returns a page of pending events, in the order of delivery. */
   readonly list: Call<ScheduleRequest, ScheduledPage>;
+  readonly show: Call<CancelRequest, ScheduledState>;
   /** Requires `append` or `manage` for the event's namespace. Rejects with NOT_FOUND if the event is not pending. */
   readonly cancel: Call<CancelRequest, void>;
 
@@ -49,6 +50,7 @@ export class ScheduleUseCases {
       ({ stream, scope, signal = new AbortController().signal }: StreamContext, request: Request) =>
         reading.admit(() => run(stream, request, new Reader(reading, signal), scope));
     this.list = dispatcher.register(OPERATIONS.listScheduled, withReader(list));
+    this.show = dispatcher.register(OPERATIONS.getScheduled, withReader(show));
     const asProducer = dispatcher.register(OPERATIONS.cancelScheduled, withReader(cancel));
     const asOperator = dispatcher.register(OPERATIONS.cancelScheduledAsManager, withReader(cancel));
     this.cancel = async (caller, request, signal) => {
@@ -56,8 +58,8 @@ export class ScheduleUseCases {
       if (!may(OPERATIONS.cancelScheduledAsManager)) return await asProducer(caller, request, signal);
       return await asOperator(caller, request, signal).catch((error: unknown) => {
         // The two permissions may cover different namespaces.
-        if (!(error instanceof FlotillaError) || error.code !== 'NOT_FOUND' || !may(OPERATIONS.cancelScheduled))
-          throw error;
+        const isHidden = error instanceof FlotillaError && error.code === 'NOT_FOUND' && error.reason === undefined;
+        if (!isHidden || !may(OPERATIONS.cancelScheduled)) throw error;
         return asProducer(caller, request, signal);
       });
     };
@@ -89,13 +91,36 @@ function parseCursor(text: string): ScheduleKey | undefined {
   return [Number(match[1]), Number(match[2])];
 }
 
-async function cancel(stream: Stream, request: CancelRequest, reader: Reader, scope?: Scope): Promise<void> {
+async function find(stream: Stream, request: CancelRequest, reader: Reader, scope?: Scope): Promise<Event> {
   const id = parseEventId(request.id, 'id');
   requireIncarnation(stream, request.incarnation ?? '', 'incarnation');
   const event = await retryIfOvertaken(stream.group, () => reader.step(() => stream.events.get(id.counter, reader)));
-  const name = formatEventId(id);
   if (event?.deliverAt === undefined || event.id.actor !== id.actor || scope?.matches(event.namespace) === false)
-    throw new FlotillaError('NOT_FOUND', `scheduled event ${name} not found`);
-  if (!(await stream.schedule.cancel([event.deliverAt, id.counter])))
-    throw new FlotillaError('NOT_FOUND', `event ${name} is no longer scheduled: it is already due or was cancelled`);
+    throw notFound(id);
+  return event;
+}
+
+function notFound(id: EventId): FlotillaError {
+  return new FlotillaError('NOT_FOUND', `scheduled event ${formatEventId(id)} not found`);
+}
+
+async function stateOf(stream: Stream, event: Event, reader: Reader): Promise<ScheduledState> {
+  const state = await reader.withRecords(() => stream.schedule.stateOf(event, reader));
+  // Retention may have removed the evidence of a release during the search.
+  if (state === 'cancelled' && event.id.counter < stream.first.firstCounter) throw notFound(event.id);
+  return state;
+}
+
+async function show(stream: Stream, request: CancelRequest, reader: Reader, scope?: Scope): Promise<ScheduledState> {
+  return await stateOf(stream, await find(stream, request, reader, scope), reader);
+}
+
+async function cancel(stream: Stream, request: CancelRequest, reader: Reader, scope?: Scope): Promise<void> {
+  const event = await find(stream, request, reader, scope);
+  if (await stream.schedule.cancel([event.deliverAt ?? 0, event.id.counter])) return;
+  const [why, reason] =
+    (await stateOf(stream, event, reader)) === 'due'
+      ? (['is already due', 'ALREADY_DUE'] as const)
+      : (['was already cancelled', 'ALREADY_CANCELLED'] as const);
+  throw new FlotillaError('NOT_FOUND', `event ${formatEventId(event.id)} is no longer scheduled: it ${why}`, { reason });
 }

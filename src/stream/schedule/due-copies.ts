@@ -20,7 +20,7 @@ const RELATIVE = `${ROOT}:`;
 const ORIGIN = 'due-origin';
 type Origin = readonly [id: string, timestampMs: number, deliverAt: number, parentId: string, shadowed?: string];
 
-function dueNamespace(namespace: string): string {
+export function dueNamespace(namespace: string): string {
   return (namespace.startsWith('/') ? ROOT : RELATIVE) + namespace;
 }
 

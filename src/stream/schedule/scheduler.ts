@@ -6,22 +6,25 @@ import {
   END_OF_SCHEDULE,
   type EncodedScheduleUpdate,
   encodeScheduleUpdate,
-  type LogBegin,
-  logBeginCommand,
+  hasRetention,
   NEVER_MS,
   NO_EVENTS,
   type ScheduleUpdate,
 } from '../../machine/stream/index.js';
 import type { Deadline } from '../../raft-group/index.js';
 import { type PackedBody, packBody } from '../../wire/index.js';
-import type { StreamOptions } from '../stream-group.js';
+import type { RetentionHold, StreamOptions } from '../stream-group.js';
 import { dueCopy } from './due-copies.js';
+import { hasDueCopy } from './find-due-copy.js';
 import { PendingEvents, type PendingPage, type PendingSelection, type ScheduleSource } from './pending-events.js';
 
 type SchedulerOptions = Pick<StreamOptions, 'group' | 'clock' | 'deadlines' | 'budget' | 'streamObserver' | 'onFatal'>;
 
 /** Appends an update and a batch atomically. */
 type AppendUpdate = (update: EncodedScheduleUpdate, body: PackedBody) => Promise<Proposed>;
+
+/** `due`: the event has been released to consumer groups and webhooks. */
+export type ScheduledState = 'pending' | 'due' | 'cancelled';
 
 /** Errors that are expected during a leader change. */
 const EXPECTED: ReadonlySet<string> = new Set(['NOT_LEADER', 'NOT_READY', 'OUTCOME_UNKNOWN', 'SHUTTING_DOWN']);
@@ -39,6 +42,7 @@ export class Scheduler {
   private pausedUntilMs = Number.NEGATIVE_INFINITY;
   private isReleasing = false;
   private isFailing = false;
+  private hold: RetentionHold | undefined;
 
   constructor(options: SchedulerOptions, source: ScheduleSource, append: AppendUpdate) {
     this.options = options;
@@ -93,35 +97,31 @@ export class Scheduler {
     });
   }
 
-  /**
-   * Moves the start of the log for retention, and counts the pending events that this removes. Those that are already
-   * due, for example after an outage, are released first.
-   */
-  async removeBefore(begin: LogBegin): Promise<void> {
-    const { group, streamObserver } = this.options;
-    await this.changes.run(async () => {
-      const { term } = group;
-      let { count, overdueMs } = await this.survey(begin);
-      if (overdueMs > 0) {
-        // On a full disk the release fails, and retention must still free space.
-        await this.releaseAll(overdueMs).catch((error: unknown) => this.failed(error));
-        ({ count } = await this.survey(begin));
-      }
-      if (group.term !== term) throw new FlotillaError('NOT_LEADER', 'the leader changed during retention');
-      await group.execute(logBeginCommand(group.self, begin, count));
-      if (count > 0) streamObserver?.schedule?.removed(count, begin.firstCounter);
-    });
+  /** Returns what has become of a scheduled event that is still retained. */
+  async stateOf(event: Event, turns: TimeSlices): Promise<ScheduledState> {
+    const { deliverAt = 0, timestampMs } = event;
+    if (deliverAt <= timestampMs) return 'due';
+    if (await new PendingEvents(this.source, turns).has(keyOf(event))) return 'pending';
+    return (await hasDueCopy({ group: this.source.group, index: this.source.index, turns }, event)) ? 'due' : 'cancelled';
   }
 
-  /** Counts the pending events before `begin`, and finds their latest delivery time that has already passed. */
-  private async survey(begin: LogBegin): Promise<{ count: number; overdueMs: number }> {
-    const reachedMs = this.reachedMs() ?? 0;
-    let [count, overdueMs] = [0, 0];
-    for await (const keys of this.pending().below(begin.firstCounter)) {
-      count += keys.length;
-      for (const [dueMs] of keys) if (dueMs <= reachedMs) overdueMs = Math.max(overdueMs, dueMs);
+  /** Lowers the first counter that retention keeps to that of the oldest pending event, if there is one before it. */
+  async firstToKeep(wanted: number): Promise<number> {
+    let oldest: ScheduleKey | undefined;
+    for await (const keys of this.pending().below(wanted)) {
+      [oldest] = keys;
+      if (oldest !== undefined) break;
     }
-    return { count, overdueMs };
+    const hold = oldest && { counter: oldest[1], dueMs: oldest[0], events: wanted - oldest[1] };
+    if (hold !== undefined && this.hold === undefined) this.options.streamObserver?.schedule?.holdsRetention(hold);
+    this.hold = hold;
+    return hold?.counter ?? wanted;
+  }
+
+  /** The pending event that stopped this leader's last retention check, if any. */
+  get retentionHold(): RetentionHold | undefined {
+    const { group } = this.options;
+    return group.role === 'leader' && hasRetention(group.state.machine.settings) ? this.hold : undefined;
   }
 
   private get nextDueMs(): number {
@@ -158,10 +158,6 @@ export class Scheduler {
     this.notice();
   }
 
-  private async releaseAll(dueByMs: number): Promise<void> {
-    while (this.nextDueMs <= dueByMs) await this.releasePage(dueByMs);
-  }
-
   private async releasePage(dueByMs: number): Promise<void> {
     const pending = this.pending();
     const { events, next = END_OF_SCHEDULE } = await pending.read({ dueByMs });
@@ -170,7 +166,9 @@ export class Scheduler {
   }
 
   private async commit(update: ScheduleUpdate, body: PackedBody): Promise<void> {
-    const { index } = await this.append(encodeScheduleUpdate(update), body);
+    // A full disk must not prevent the updates that let retention free space.
+    const freesSpace = this.retentionHold !== undefined;
+    const { index } = await this.append({ freesSpace, ...encodeScheduleUpdate(update) }, body);
     await this.options.group.state.reachedByProposal(index);
   }
 

@@ -121,14 +121,18 @@ test('groups and webhooks receive due events under their original ids, also afte
   await receiver.stop();
 });
 
-test('retention reports the scheduled events that it removes', async () => {
+test('retention waits for pending events, and reports that', async () => {
   const client = await newStream('short');
-  await client.append([HOUR_MS, 0, HOUR_MS, HOUR_MS].map((delayMs) => ({ namespace: '/a', delayMs })));
+  const batch = [0, HOUR_MS, 0, HOUR_MS].map((delayMs) => ({ namespace: '/a', delayMs }));
+  const [, held = '', , last] = (await client.append(batch)).ids();
   await client.setStream({ maxEvents: 1, maxAgeMs: 2 * HOUR_MS });
-  await until('the removal is logged', () => /"events":2,.*retention removed scheduled events/.test(cluster.logs()));
-  const metrics = (await node.http('/metrics'))?.text ?? '';
-  assert.match(metrics, /^flotilla_scheduled_events_removed_total 2$/m);
-  assert.match(metrics, /^flotilla_scheduled_events\{stream="short"\} 1$/m);
+  await until('the hold is logged', () => /exceeds its retention limits until a scheduled/.test(cluster.logs()));
+  assert.match((await node.http('/metrics'))?.text ?? '', /^flotilla_scheduled_events\{stream="short"\} 2$/m);
+  assert.match((await cluster.command(node, ['doctor'])).stdout, /keeps 2 events beyond its retention limits/);
+  assert.match(await cli('short', 'scheduled', 'show', held), /is pending/);
+  assert.equal((await http('GET', `short/scheduled/${held}`)).state, 'pending');
+  await client.cancelScheduled(held);
+  await until('retention continues', async () => (await toArray(client.read()))[0]?.id === last);
   // The two calls share a batch, and only one of them fails.
   const late = client.produce({ namespace: '/a', deliverAt: LATER });
   await Promise.all([assert.rejects(late, { message: /max-age/ }), client.produce({ namespace: '/a' })]);

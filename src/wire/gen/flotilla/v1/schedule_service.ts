@@ -8,6 +8,13 @@
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import { Event } from "./event.js";
 
+export enum ScheduledState {
+  UNSPECIFIED = 0,
+  PENDING = 1,
+  DUE = 2,
+  CANCELLED = 3,
+}
+
 export interface ListScheduledRequest {
   stream: string;
   globs: string[];
@@ -18,6 +25,16 @@ export interface ListScheduledRequest {
 export interface ListScheduledResponse {
   events: Event[];
   next: string;
+}
+
+export interface GetScheduledRequest {
+  stream: string;
+  id: string;
+  incarnation: string;
+}
+
+export interface GetScheduledResponse {
+  state: ScheduledState;
 }
 
 export interface CancelScheduledRequest {
@@ -165,6 +182,120 @@ export const ListScheduledResponse: MessageFns<ListScheduledResponse> = {
   },
 };
 
+function createBaseGetScheduledRequest(): GetScheduledRequest {
+  return { stream: "", id: "", incarnation: "" };
+}
+
+export const GetScheduledRequest: MessageFns<GetScheduledRequest> = {
+  encode(message: GetScheduledRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stream !== "") {
+      writer.uint32(10).string(message.stream);
+    }
+    if (message.id !== "") {
+      writer.uint32(18).string(message.id);
+    }
+    if (message.incarnation !== "") {
+      writer.uint32(26).string(message.incarnation);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GetScheduledRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseGetScheduledRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stream = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.incarnation = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseGetScheduledResponse(): GetScheduledResponse {
+  return { state: 0 };
+}
+
+export const GetScheduledResponse: MessageFns<GetScheduledResponse> = {
+  encode(message: GetScheduledResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.state !== 0) {
+      writer.uint32(8).int32(message.state);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GetScheduledResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseGetScheduledResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.state = reader.int32() as any;
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseCancelScheduledRequest(): CancelScheduledRequest {
   return { stream: "", id: "", incarnation: "" };
 }
@@ -278,6 +409,14 @@ export const ScheduleServiceDefinition = {
       requestType: ListScheduledRequest as typeof ListScheduledRequest,
       requestStream: false,
       responseType: ListScheduledResponse as typeof ListScheduledResponse,
+      responseStream: false,
+      options: {},
+    },
+    getScheduled: {
+      name: "GetScheduled",
+      requestType: GetScheduledRequest as typeof GetScheduledRequest,
+      requestStream: false,
+      responseType: GetScheduledResponse as typeof GetScheduledResponse,
       responseStream: false,
       options: {},
     },

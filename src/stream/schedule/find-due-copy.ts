@@ -1,0 +1,22 @@
+import { type Event, NAME_END } from '../../event/index.js';
+import { type ScannedLog, scanLog } from '../consumers/log-scan.js';
+import { dueNamespace, originalOf } from './due-copies.js';
+
+/**
+ * Whether a scheduled event that is no longer pending was released. Releases go in the order of delivery times, and at
+ * most one that was being prepared can miss a new event. The search therefore ends at the second one with a later time.
+ */
+export async function hasDueCopy(log: ScannedLog, { id, namespace, deliverAt = 0 }: Event): Promise<boolean> {
+  const name = dueNamespace(namespace);
+  const namespaces = { prefixes: [name + NAME_END], names: [name], matches: (each: string) => each === name };
+  let laterReleaseMs: number | undefined;
+  for await (const { events } of scanLog(log, { namespaces }, [id.counter, log.group.state.machine.nextCounter - 1]))
+    for (const copy of events) {
+      const original = originalOf(copy);
+      if (original.id.counter === id.counter) return true;
+      if ((original.deliverAt ?? 0) <= deliverAt) continue;
+      laterReleaseMs ??= copy.timestampMs;
+      if (copy.timestampMs !== laterReleaseMs) return false;
+    }
+  return false;
+}
