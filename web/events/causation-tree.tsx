@@ -5,6 +5,7 @@ import { useQuery } from '../state/query.js';
 import { Empty, Loaded } from '../ui/feedback.js';
 import { Card } from '../ui/layout.js';
 import { EventLink, TypeBadge } from './event-table.js';
+import { Namespace } from './namespace.js';
 
 const ANCESTORS = 20;
 const DESCENDANTS = 200;
@@ -56,7 +57,7 @@ function Branches({ level, events, current }: BranchesProps): VNode | null {
         <li key={id}>
           <div aria-current={id === current}>
             <EventLink id={id} />
-            <span class="clip">{namespace}</span>
+            <Namespace name={namespace} />
             {type && <TypeBadge type={type} />}
           </div>
           <Branches level={events.filter(({ parentId }) => parentId === id)} events={events} current={current} />

@@ -4,13 +4,16 @@ import { curl } from '../api/curl.js';
 import type { StoredEvent } from '../api/types.js';
 import { useQuery } from '../state/query.js';
 import { navigate, useRoute, withQuery } from '../state/route.js';
+import { Button } from '../ui/button.js';
 import { CopyButton } from '../ui/copy.js';
 import { Dialog } from '../ui/dialog.js';
 import { Loaded } from '../ui/feedback.js';
 import { shortId } from '../ui/format.js';
 import { Card, Facts } from '../ui/layout.js';
 import { CausationTree } from './causation-tree.js';
+import { entityOf } from './entity.js';
 import { EventLink, TagLink, TypeBadge } from './event-table.js';
+import { timelineHref } from './namespace.js';
 import { Payload } from './payload.js';
 
 /** Shows the event named by the `event` parameter, on any page of a stream. */
@@ -51,6 +54,13 @@ function EventDetail({ path }: { path: { stream: string; id: string } }): VNode 
 function Summary({ stream, event }: { stream: string; event: StoredEvent }): VNode {
   const actions = (
     <>
+      {event.namespace !== '' && (
+        <Button
+          label="Entity timeline"
+          icon="clock"
+          onClick={() => navigate(timelineHref(stream, entityOf(event.namespace)))}
+        />
+      )}
       <CopyButton label="Copy link" text={() => location.href} />
       <CopyButton label="Copy as curl" text={() => curl(`/v1/streams/${stream}/events/${shortId(event.id)}`)} />
     </>

@@ -4,9 +4,10 @@ import { shortId } from '../ui/format.js';
 import { Time } from '../ui/layout.js';
 import { type Column, Table } from '../ui/table.js';
 import type { EventRow } from './event-row.js';
+import { Namespace } from './namespace.js';
 
 export const CONTENT_COLUMNS: readonly Column<EventRow>[] = [
-  { title: 'Namespace', cell: ({ namespace }) => <span class="clip">{namespace}</span> },
+  { title: 'Namespace', class: 'namespace', cell: ({ namespace }) => <Namespace name={namespace} /> },
   { title: 'Type', cell: ({ type }) => type && <TypeBadge type={type} /> },
   {
     title: 'Data',

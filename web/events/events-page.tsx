@@ -1,4 +1,5 @@
 import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
 import { useRights } from '../access/session.js';
 import { navigate, useRoute, withQuery } from '../state/route.js';
 import { Segments } from '../ui/button.js';
@@ -8,13 +9,18 @@ import { FilterBar } from './filter-bar.js';
 import { LiveEvents } from './live-events.js';
 import { NamespaceTree } from './namespace-tree.js';
 import { ProduceButton } from './produce-button.js';
-import { filterIn, NEWEST } from './read.js';
+import { filterIn, isFiltered, NEWEST } from './read.js';
 import { StoredEvents } from './stored-events.js';
+import { TimelinePage } from './timeline-page.js';
 
 export function EventsPage({ stream }: { stream: string }): VNode {
   const rights = useRights();
   const mayRead = rights.some('read', stream);
   const { query } = useRoute();
+  // Only a narrow screen hides the filters.
+  const [showsFilters, setShowsFilters] = useState(false);
+  const entity = query.get('timeline');
+  if (entity && mayRead) return <TimelinePage stream={stream} entity={entity} />;
   const filter = filterIn(query);
   const isLive = query.has('live');
   const List = isLive ? LiveEvents : StoredEvents;
@@ -37,6 +43,14 @@ export function EventsPage({ stream }: { stream: string }): VNode {
     <Page title="Events" subtitle={`Stream ${stream}`} actions={actions}>
       {mayRead ? (
         <>
+          <button
+            type="button"
+            class="button filters-toggle"
+            aria-expanded={showsFilters}
+            onClick={() => setShowsFilters(!showsFilters)}
+          >
+            Filters and namespaces{isFiltered(filter) && ' (active)'}
+          </button>
           <FilterBar isLive={isLive} />
           <div class="explorer">
             <NamespaceTree stream={stream} />

@@ -9,6 +9,7 @@ import { Loaded } from '../ui/feedback.js';
 import { formatCompact, plural } from '../ui/format.js';
 import { Icon } from '../ui/icon.js';
 import { Card } from '../ui/layout.js';
+import { literalGlob } from './entity.js';
 import { NEWEST } from './read.js';
 
 const LEVEL_SIZE = 50;
@@ -72,7 +73,7 @@ function Level({ stream, prefix }: LevelProps): VNode {
 function Child({ stream, prefix, child }: LevelProps & { child: NamespaceChild }): VNode {
   const { path, branch, events, namespaces, truncated } = child;
   const selected = useRoute().query.get('glob') ?? '';
-  const literal = path.replace(/[*?[]/g, '[$&]');
+  const literal = literalGlob(path);
   const glob = branch ? `${literal}**` : literal;
   const counts = `${plural(events, 'event')} in ${plural(namespaces, 'namespace')}`;
   const [isOpen, setOpen] = useState(branch && selected.startsWith(literal));

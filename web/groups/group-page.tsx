@@ -12,18 +12,31 @@ import type { Values } from '../ui/form.js';
 import { formatCompact, formatCount, formatDuration } from '../ui/format.js';
 import { Card, Facts, Page } from '../ui/layout.js';
 import { type Column, Table } from '../ui/table.js';
+import { JobsCard } from './jobs-card.js';
 import { ParkedCard } from './parked-card.js';
-import { GroupStatus, ProgressStats } from './progress.js';
+import { GroupStatus, orderOf, ProgressStats } from './progress.js';
 import { StartFields, startOf } from './start-fields.js';
 
 const GROUP = '/v1/streams/{stream}/groups/{name}';
 
-type Point = Pick<Group, 'lag' | 'backlog'> & { readonly atMs: number };
+type Point = Pick<Group, 'backlog' | 'failing'> & { readonly atMs: number };
 
-const SERIES = { Lag: (point: Point) => point.lag, Backlog: (point: Point) => point.backlog };
+const SERIES = { Backlog: (point: Point) => point.backlog, Failing: (point: Point) => point.failing };
 
 const CONSUMER_COLUMNS: readonly Column<Group['members'][number]>[] = [
-  { title: 'Address', class: 'lead', cell: ({ address }) => <code>{address}</code> },
+  {
+    title: 'Consumer',
+    class: 'lead fill',
+    cell: ({ name, address }) =>
+      name === undefined ? (
+        <code>{address}</code>
+      ) : (
+        <>
+          <span class="clip" title={name}>{name}</span>
+          <small>{address}</small>
+        </>
+      ),
+  },
   { title: 'In flight', class: 'number', cell: ({ inFlight }) => formatCount(inFlight) },
 ];
 
@@ -35,7 +48,7 @@ export function GroupPage({ path }: { path: Named }): VNode {
       const group = await dataOf(api.GET(GROUP, { params: { path }, signal }));
       return {
         group,
-        history: withPoint(previous?.history, { atMs: Date.now(), lag: group.lag, backlog: group.backlog }),
+        history: withPoint(previous?.history, { atMs: Date.now(), backlog: group.backlog, failing: group.failing }),
       };
     },
     POLL_MS,
@@ -52,9 +65,10 @@ export function GroupPage({ path }: { path: Named }): VNode {
         {({ group, history }) => (
           <>
             <ProgressStats progress={group} />
+            <JobsCard path={path} />
             <div class="columns wide-left">
-              <Card title="Lag over time" actions={<span class="muted">Backlog counts only matching events</span>}>
-                <Chart label="Lag in events" points={history} series={SERIES} format={formatCompact} />
+              <Card title="Backlog over time">
+                <Chart label="Backlog in events" points={history} series={SERIES} format={formatCompact} />
               </Card>
               <Card title="Consumers">
                 <Table
@@ -79,7 +93,7 @@ function GroupSettings({ settings }: Pick<Group, 'settings'>): VNode {
       <Facts
         facts={{
           Filter: <FilterSummary filter={settings.filter} />,
-          Order: settings.order,
+          Order: orderOf(settings),
           'Ack timeout': formatDuration(settings.ackTimeoutMs),
           'Maximum attempts': formatCount(settings.maxDeliveries),
           Backoff: `${formatDuration(settings.backoffMs)} to ${formatDuration(settings.backoffMaxMs)}`,

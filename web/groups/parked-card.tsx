@@ -4,6 +4,7 @@ import { useRights } from '../access/session.js';
 import { api, dataOf } from '../api/client.js';
 import type { Named } from '../api/types.js';
 import { EventLink } from '../events/event-table.js';
+import { Namespace } from '../events/namespace.js';
 import { useQuery } from '../state/query.js';
 import { useRoute, withQuery } from '../state/route.js';
 import { ActionButton, FormButton } from '../ui/dialog.js';
@@ -28,14 +29,7 @@ type Row = ParkedPage['rows'][number];
 
 const COLUMNS: readonly Column<Row>[] = [
   { title: 'Event', cell: ({ id }) => <EventLink id={id} /> },
-  {
-    title: 'Namespace',
-    cell: ({ namespace }) => (
-      <span class="clip" title={namespace}>
-        {namespace}
-      </span>
-    ),
-  },
+  { title: 'Namespace', class: 'namespace', cell: ({ namespace }) => <Namespace name={namespace} /> },
   { title: 'Error', class: 'fill', cell: ({ reason }) => <span class="error-text">{reason}</span> },
   { title: 'Attempts', class: 'number', cell: ({ attempts }) => attempts },
   { title: 'Parked', class: 'muted', cell: ({ parked }) => <Time value={parked} /> },

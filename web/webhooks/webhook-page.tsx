@@ -1,8 +1,9 @@
 import type { VNode } from 'preact';
 import { api, dataOf } from '../api/client.js';
 import type { Named, Webhook } from '../api/types.js';
+import { JobsCard } from '../groups/jobs-card.js';
 import { ParkedCard } from '../groups/parked-card.js';
-import { ProgressStats } from '../groups/progress.js';
+import { orderOf, ProgressStats } from '../groups/progress.js';
 import { POLL_MS, useQuery } from '../state/query.js';
 import { href, navigate } from '../state/route.js';
 import { FilterSummary } from '../streams/filter.js';
@@ -42,6 +43,7 @@ export function WebhookPage({ path }: { path: Named }): VNode {
               </Banner>
             )}
             <ProgressStats progress={webhook} />
+            {webhook.failing > 0 && <JobsCard path={path} />}
             <AttemptsCard path={path} />
             {webhook.parked > 0 && <ParkedCard path={path} count={webhook.parked} />}
             <WebhookSettings path={path} webhook={webhook} />

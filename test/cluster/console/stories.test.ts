@@ -1,0 +1,89 @@
+import assert from 'node:assert/strict';
+import { randomUUID } from 'node:crypto';
+import { describe, it } from 'node:test';
+import type { Locator } from 'playwright-core';
+import { consoleFixture } from '../../support/browser/console-fixture.js';
+import { MARKUP, PHONE } from '../../support/browser/tab.js';
+
+const HOUR_MS = 3_600_000;
+
+function isUnclipped(text: Locator): Promise<boolean> {
+  return text.evaluate((element) => element.scrollWidth <= element.clientWidth);
+}
+
+describe('jobs and entities in the console', () => {
+  const { cluster, open } = consoleFixture({ nodes: 1, isEmbedded: true });
+  const newStream = async (stream: string) => {
+    const client = cluster().client({ stream });
+    await client.createStream(stream);
+    return client;
+  };
+
+  it('finds a failing job, retries it, parks it, and shows the backlog drain', async (context) => {
+    const client = await newStream('mail');
+    await client.append([{ namespace: '/mail/1/requested' }, { namespace: '/mail/1/archived' }]);
+    const stop = new AbortController();
+    context.after(() => stop.abort());
+    const worker = client.group('mailer', { orderBy: '/mail/{id}', backoffMs: HOUR_MS, backoffMaxMs: HOUR_MS }).run(
+      ({ event, attempt }) => {
+        if (event.namespace.endsWith('requested')) throw new Error(`SMTP refused login ${attempt} ${MARKUP}`);
+      },
+      { signal: stop.signal, consumerName: `mailer-1 ${MARKUP}`, onFailure: () => undefined },
+    );
+    await using tab = await open('#/streams/mail/groups');
+    await tab.sees('1 failing', tab.row('mailer'));
+    await tab.link('mailer').click();
+    const jobs = tab.card('Running and retrying events');
+    await tab.sees(`SMTP refused login 1 ${MARKUP}`, jobs);
+    await tab.sees('Next try in', jobs);
+    await tab.sees(`mailer-1 ${MARKUP}`, tab.card('Consumers'));
+    await tab.sees('/mail/{id}', tab.card('Settings'));
+    await tab.checkAccessibility();
+    await tab.button('Retry now').click();
+    await tab.sees('SMTP refused login 2', jobs);
+    await tab.submit('Park');
+    await tab.sees('parked by an operator', tab.card('Parked events'));
+    await tab.sees(/Backlog\s+0\s.*Acknowledged\s+1\s/s);
+    await tab.sees('Active');
+    stop.abort();
+    await worker;
+  });
+
+  it("keeps the last component of a long namespace visible, and links to the entity's timeline", async () => {
+    const client = await newStream('orders');
+    const [order, other] = [`/orders/${randomUUID()}`, `/orders/${randomUUID()}`];
+    await client.append([
+      { namespace: `${order}/placed`, data: MARKUP },
+      { namespace: `${other}/placed` },
+      { namespace: `${order}/reserved` },
+      { namespace: `${order}/expired`, delayMs: HOUR_MS },
+    ]);
+    await using tab = await open('#/streams/orders/scheduled');
+    assert.ok(await isUnclipped(tab.page.getByText('/expired', { exact: true })));
+    await tab.link('Events').click();
+    const last = tab.page.getByText('/reserved', { exact: true });
+    assert.ok(await isUnclipped(last));
+    await last.click();
+    await tab.sees(/placed.*reserved.*expired/s, tab.card(order));
+    assert.equal(await tab.card(order).getByRole('listitem').count(), 3);
+    await tab.sees(MARKUP);
+    await tab.checkAccessibility();
+    await tab.go('#/streams/orders/events?event=2.1');
+    await tab.button('Entity timeline').click();
+    await tab.sees('placed', tab.card(other));
+  });
+
+  it('shows events first on a phone, with the filters behind a button', async () => {
+    const client = await newStream('phone');
+    await client.append(Array.from({ length: 20 }, () => ({ namespace: `/orders/${randomUUID()}/placed` })));
+    await using tab = await open('#/streams/phone/events');
+    await tab.page.setViewportSize(PHONE);
+    const fifth = await tab.page.locator('tbody tr').nth(4).boundingBox();
+    assert.ok(fifth !== null && fifth.y + fifth.height <= PHONE.height, `the fifth event is at ${fifth?.y}`);
+    assert.ok(await isUnclipped(tab.page.getByText('/placed', { exact: true }).first()));
+    await tab.button('Filters and namespaces').click();
+    await tab.fill({ 'Namespace glob': '/none' });
+    await tab.button('Apply').click();
+    await tab.sees('No matching events');
+  });
+});

@@ -1,0 +1,75 @@
+import type { VNode } from 'preact';
+import { refresh, useQuery } from '../state/query.js';
+import { href, navigate, useRoute, withQuery } from '../state/route.js';
+import { Button } from '../ui/button.js';
+import { Empty, Loaded } from '../ui/feedback.js';
+import { formatDuration, shortId } from '../ui/format.js';
+import { Card, Page, Time } from '../ui/layout.js';
+import { Pager } from '../ui/table.js';
+import { literalGlob } from './entity.js';
+import type { EventRow } from './event-row.js';
+import { EventLink, TypeBadge } from './event-table.js';
+import { timelineHref } from './namespace.js';
+import { readPage } from './read.js';
+
+/** The events in a namespace and below it, oldest first. */
+export function TimelinePage({ stream, entity }: { stream: string; entity: string }): VNode {
+  const startAfter = useRoute().query.get('after') ?? undefined;
+  const glob = [literalGlob(entity), `${literalGlob(entity)}/**`];
+  const query = useQuery([stream, entity, startAfter], (signal) => readPage(stream, { glob, startAfter }, signal));
+  const parent = entity.slice(0, Math.max(0, entity.lastIndexOf('/')));
+  const actions = (
+    <>
+      {parent !== '' && <Button label="Up one level" onClick={() => navigate(timelineHref(stream, parent))} />}
+      <Button label="Filter" onClick={() => navigate(href(['streams', stream, 'events'], { glob }))} />
+      <Button label="Refresh" icon="replay" onClick={refresh} />
+    </>
+  );
+  return (
+    <Page title="Timeline" subtitle={`Stream ${stream}`} actions={actions}>
+      <Card title={entity} subtitle="Oldest first">
+        <Loaded query={query}>
+          {({ rows, hasNewer }) => (
+            <>
+              {rows.length === 0 ? (
+                <Empty icon="events" title="No events in this namespace or below it" />
+              ) : (
+                <ol class="timeline">
+                  {rows.toReversed().map((row, at, all) => (
+                    <Step key={row.id} row={row} before={all[at - 1]} entity={entity} />
+                  ))}
+                </ol>
+              )}
+              <Pager
+                targets={{
+                  Oldest: startAfter && withQuery({ after: '' }),
+                  Newer: hasNewer && withQuery({ after: shortId(rows[0]?.id ?? '') }),
+                }}
+              />
+            </>
+          )}
+        </Loaded>
+      </Card>
+    </Page>
+  );
+}
+
+function Step({ row, before, entity }: { row: EventRow; before: EventRow | undefined; entity: string }): VNode {
+  const { id = '', namespace, type, timestamp, preview } = row;
+  const name = namespace.slice(entity.length + 1) || type || namespace;
+  const gapMs = before === undefined ? 0 : Date.parse(timestamp) - Date.parse(before.timestamp);
+  return (
+    <li>
+      <div>
+        <strong>{name}</strong>
+        {type && type !== name && <TypeBadge type={type} />}
+        <EventLink id={id} />
+        <span class="muted">
+          <Time value={timestamp} />
+          {gapMs > 0 && `, ${formatDuration(gapMs)} later`}
+        </span>
+      </div>
+      <span class="clip mono muted">{preview}</span>
+    </li>
+  );
+}

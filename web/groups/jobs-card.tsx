@@ -1,0 +1,97 @@
+import type { VNode } from 'preact';
+import { useRights } from '../access/session.js';
+import { api, dataOf } from '../api/client.js';
+import type { Job, Named } from '../api/types.js';
+import { EventLink } from '../events/event-table.js';
+import { Namespace } from '../events/namespace.js';
+import { POLL_MS, useQuery } from '../state/query.js';
+import { ActionButton, FormButton } from '../ui/dialog.js';
+import { Empty, Loaded } from '../ui/feedback.js';
+import { formatDuration, plural, shortId } from '../ui/format.js';
+import { Card, Status } from '../ui/layout.js';
+import { type Column, Table } from '../ui/table.js';
+
+const JOBS = '/v1/streams/{stream}/groups/{name}/jobs';
+const SHOWN = 25;
+
+const STATES = {
+  running: { tone: 'good', label: 'Running' },
+  retrying: { tone: 'bad', label: 'Retrying' },
+  declined: { tone: 'warning', label: 'Declined' },
+} as const;
+
+const COLUMNS: readonly Column<Job>[] = [
+  { title: 'Event', cell: ({ id }) => <EventLink id={id} /> },
+  { title: 'Namespace', class: 'namespace', cell: ({ namespace }) => <Namespace name={namespace} /> },
+  {
+    title: 'State',
+    cell: (job) => (
+      <>
+        <Status {...STATES[job.state]} />
+        <small class="clip">{detailOf(job)}</small>
+      </>
+    ),
+  },
+  { title: 'Attempt', class: 'number', cell: ({ attempt }) => attempt },
+  { title: 'Last error', class: 'fill', cell: ({ lastError }) => <span class="error-text">{lastError}</span> },
+];
+
+function detailOf({ state, consumer, nextTry }: Job): string {
+  if (state === 'running') return consumer;
+  if (state === 'declined') return 'No consumer knows it';
+  const leftMs = nextTry === undefined ? 0 : Date.parse(nextTry) - Date.now();
+  return leftMs > 0 ? `Next try in ${formatDuration(leftMs)}` : 'Waiting for a consumer';
+}
+
+/** The running and failing events of a consumer group or webhook. */
+export function JobsCard({ path }: { path: Named }): VNode {
+  const mayManage = useRights().group('manage', path.stream, path.name);
+  const params = { path, query: { limit: SHOWN + 1 } };
+  const query = useQuery([path], async (signal) => (await dataOf(api.GET(JOBS, { params, signal }))).jobs, POLL_MS);
+  const retry = async (id?: string[]): Promise<string> => {
+    const { count } = await dataOf(api.POST(`${JOBS}/retry`, { params: { path, query: { id } } }));
+    return `Retrying ${plural(count, 'event')}`;
+  };
+  const actions: Column<Job> = {
+    title: 'Actions',
+    class: 'row-actions',
+    cell: ({ id, state, nextTry }) => (
+      <>
+        {nextTry !== undefined && <ActionButton label="Retry now" run={() => retry([id])} />}
+        {state !== 'running' && <ParkButton path={path} id={id} />}
+      </>
+    ),
+  };
+  const jobs = query.data ?? [];
+  const hasBackoff = jobs.some(({ nextTry }) => nextTry !== undefined);
+  return (
+    <Card
+      title="Running and retrying events"
+      subtitle={jobs.length > SHOWN ? `The first ${SHOWN}, failures first` : undefined}
+      actions={mayManage && hasBackoff && <ActionButton label="Retry all now" icon="replay" run={() => retry()} />}
+    >
+      <Loaded query={query}>
+        {(rows) => (
+          <Table
+            columns={[...COLUMNS, mayManage && actions]}
+            rows={rows.slice(0, SHOWN)}
+            rowKey={({ id }) => id}
+            empty={<Empty title="No event is running or retrying" />}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+function ParkButton({ path, id }: { path: Named; id: string }): VNode {
+  const park = async (): Promise<string> => {
+    const { count } = await dataOf(api.POST(`${JOBS}/park`, { params: { path, query: { id: [id] } } }));
+    return count > 0 ? `Parked event ${shortId(id)}` : `Event ${shortId(id)} was not parked, because it ran again`;
+  };
+  return (
+    <FormButton label="Park" title={`Park event ${shortId(id)}`} variant="danger" run={park}>
+      <p>{path.name} skips this event and continues with the later ones. You can replay it from the parked events.</p>
+    </FormButton>
+  );
+}
