@@ -34,6 +34,8 @@ export interface ChannelSecurityOptions {
 export interface ChannelSecurity {
   /** Headers sent with every call. */
   readonly headers: Readonly<Record<string, string>>;
+  /** @internal Set if TLS is used without a CA certificate of the caller's choice. */
+  readonly usesDefaultRoots?: true;
   /** @internal Replaces the network, for a store or test cluster in this process. */
   readonly route?: (address: string) => ChannelParts;
 }
@@ -69,7 +71,8 @@ export function channelSecurity({ authorities = [], identity, apiKey }: ChannelS
   const headers: Record<string, string> = apiKey === undefined ? {} : { authorization: `Bearer ${apiKey}` };
   try {
     const secure = credentials.createSsl(roots, bytesOf(identity?.key), bytesOf(identity?.certificate));
-    return withParts({ headers }, { credentials: withoutAddressAsServerName(secure), options });
+    const security = roots === null ? ({ headers, usesDefaultRoots: true } as const) : { headers };
+    return withParts(security, { credentials: withoutAddressAsServerName(secure), options });
   } catch (cause) {
     throw invalidArgument(`the certificates can't be used: ${messageOf(cause)}`, { cause });
   }

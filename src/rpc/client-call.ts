@@ -79,8 +79,8 @@ export interface CallParts {
   readonly token?: CallToken | undefined;
 }
 
-export function callError(failed: ServiceError, parts: Pick<CallParts, 'address' | 'token'>): FlotillaError {
-  const error = errorFromStatus(failed, parts);
+export function callError(failed: ServiceError, parts: Pick<CallParts, 'address' | 'cluster' | 'token'>): FlotillaError {
+  const error = errorFromStatus(failed, parts, parts.cluster.security.usesDefaultRoots);
   return parts.token?.explain(error) ?? error;
 }
 
@@ -108,7 +108,7 @@ export class ClientReadable<Response> implements AsyncIterable<Response> {
     });
     this.ended = new Promise((resolve) => {
       surface.on('error', (error: ServiceError) => {
-        this.failed ??= callError(error, { address, token });
+        this.failed ??= callError(error, { address, cluster, token });
       });
       // grpc-js emits the error before the status, and each only once.
       surface.on('status', () => {

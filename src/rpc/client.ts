@@ -109,7 +109,7 @@ export class RpcClient<Service extends RpcService> {
           ignoreSignal();
           this.callEnded();
           if (foreign !== undefined) reject(foreign);
-          else if (error !== null) reject(callError(error, { address, token }));
+          else if (error !== null) reject(callError(error, { address, cluster: this.cluster, token }));
           else resolve(present(response, 'the call returned neither a response nor an error'));
         },
       );

@@ -4,6 +4,7 @@ import { FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
 import type { FlotillaClient } from '../client/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
 import { type ConnectOptions, guestConfig, LocalClients, requireKnownKeys } from '../node/embedded/index.js';
+import { requireRealTimers, withTimerCheck } from './fake-timers.js';
 import { MemoryHost } from './memory-host.js';
 import { MemoryNetwork } from './memory-network.js';
 import { hasMajority } from './stability.js';
@@ -48,7 +49,7 @@ export class MemoryCluster {
     const leader = this.leader();
     const hosts = this.network.hosts.toSorted((a, b) => Number(b.actor === leader) - Number(a.actor === leader));
     const addresses = hosts.map(({ address }) => address);
-    return this.clients.connect(addresses, options);
+    return withTimerCheck(this.clients.connect(addresses, options));
   }
 
   leader(stream = DEFAULT_STREAM): number | undefined {
@@ -147,8 +148,3 @@ async function hostsOf(options: MemoryClusterOptions): Promise<MemoryHost[]> {
   return (await Promise.all(configs)).map((config) => new MemoryHost(config));
 }
 
-/** The fake timers of Jest, Vitest and Sinon have a `clock` property. With them, every call would hang. */
-function requireRealTimers(): void {
-  if ('clock' in setTimeout || 'clock' in setImmediate)
-    throw invalidArgument('a test cluster needs real timers; turn off fake timers and use cluster.advanceTime()');
-}

@@ -51,7 +51,7 @@ test(
     for (const path of [dataDir, join(scratch, 'link')])
       await assert.rejects(open({ dataDir: path }), {
         code: 'INVALID_ARGUMENT',
-        message: /already running on .*: stop that node, or use another dataDir$/,
+        message: /already running on .* in this same process: close that store first/,
       });
     // The rejected attempts must not have released the lock.
     const server = new CommandProcess(process.execPath, [join(ROOT, 'cli/flotilla.cjs'), '-p', '0', '-d', dataDir]);

@@ -59,6 +59,7 @@ test('a secured cluster', async (context) => {
     for (const [options, message] of [
       [{}, /the cluster may require TLS/],
       [{ ca: cluster.newKey('other.key').ca }, /has a certificate that the given CA did not sign/],
+      [{ apiKey: 'key' }, /no CA certificate was given/],
     ] as const)
       await assert.rejects(cluster.client({ timeoutMs: 2_000, ...options }).produce({ namespace: '/x', data: '' }), {
         code: 'UNREACHABLE',

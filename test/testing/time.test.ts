@@ -141,3 +141,17 @@ test(
     await assert.rejects(client.scheduledState('999.1'), { code: 'NOT_FOUND', reason: undefined });
   }),
 );
+
+test('the mock timers of node:test cause an error instead of a hang', async (context) => {
+  await using cluster = await createTestCluster();
+  const refusal = { code: 'INVALID_ARGUMENT', message: /needs real timers/ };
+  context.mock.timers.enable();
+  try {
+    await assert.rejects(createTestCluster(), refusal);
+    await assert.rejects(cluster.advanceTime(1), refusal);
+    await assert.rejects(cluster.client.produce({ namespace: '/a' }), refusal);
+  } finally {
+    context.mock.timers.reset();
+  }
+  await cluster.client.produce({ namespace: '/a' });
+});

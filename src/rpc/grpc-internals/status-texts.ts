@@ -36,14 +36,21 @@ export function mayHaveBeenSent({ code, details }: StatusObject): boolean {
 }
 
 /** Extracts the useful part of a connection error: the end of "… Last error: Error: connect ECONNREFUSED …". */
-export function connectionFailure(details: string): { readonly text: string; readonly reason?: ErrorReason } {
+export function connectionFailure(details: string, usesDefaultRoots = false): { readonly text: string; readonly reason?: ErrorReason } {
   const text = cleanDetails(details)
     .replace(/^.*Last error: (Error: )?/s, '')
     .replace(/ \(\d{4}-\d\d-\d\dT[\d:.]+Z\)/g, '');
-  const hint = CONNECTION_HINTS.find(([words]) => words.test(text))?.[1];
+  const hints = usesDefaultRoots ? [MISSING_CA_HINT, ...CONNECTION_HINTS] : CONNECTION_HINTS;
+  const hint = hints.find(([words]) => words.test(text))?.[1];
   if (hint !== undefined) return { text: `the server ${hint}: ${text}`, reason: 'PROTOCOL_MISMATCH' };
   return text.includes('ECONNREFUSED') ? { text, reason: 'CONNECTION_REFUSED' } : { text };
 }
+
+const MISSING_CA_HINT = [
+  /self.signed certificate|unable to (get|verify) .*certificate/,
+  'has a certificate from a private CA, and no CA certificate was given (get it with "flotilla cluster ca", and pass ' +
+    'it as ca or --ca)',
+] as const;
 
 const CONNECTION_HINTS: readonly (readonly [words: RegExp, hint: string])[] = [
   [/^Protocol error/, "does not speak gRPC (this may be a node's HTTP port)"],

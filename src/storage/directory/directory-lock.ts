@@ -17,9 +17,16 @@ export function lockFileIn(lockPath: string): string {
 
 /**
  * The real paths that this thread has locked exclusively. LevelDB identifies a process's open databases by path, so a
- * directory that was deleted and recreated is unusable until its previous owner has closed.
+ * directory that was deleted and recreated is unusable until its previous owner has closed. The set is global, because
+ * a development server can load this module again.
  */
-const owned = new Set<string>();
+const OWNED = Symbol.for('flotilla.lockedDirectories');
+const owned: Set<string> = Reflect.get(globalThis, OWNED) ?? new Set();
+Reflect.set(globalThis, OWNED, owned);
+
+export async function isLockedByThisThread(lockPath: string): Promise<boolean> {
+  return owned.has(await realpath(lockPath).catch(() => lockPath));
+}
 
 /**
  * Locks the parent of the directory `lockPath` exclusively, and creates `lockPath` if necessary. Returns undefined if

@@ -81,10 +81,10 @@ export async function openNodeDirectory(options: NodeDirectoryOptions): Promise<
   });
   const lock = await lockDirectory(join(path, LOCK));
   if (lock === undefined) {
-    throw new FlotillaError(
-      'INVALID_ARGUMENT',
-      `actor ${actor} is already running on ${dataDir}: stop that node, or use another --data-dir`,
-    );
+    const advice = (await isLockedByThisThread(join(path, LOCK)))
+      ? ' in this same process: close that store first, or keep it across hot reloads (see the embedding guide)'
+      : ': stop that node, or use another --data-dir';
+    throw new FlotillaError('INVALID_ARGUMENT', `actor ${actor} is already running on ${dataDir}${advice}`);
   }
   try {
     await requireNoPlan(nodeDisk, path);
