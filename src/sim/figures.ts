@@ -48,6 +48,7 @@ export function noFigures() {
     /** Events delivered to consumers, and parked events that were replayed. */
     deliveries: 0,
     replays: 0,
+    ordersChanged: 0,
     channelsChanged: 0,
     aggregateSnapshots: 0,
     /** Completed erasures, and the disks that were searched after a purge. */

@@ -31,6 +31,7 @@ const SLOW_DISKS = 0x736c6f77;
 const OUTSIDERS = 0x6f757473;
 const CONDITIONS = 0x636f6e64;
 const TAGS = 0x74616773;
+const ORDERS = 0x0dde_75a1;
 const GROUPS = 0x67726f75;
 const LOSSES = 0x6c6f7373;
 const CHANNELS = 0x6368616e;
@@ -110,7 +111,7 @@ export class Simulation {
     new Outsiders(cluster, seededRandom(seed ^ OUTSIDERS), bug).begin();
     if (bug === undefined || bug.concernsTags === true)
       new TaggedCommands(cluster, seededRandom(seed ^ TAGS)).begin(bug !== undefined);
-    this.groupMembers = new Consumers(cluster, seededRandom(seed ^ GROUPS));
+    this.groupMembers = new Consumers(cluster, seededRandom(seed ^ GROUPS), seededRandom(seed ^ ORDERS));
     const erasureRandom = seededRandom(seed ^ ERASURES);
     if (bug === undefined ? erasureRandom() < ERASURE_SHARE : bug.concernsErasure === true)
       this.erasures = new Erasures(cluster, erasureRandom);

@@ -37,6 +37,7 @@ const SHARES: Partial<Record<keyof Figures, number>> = {
   queriesBroken: 0.3,
   taggedEventsLoaded: 0.3,
   deliveries: 0.3,
+  ordersChanged: 0.08,
   channelsChanged: 0.2,
   aggregateSnapshots: 0.2,
   erasures: 0.15,

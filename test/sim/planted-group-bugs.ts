@@ -58,8 +58,8 @@ export const PLANTED_GROUP_BUGS: Readonly<Record<string, Planted>> = {
       concernsClients: true,
       started(stream) {
         const { consumers } = stream;
-        const begin = Reflect.get(consumers, 'begin').bind(consumers);
-        Reflect.set(consumers, 'begin', (state: { readonly settings: object }) =>
+        const begin = Reflect.get(consumers, 'startRunner').bind(consumers);
+        Reflect.set(consumers, 'startRunner', (state: { readonly settings: object }) =>
           begin({ ...state, settings: { ...state.settings, order: 'none' } }),
         );
       },

@@ -117,6 +117,7 @@ function WebhookSettings({ path, webhook }: Props): VNode {
         facts={{
           URL: <code>{webhook.url}</code>,
           Filter: <FilterSummary filter={webhook.filter} />,
+          Order: orderOf(webhook),
           Format: webhook.format,
           ...(webhook.createdBy && { 'Created by': webhook.createdBy }),
           'Request headers': webhook.headerNames.join(', ') || 'None',

@@ -7,6 +7,7 @@ import {
   decodeLogBegin,
   decodeProgress,
   type GroupProgress,
+  type GroupSettings,
   isIn,
   mergeRanges,
   type Unparking,
@@ -19,6 +20,16 @@ import { Violation } from './violation.js';
 export const GROUP = 'members';
 /** The namespace of the events that consumers append in response to deliveries. */
 export const RESPONSE_NAMESPACE = '/answers';
+
+/** The templates that the simulated consumer group can be ordered by. Each joins several namespaces into one key. */
+export const ORDER_TEMPLATES = ['/w/{kind}', '/c'] as const;
+
+/** Computes an ordering key without the code that is being checked. */
+export function orderingKeyOf({ orderBy = [] }: Partial<GroupSettings> = {}, namespace: string): string {
+  const parts = namespace.split('/');
+  const template = orderBy.map((rule) => rule.namespace?.split('/') ?? []).find(([, root]) => root === parts[1]);
+  return template === undefined ? namespace : parts.slice(0, template.length).join('/');
+}
 
 /** Tracks a consumer group's committed state and checks deliveries against it. */
 export class GroupHistory {
@@ -35,6 +46,7 @@ export class GroupHistory {
   /** The counters of matching events that are not settled. */
   private readonly open = new Set<number>();
   private firstCounter = 1;
+  private hasChanged = false;
   private readonly isErased: (counter: number) => boolean;
 
   constructor(isErased: GroupHistory['isErased']) {
@@ -58,7 +70,11 @@ export class GroupHistory {
   }
 
   committed(record: LogRecord): void {
-    if (record.kind === 'group') this.groups.change(decodeGroupChange(record.payload), record.firstCounter);
+    if (record.kind === 'group') {
+      const change = decodeGroupChange(record.payload);
+      this.hasChanged ||= change.action === 'set';
+      this.groups.change(change, record.firstCounter);
+    }
     if (record.kind === 'log-begin') this.beginAt(decodeLogBegin(record.payload).firstCounter);
     if (record.kind !== 'events') return;
     for (const progress of progressIn(record.payload)) this.progress(decodeProgress(progress));
@@ -140,14 +156,15 @@ export class GroupHistory {
       throw new Violation('acknowledged events are not redelivered', `${text} was delivered after it was settled`);
     if (this.answered.has(text))
       throw new Violation('response and acknowledgement are atomic', `${text} was redelivered after its response`);
-    const before = this.wanted
-      .get(namespace)
-      ?.find((each) => each < id.counter && !this.isSettled(each) && !this.isErased(each));
-    if (before !== undefined && before >= this.firstCounter)
-      throw new Violation(
-        'consumer groups preserve namespace order',
-        `${text} was delivered before ${before} was settled`,
-      );
+    // Under an earlier order, a parked event may have overtaken others that now share its key.
+    if (isReplay && this.hasChanged) return;
+    const key = orderingKeyOf(this.state?.settings, namespace);
+    for (const [other, counters] of this.wanted) {
+      if (orderingKeyOf(this.state?.settings, other) !== key) continue;
+      const before = counters.find((each) => each < id.counter && !this.isRemoved(each) && !this.isSettled(each));
+      if (before !== undefined)
+        throw new Violation('consumer groups preserve the order of a key', `${text} was delivered before ${before} was settled`);
+    }
   }
 
   private isSettled(counter: number): boolean {

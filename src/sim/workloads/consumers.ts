@@ -3,7 +3,7 @@ import { DEFAULT_GLOB } from '../../event/index.js';
 import { type CounterRange, type GroupSettings, without } from '../../machine/stream/index.js';
 import { type ConsumerHandle, type Delivery, type Stream, UNSLICED } from '../../stream/index.js';
 import { type PackedBody, packBody } from '../../wire/index.js';
-import { GROUP, RESPONSE_NAMESPACE } from '../checks/group-history.js';
+import { GROUP, ORDER_TEMPLATES, orderingKeyOf, RESPONSE_NAMESPACE } from '../checks/group-history.js';
 import { Violation } from '../checks/violation.js';
 import type { Cluster } from '../runtime/cluster.js';
 import type { Process } from '../runtime/process.js';
@@ -11,6 +11,8 @@ import type { SimulatedHost } from '../runtime/simulated-host.js';
 
 /** The share of runs that have a consumer group, which changes the log for all other workloads. */
 const SHARE = 0.4;
+/** The share of those runs in which the ordering keys change and one consumer declines events. */
+const CHANGING_SHARE = 0.5;
 const MEMBERS = 3;
 const CREDIT = 8;
 const SETTINGS: GroupSettings = {
@@ -25,18 +27,34 @@ const SETTINGS: GroupSettings = {
 };
 
 /** The events that consumers hold, keyed by leader term and counter. `untilMs` uses that leader's clock. */
-type Leases = Map<string, { readonly id: number; readonly untilMs: number; readonly member: GroupMember }>;
+type Leases = Map<string, Lease>;
+
+interface Lease {
+  readonly id: number;
+  readonly term: number;
+  readonly namespace: string;
+  readonly untilMs: number;
+  readonly member: GroupMember;
+}
+
+/** How a consumer takes part in deployments. */
+interface Deployment {
+  readonly random: Random;
+  /** An old consumer declines some events, and must rejoin after a change. */
+  readonly isOld: boolean;
+}
 
 /** The consumers of a consumer group. They randomly respond, delay or go silent. */
 export class Consumers {
   private readonly cluster: Cluster;
   private readonly members: readonly GroupMember[];
 
-  constructor(cluster: Cluster, random: Random) {
+  constructor(cluster: Cluster, random: Random, changes: Random) {
     this.cluster = cluster;
+    const isChanging = changes() < CHANGING_SHARE;
     const count = random() < SHARE ? MEMBERS : 0;
     const leases: Leases = new Map();
-    this.members = Array.from({ length: count }, () => new GroupMember(cluster, random, leases));
+    this.members = Array.from({ length: count }, (_, at) => new GroupMember(cluster, random, leases, isChanging ? { random: changes, isOld: at === 0 } : undefined));
   }
 
   /** Whether the consumer group has settled all events. */
@@ -57,12 +75,14 @@ class GroupMember {
   private readonly cluster: Cluster;
   private readonly random: Random;
   private readonly leases: Leases;
+  private readonly deployment: Deployment | undefined;
   /** The process that the consumer is connected to, or undefined if it needs to rejoin. */
   private process: Process | undefined;
   private hasEnded = false;
   private nonce = 0;
 
-  constructor(cluster: Cluster, random: Random, leases: Leases) {
+  constructor(cluster: Cluster, random: Random, leases: Leases, deployment: Deployment | undefined) {
+    this.deployment = deployment;
     this.leases = leases;
     this.cluster = cluster;
     this.random = random;
@@ -96,9 +116,10 @@ class GroupMember {
         await consumers.change({ action: 'create', name: GROUP, settings: SETTINGS, position: 0 });
       const seat = await consumers.join(GROUP, {
         address: 'member',
+        follows: () => this.deployment?.isOld === false,
         deliver: (deliveries) => {
           for (const delivery of deliveries) {
-            this.hold(delivery, stream.group.term, process.clock.nowMs());
+            this.hold(delivery, stream, process.clock.nowMs());
             this.take(host, stream, seat, delivery);
           }
           return undefined;
@@ -111,20 +132,24 @@ class GroupMember {
       seat.grant(CREDIT);
     } catch (error) {
       this.process = undefined;
-      if (error instanceof FlotillaError) return;
-      this.cluster.defer(() => {
-        throw error;
-      });
+      this.failed(error);
     }
   }
 
-  private hold({ id, event }: Delivery, term: number, nowMs: number): void {
+  private hold({ id, event }: Delivery, { group: { term }, state }: Stream, nowMs: number): void {
+    const { namespace } = event;
     const key = `event ${event.id.counter} in term ${term}`;
     if (nowMs < (this.leases.get(key)?.untilMs ?? nowMs))
       this.cluster.defer(() => {
         throw new Violation('one consumer holds an event at a time', `${key} was delivered while a consumer held it`);
       });
-    this.leases.set(key, { id, untilMs: nowMs + SETTINGS.ackTimeoutMs, member: this });
+    const keyOf = (name: string): string => orderingKeyOf(state.groups.get(GROUP)?.settings, name);
+    for (const [other, lease] of this.leases)
+      if (other !== key && lease.term === term && nowMs < lease.untilMs && keyOf(lease.namespace) === keyOf(namespace))
+        this.cluster.defer(() => {
+          throw new Violation('one event of a key runs at a time', `${key} was delivered beside ${other}`);
+        });
+    this.leases.set(key, { id, term, namespace, untilMs: nowMs + SETTINGS.ackTimeoutMs, member: this });
   }
 
   /** Releases the lease of one delivery, or all leases of this consumer. */
@@ -146,6 +171,8 @@ class GroupMember {
     });
     if (!cluster.calm && this.random() < 0.03)
       cluster.after(this.below(40), () => cluster.turns.inputAfter(0, host, () => void this.replay(stream)));
+    if (this.deployment !== undefined && this.deployment.random() < 0.05)
+      cluster.turns.inputAfter(0, host, () => void this.reorder(stream));
     const isSilent = !cluster.calm && this.random() < 0.05;
     if (isSilent) seat.grant(1);
     else cluster.after(this.below(40), () => cluster.turns.inputAfter(0, host, () => void this.answer(seat, delivery)));
@@ -155,6 +182,7 @@ class GroupMember {
   private async answer(seat: ConsumerHandle, { id, event }: Delivery): Promise<void> {
     const { acknowledgements, calm } = this.cluster;
     this.release(id);
+    if (this.deployment?.isOld === true && this.deployment.random() < 0.2) return await this.decline(seat, id);
     const drawn = calm ? 0 : this.random();
     const nothing = { acknowledged: [], refused: [], extended: [] };
     const body = drawn > 0.75 && drawn < 0.9 ? this.answerTo(event.id) : undefined;
@@ -169,6 +197,34 @@ class GroupMember {
       if (body !== undefined) this.cluster.defer(() => acknowledgements.rejected(body, error));
     }
     seat.grant(1);
+  }
+
+  private async decline(seat: ConsumerHandle, id: number): Promise<void> {
+    const refused = [{ id, isReleased: true, isDeclined: true }];
+    await seat.settle({ acknowledged: [], refused, extended: [] }).catch((error: unknown) => this.failed(error));
+    seat.grant(1);
+  }
+
+  /** Picks other ordering keys. Wide keys are slow, so the calm phase returns to namespaces. Never rejects. */
+  private async reorder(stream: Stream): Promise<void> {
+    const templates = ORDER_TEMPLATES.filter(() => !this.cluster.calm && (this.deployment?.random() ?? 1) < 0.5);
+    const orderBy = templates.map((namespace) => ({ namespace }));
+    const settings = orderBy.length === 0 ? SETTINGS : { ...SETTINGS, orderBy };
+    try {
+      await stream.consumers.update(GROUP, ({ settings: stored }) =>
+        orderBy.length === 0 && stored.orderBy === undefined ? undefined : { settings },
+      );
+      if (orderBy.length > 0) this.cluster.figures.ordersChanged++;
+    } catch (error) {
+      this.failed(error);
+    }
+  }
+
+  private failed(error: unknown): void {
+    if (error instanceof FlotillaError) return;
+    this.cluster.defer(() => {
+      throw error;
+    });
   }
 
   /** Replays all parked events. Never rejects. After a failure, they may either stay parked or be replayed. */
@@ -190,10 +246,7 @@ class GroupMember {
       });
       this.cluster.figures.replays += count;
     } catch (error) {
-      if (error instanceof FlotillaError) return;
-      this.cluster.defer(() => {
-        throw error;
-      });
+      this.failed(error);
     }
   }
 

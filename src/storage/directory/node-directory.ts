@@ -23,7 +23,7 @@ import { nodeDisk } from '../level/index.js';
 import { withStamps } from './boot-stamps.js';
 import { readCurrentIdentity } from './current-identity.js';
 import type { DirectoryGuard } from './directory-guard.js';
-import { type DirectoryLock, lockDirectory, lockFileIn } from './directory-lock.js';
+import { type DirectoryLock, isLockedByThisThread, lockDirectory, lockFileIn } from './directory-lock.js';
 import { KnownMembers } from './known-members.js';
 import {
   groupIdsAmong,
