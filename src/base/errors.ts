@@ -245,7 +245,10 @@ export const ERROR_REASONS = {
     code: 'CONDITION_FAILED',
     meaning: 'Events were erased after the read that the append is based on. Read again from the start.',
   },
-  ALREADY_CANCELLED: { code: 'NOT_FOUND', meaning: 'The scheduled event was cancelled before, and will not be delivered.' },
+  ALREADY_CANCELLED: {
+    code: 'NOT_FOUND',
+    meaning: 'The scheduled event was cancelled before, and will not be delivered.',
+  },
   ALREADY_DUE: { code: 'NOT_FOUND', meaning: 'The scheduled event is already due, so it cannot be cancelled.' },
   APPEND_OVERLOAD: {
     code: 'TOO_MANY_REQUESTS',

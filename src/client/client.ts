@@ -47,7 +47,13 @@ import { getEvent } from './read/get-event.js';
 import { NamespaceRead, type NamespaceSummary, type NamespacesOptions } from './read/namespaces.js';
 import type { ReadOptions } from './read/read-options.js';
 import { type Trace, type TraceOptions, traceEvent } from './read/trace.js';
-import { cancelScheduled, type ScheduledOptions, type ScheduledState, scheduledEvents, scheduledState } from './schedule.js';
+import {
+  cancelScheduled,
+  type ScheduledOptions,
+  type ScheduledState,
+  scheduledEvents,
+  scheduledState,
+} from './schedule.js';
 import type { EventDefinitions } from './typed/event-definitions.js';
 import { UNTYPED_FORM } from './typed/event-form.js';
 import type { EventSchemas } from './typed/event-types.js';

@@ -45,7 +45,11 @@ export async function* scheduledEvents(
   } while (after !== '' && left > 0);
 }
 
-export async function scheduledState(context: ClientContext, id: string, options: CallOptions): Promise<ScheduledState> {
+export async function scheduledState(
+  context: ClientContext,
+  id: string,
+  options: CallOptions,
+): Promise<ScheduledState> {
   const asking = { signal: signalOf(options) };
   const { state } = await callWithRetry(context, SCHEDULE, 'getScheduled', requestFor(context, id), asking);
   return present(STATES[state - 1], 'the node reports a known state');

@@ -15,7 +15,9 @@ export function scheduleHandlers(schedule: ScheduleUseCases): Handlers<typeof pr
       const { events, next = '' } = await schedule.list(caller, request, signal);
       return { events: events.map(eventToProto), next };
     },
-    getScheduled: async (request, { caller, signal }) => ({ state: STATES[await schedule.show(caller, request, signal)] }),
+    getScheduled: async (request, { caller, signal }) => ({
+      state: STATES[await schedule.show(caller, request, signal)],
+    }),
     cancelScheduled: async (request, { caller }) => {
       await schedule.cancel(caller, request);
       return {};

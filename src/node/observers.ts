@@ -75,7 +75,10 @@ export function observeStream(
     },
     schedule: {
       holdsRetention: (hold) =>
-        logger.warn({ group, ...hold }, 'the stream exceeds its retention limits until a scheduled event is due or cancelled'),
+        logger.warn(
+          { group, ...hold },
+          'the stream exceeds its retention limits until a scheduled event is due or cancelled',
+        ),
       releaseFailed: ({ code, message }) =>
         logger.warn({ group, code, reason: message }, 'failed to release scheduled events; will retry'),
     },

@@ -79,7 +79,10 @@ export interface CallParts {
   readonly token?: CallToken | undefined;
 }
 
-export function callError(failed: ServiceError, parts: Pick<CallParts, 'address' | 'cluster' | 'token'>): FlotillaError {
+export function callError(
+  failed: ServiceError,
+  parts: Pick<CallParts, 'address' | 'cluster' | 'token'>,
+): FlotillaError {
   const error = errorFromStatus(failed, parts, parts.cluster.security.usesDefaultRoots);
   return parts.token?.explain(error) ?? error;
 }

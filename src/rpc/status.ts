@@ -114,7 +114,11 @@ const HINTS: Partial<Record<ErrorCode, string>> = {
  * Converts a failed call's status to an error, using the Flotilla code in its trailers if there is one. Otherwise it is
  * a transport failure: UNREACHABLE means that nothing was sent, and OUTCOME_UNKNOWN that something may have been.
  */
-export function errorFromStatus(failed: StatusObject, { address }: { readonly address: string }, usesDefaultRoots = false): FlotillaError {
+export function errorFromStatus(
+  failed: StatusObject,
+  { address }: { readonly address: string },
+  usesDefaultRoots = false,
+): FlotillaError {
   const { details, metadata } = failed;
   const told = textOf(metadata, CODE_TRAILER);
   if (told !== undefined && isErrorCode(told))

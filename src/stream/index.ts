@@ -8,7 +8,6 @@ export { type ConsumerGroupStats, unknownGroup } from './consumers/consumers.js'
 export type { Job } from './consumers/jobs.js';
 export { type ParkedEvent, parkedEventOf } from './consumers/parked.js';
 export type { PullLimits } from './consumers/pull-consumer.js';
-export type { ScheduledState } from './schedule/scheduler.js';
 export { selected } from './consumers/selected.js';
 export type { Descendant } from './descendant-search.js';
 export type { Ancestor } from './descendants.js';
@@ -20,6 +19,7 @@ export type { LastBatch, LocatedEvent } from './event-lookup.js';
 export type { Listener, ListenerDelivery, NonDurableBatch } from './listeners.js';
 export * from './ports.js';
 export type { FailureInfo, ProjectionHealth, RunningBatch } from './projection-monitor.js';
+export type { ScheduledState } from './schedule/scheduler.js';
 export { type OpenedProducer, Stream } from './stream.js';
 export {
   DEFAULT_GROUP,

@@ -23,6 +23,7 @@ import {
   checkValidationChanges,
   type Guard,
   type LogBegin,
+  logBeginCommand,
   NO_EVENTS,
   OutdatedCheck,
   OutdatedGuard,
@@ -33,7 +34,6 @@ import {
   settingsCommand,
   type UnplacedEvents,
   type ValidationChanges,
-  logBeginCommand,
 } from '../machine/stream/index.js';
 import { CommitWaiters } from '../raft-group/index.js';
 import {
@@ -119,7 +119,7 @@ export class Stream {
   private readonly validationQueue = new ValidationQueue();
   readonly consumers: Consumers;
   readonly webhooks: Pick<Webhooks, 'try'>;
-  readonly schedule: Pick<Scheduler, 'list' | 'cancel'>;
+  readonly schedule: Pick<Scheduler, 'list' | 'cancel' | 'stateOf' | 'retentionHold'>;
   /** The listeners for non-durable events on this node. */
   readonly listeners: Pick<Listeners, 'with' | 'hand'>;
   /** The channel subscribers on this node. */

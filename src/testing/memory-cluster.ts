@@ -147,4 +147,3 @@ async function hostsOf(options: MemoryClusterOptions): Promise<MemoryHost[]> {
   );
   return (await Promise.all(configs)).map((config) => new MemoryHost(config));
 }
-

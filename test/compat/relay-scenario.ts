@@ -223,7 +223,7 @@ async function events(node: Node): Promise<string[]> {
   const delayed = () => node.call('append', { events: [newEvent(node, { namespace: '/d', delayMs: 3_600_000 })] });
   const scheduled = [await delayed(), await delayed()].map(({ receipt }) => receipt.firstId);
   await node.call('listScheduled', { globs: ['/d'], limit: 1 });
-  await node.call('getScheduled', { id: scheduled[0], incarnation });
+  if (node.service.schedule.show !== undefined) await node.call('getScheduled', { id: scheduled[0], incarnation });
   await node.call('cancelScheduled', { id: scheduled[0], incarnation });
   const appender = { ...ADMIN, permissions: [{ actions: ['append'], streams: [], namespaces: [] }] };
   await node.service.schedule.cancel(appender, { stream: node.stream, id: scheduled[1] });
@@ -261,9 +261,11 @@ async function groups(node: Node): Promise<void> {
   await settle('3', 'done', true, node.message('AppendRequest', { events: [newEvent(node, { namespace: '/e' })] }));
   await node.call('getGroup', named);
   await node.call('listGroups');
-  await node.call('listJobs', { ...named, limit: 1 });
-  await node.call('retryJobs', named);
-  await node.call('parkJobs', { ...named, ids: ['9999.1'] });
+  if (node.service.groups.jobs !== undefined) {
+    await node.call('listJobs', { ...named, limit: 1 });
+    await node.call('retryJobs', named);
+    await node.call('parkJobs', { ...named, ids: ['9999.1'] });
+  }
   consumer.close();
 
   const selection = { ...group, globs: ['/a/**'], limit: 9 };

@@ -20,7 +20,8 @@ const PERMISSIONS = {
   'append, scoped': 'append cancelScheduled findReceipt openProducer produce publish',
   read: 'getChannel getReplicaLag getStream listChannels',
   'read, any group': 'listStreams',
-  'read, scoped': 'getEvent getProjection getScheduled listNamespaces listProjections listScheduled read saveSnapshot trace',
+  'read, scoped':
+    'getEvent getProjection getScheduled listNamespaces listProjections listScheduled read saveSnapshot trace',
   'read, scoped, any group': 'listGroups',
   'read, scoped, named group': 'getGroup listJobs listParked',
   'consume, scoped': 'acquireProjection readChannel updateProjection',

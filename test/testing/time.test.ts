@@ -115,7 +115,10 @@ test(
     const { client } = cluster;
     await client.setStream({ maxEvents: 10 });
     const seen: string[] = [];
-    client.group('g').run(({ event }) => void seen.push(event.id)).catch(() => undefined);
+    client
+      .group('g')
+      .run(({ event }) => void seen.push(event.id))
+      .catch(() => undefined);
     const events = Array.from({ length: 8 }, (_, at) => ({ namespace: '/a', delayMs: (8 - at) * 60_000 }));
     const ids = (await client.append(events)).ids();
     await cluster.advanceTime(10 * 60_000);
@@ -138,7 +141,7 @@ test(
     assert.deepEqual(states, ['due', 'cancelled', 'due', 'due', 'due', 'pending']);
     await assert.rejects(client.cancelScheduled(due), { code: 'NOT_FOUND', reason: 'ALREADY_DUE' });
     await assert.rejects(client.cancelScheduled(cancelled), { code: 'NOT_FOUND', reason: 'ALREADY_CANCELLED' });
-    await assert.rejects(client.scheduledState('999.1'), { code: 'NOT_FOUND', reason: undefined });
+    await assert.rejects(client.scheduledState('999.1'), { code: 'NOT_FOUND', message: /not found$/ });
   }),
 );
 

@@ -32,7 +32,9 @@ const CONSUMER_COLUMNS: readonly Column<Group['members'][number]>[] = [
         <code>{address}</code>
       ) : (
         <>
-          <span class="clip" title={name}>{name}</span>
+          <span class="clip" title={name}>
+            {name}
+          </span>
           <small>{address}</small>
         </>
       ),

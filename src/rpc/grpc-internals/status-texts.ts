@@ -36,7 +36,10 @@ export function mayHaveBeenSent({ code, details }: StatusObject): boolean {
 }
 
 /** Extracts the useful part of a connection error: the end of "… Last error: Error: connect ECONNREFUSED …". */
-export function connectionFailure(details: string, usesDefaultRoots = false): { readonly text: string; readonly reason?: ErrorReason } {
+export function connectionFailure(
+  details: string,
+  usesDefaultRoots = false,
+): { readonly text: string; readonly reason?: ErrorReason } {
   const text = cleanDetails(details)
     .replace(/^.*Last error: (Error: )?/s, '')
     .replace(/ \(\d{4}-\d\d-\d\dT[\d:.]+Z\)/g, '');

@@ -122,5 +122,7 @@ async function cancel(stream: Stream, request: CancelRequest, reader: Reader, sc
     (await stateOf(stream, event, reader)) === 'due'
       ? (['is already due', 'ALREADY_DUE'] as const)
       : (['was already cancelled', 'ALREADY_CANCELLED'] as const);
-  throw new FlotillaError('NOT_FOUND', `event ${formatEventId(event.id)} is no longer scheduled: it ${why}`, { reason });
+  throw new FlotillaError('NOT_FOUND', `event ${formatEventId(event.id)} is no longer scheduled: it ${why}`, {
+    reason,
+  });
 }

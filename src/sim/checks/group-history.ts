@@ -25,7 +25,8 @@ export const RESPONSE_NAMESPACE = '/answers';
 export const ORDER_TEMPLATES = ['/w/{kind}', '/c'] as const;
 
 /** Computes an ordering key without the code that is being checked. */
-export function orderingKeyOf({ orderBy = [] }: Partial<GroupSettings> = {}, namespace: string): string {
+export function orderingKeyOf(settings: GroupSettings | undefined, namespace: string): string {
+  const orderBy = settings?.orderBy ?? [];
   const parts = namespace.split('/');
   const template = orderBy.map((rule) => rule.namespace?.split('/') ?? []).find(([, root]) => root === parts[1]);
   return template === undefined ? namespace : parts.slice(0, template.length).join('/');
@@ -163,7 +164,10 @@ export class GroupHistory {
       if (orderingKeyOf(this.state?.settings, other) !== key) continue;
       const before = counters.find((each) => each < id.counter && !this.isRemoved(each) && !this.isSettled(each));
       if (before !== undefined)
-        throw new Violation('consumer groups preserve the order of a key', `${text} was delivered before ${before} was settled`);
+        throw new Violation(
+          'consumer groups preserve the order of a key',
+          `${text} was delivered before ${before} was settled`,
+        );
     }
   }
 

@@ -54,7 +54,11 @@ export class Consumers {
     const isChanging = changes() < CHANGING_SHARE;
     const count = random() < SHARE ? MEMBERS : 0;
     const leases: Leases = new Map();
-    this.members = Array.from({ length: count }, (_, at) => new GroupMember(cluster, random, leases, isChanging ? { random: changes, isOld: at === 0 } : undefined));
+    this.members = Array.from(
+      { length: count },
+      (_, at) =>
+        new GroupMember(cluster, random, leases, isChanging ? { random: changes, isOld: at === 0 } : undefined),
+    );
   }
 
   /** Whether the consumer group has settled all events. */

@@ -102,7 +102,9 @@ export class Scheduler {
     const { deliverAt = 0, timestampMs } = event;
     if (deliverAt <= timestampMs) return 'due';
     if (await new PendingEvents(this.source, turns).has(keyOf(event))) return 'pending';
-    return (await hasDueCopy({ group: this.source.group, index: this.source.index, turns }, event)) ? 'due' : 'cancelled';
+    return (await hasDueCopy({ group: this.source.group, index: this.source.index, turns }, event))
+      ? 'due'
+      : 'cancelled';
   }
 
   /** Lowers the first counter that retention keeps to that of the oldest pending event, if there is one before it. */

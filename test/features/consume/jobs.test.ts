@@ -32,6 +32,7 @@ test('a failing job shows its attempt, error and next try, and can be retried or
   const { id } = await client.produce({ namespace: '/mail/1/requested' });
   await client.append([{ namespace: '/mail/1/sent' }, { namespace: '/mail/2/slow' }]);
   const group = client.group('mail', { orderBy: '/mail/{id}', ...SLOW });
+  await group.create();
   const worker = group.run(
     async ({ event, signal }) => {
       if (event.id === id) throw new Error('SMTP refused the login');
@@ -50,7 +51,10 @@ test('a failing job shows its attempt, error and next try, and can be retried or
   assert.deepEqual([failing?.id, failing?.lastError], [id, 'SMTP refused the login']);
   assert.ok(Number(failing?.nextTryAt) > Date.now() + HOUR_MS / 2);
   assert.deepEqual([running?.state, running?.attempt, running?.consumer], ['running', 1, 'mailer-1']);
-  assert.match(await cli('group', 'show', 'mail'), /by \/mail\/\{id\}.*state +1 failing.*mailer-1 \(.*group jobs list mail/s);
+  assert.match(
+    await cli('group', 'show', 'mail'),
+    /by \/mail\/\{id\}.*state +1 failing.*mailer-1 \(.*group jobs list mail/s,
+  );
   assert.match(await cli('group', 'list'), /1 failing/);
   assert.match(await cli('group', 'jobs', 'list', 'mail'), /retrying +2 .*SMTP refused the login/);
   assert.equal((await http('GET', '/groups/mail')).failing, 1);

@@ -128,7 +128,10 @@ test('joining a cluster requires the Raft groups to exist', async (t) => {
 test('rejects opening a directory twice in one process', async (t) => {
   const dir = await scratchDirectory(t);
   const directory = await open(dir);
-  await assert.rejects(open(dir), { code: 'INVALID_ARGUMENT', message: /actor 1 is already running on .* in this same process/ });
+  await assert.rejects(open(dir), {
+    code: 'INVALID_ARGUMENT',
+    message: /actor 1 is already running on .* in this same process/,
+  });
   const other = await open(dir, 2, true);
   await other.close();
   await directory.close();

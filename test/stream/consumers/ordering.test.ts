@@ -55,7 +55,10 @@ for (const [name, settings] of Object.entries({ template: BY_ORDER, tag: BY_TAG 
     await group.failOver();
     const consumer = await group.join();
     await group.cluster.advance(60_000);
-    assert.deepEqual(await group.work(consumer), stuck.map((_, at) => at + 1));
+    assert.deepEqual(
+      await group.work(consumer),
+      stuck.map((_, at) => at + 1),
+    );
     assert.equal(group.state.deferred, undefined);
   });
 }
@@ -92,7 +95,10 @@ test('a declined event uses no attempt, blocks its key, and goes to a consumer t
   assert.deepEqual(await group.work(old), [3]);
   assert.equal((await group.figures()).declined, 1);
   const newer = await group.join();
-  assert.deepEqual(newer.inbox.map(({ event, attempt }) => [event.id.counter, attempt]), [[1, 1]]);
+  assert.deepEqual(
+    newer.inbox.map(({ event, attempt }) => [event.id.counter, attempt]),
+    [[1, 1]],
+  );
   assert.deepEqual([(await group.figures()).declined, group.state.redelivered], [0, 0]);
 });
 
