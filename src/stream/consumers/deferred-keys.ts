@@ -21,6 +21,13 @@ export interface Deferred {
   loaded: number;
 }
 
+/** How far the feed has read. */
+export interface FeedPosition {
+  readonly through: number;
+  /** If true, later ranges are already settled. They can hide deferred events, so no cursor may be deleted yet. */
+  readonly isCatchingUp: boolean;
+}
+
 /**
  * Ordering keys whose backlog stays in the log, so that it cannot fill their consumer group's memory. The feed skips them.
  * Each has its own cursor and is reloaded through the index, a few events at a time, until it has caught up.
@@ -82,24 +89,24 @@ export class DeferredKeys {
   }
 
   /** Returns a key that needs reloading: it has no events in memory, and the feed has read up to its cursor. */
-  due(feedThrough: number): Deferred | undefined {
+  due({ through, isCatchingUp }: FeedPosition): Deferred | undefined {
     for (const deferred of this.candidates) {
       const { key, loaded, next } = deferred;
       if (loaded > 0 || this.lanes.get(key)?.first !== undefined) this.candidates.delete(deferred);
-      else if (next <= feedThrough + 1) return deferred;
+      else if (next <= (isCatchingUp ? through : through + 1)) return deferred;
     }
     return undefined;
   }
 
-  /** Reads a key's next events. If there are none, it has caught up with the feed and is no longer deferred. */
-  async reload(deferred: Deferred, feedThrough: number): Promise<OpenEvent[]> {
-    if (this.unnamed.has(deferred)) await this.findNames(feedThrough);
+  /** Reads a key's next events. If there are none and the feed has caught up, the key is no longer deferred. */
+  async reload(deferred: Deferred, { through, isCatchingUp }: FeedPosition): Promise<OpenEvent[]> {
+    if (this.unnamed.has(deferred)) await this.findNames(through);
     this.candidates.delete(deferred);
     const copier = new EventCopier();
     const loaded: OpenEvent[] = [];
     let bytesLeft = Math.min(LIMITS.groupReserveBytes, LIMITS.groupBytes / 2 / this.all.size);
     const filter = keyFilter(this.filter, this.lanes.ordering, deferred.key);
-    for await (const { events } of scanLog(this.log, filter, [deferred.next, feedThrough])) {
+    for await (const { events } of scanLog(this.log, filter, [deferred.next, through])) {
       for (const event of events) {
         const open = copier.copy(event);
         open.reloadedFor = deferred.key;
@@ -110,8 +117,13 @@ export class DeferredKeys {
       }
       if (loaded.length > 0) return loaded;
     }
-    this.all.delete(deferred.key);
-    this.unnamed.delete(deferred);
+    if (isCatchingUp) {
+      deferred.next = through + 1;
+      this.candidates.add(deferred);
+    } else {
+      this.all.delete(deferred.key);
+      this.unnamed.delete(deferred);
+    }
     return loaded;
   }
 

@@ -110,7 +110,7 @@ export class ReadAhead {
   private get wantsEvents(): boolean {
     const { members, readyCount } = this.options.dispatcher;
     if (members.size + this.filling.length === 0 || readyCount >= LIMITS.groupReadyEvents) return false;
-    return this.feed.hasMore || this.replays.hasMore || this.deferred.due(this.feed.through) !== undefined;
+    return this.feed.hasMore || this.replays.hasMore || this.deferred.due(this.feed) !== undefined;
   }
 
   private get demand(): Demand {
@@ -131,7 +131,7 @@ export class ReadAhead {
 
   private async read(): Promise<void> {
     if (this.replays.hasMore) await this.readReplays();
-    else if (this.deferred.due(this.feed.through) === undefined) await this.readFeed();
+    else if (this.deferred.due(this.feed) === undefined) await this.readFeed();
     else {
       await this.reload();
       if (this.feed.hasMore && !this.options.signal.aborted && this.hasRoom) await this.readFeed();
@@ -177,14 +177,14 @@ export class ReadAhead {
 
   private async reload(): Promise<void> {
     const { memory, progress, signal } = this.options;
-    const { through } = this.feed;
+    const read = { through: this.feed.through, isCatchingUp: this.feed.isCatchingUp };
     await this.commit();
     for (let count = 0; count < RELOADS_AT_ONCE && !signal.aborted && this.hasRoom; count++) {
       this.skipRemoved();
-      const due = this.deferred.due(through);
+      const due = this.deferred.due(read);
       if (due === undefined) break;
-      const events = await memory.reading(() => this.deferred.reload(due, through));
-      if (events.length === 0) progress.pass({ cursors: [[due.key, 0]] });
+      const events = await memory.reading(() => this.deferred.reload(due, read));
+      if (this.deferred.nextOf(due.key) === undefined) progress.pass({ cursors: [[due.key, 0]] });
       this.add(events);
     }
     await this.commit();

@@ -7,7 +7,7 @@ import type { Delivery } from '../../../src/stream/index.js';
 import { packBody } from '../../../src/wire/index.js';
 import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
 import { scaled } from '../../support/scale.js';
-import { type TestConsumer, TestGroup } from './test-group.js';
+import { jobs, type TestConsumer, TestGroup } from './test-group.js';
 
 const BY_ORDER = { orderBy: [{ namespace: '/orders/{id}' }] };
 const BY_TAG = { orderBy: [{ tag: 'order:' }] };
@@ -62,6 +62,25 @@ for (const [name, settings] of Object.entries({ template: BY_ORDER, tag: BY_TAG 
     assert.equal(group.state.deferred, undefined);
   });
 }
+
+test('a new leader keeps the cursor of a key until it has read past all settled ranges', async () => {
+  const group = await TestGroup.create({ ackTimeoutMs: 3_600_000 });
+  const useMemory = (bytes: number): void => group.stream.consumers['options'].budget.groupMemory.changed(bytes);
+  useMemory(LIMITS.groupsBytes);
+  await group.append(Array(30).fill('/stuck'), 8000);
+  const consumer = await group.join();
+  await group.cluster.advance(1000);
+  assert.equal(group.state.deferred?.length, 1);
+  useMemory(-LIMITS.groupsBytes);
+  // More than one read of other events precedes the last event of the key.
+  await group.append([...jobs(40), '/stuck', '/last'], 8000);
+  for (const counter of [72, ...Array.from({ length: 30 }, (_, at) => at + 1)])
+    await group.settle(consumer, { acknowledged: [take(consumer, counter)] });
+  await group.failOver();
+  useMemory(LIMITS.groupsBytes);
+  assert.ok((await group.work(await group.join())).includes(71), 'the last event of the key is delivered');
+  assert.deepEqual([group.state.acknowledged, group.state.deferred], [72, undefined]);
+});
 
 test('events in flight keep their leases when the order changes, and block their new key', async () => {
   const group = await TestGroup.create();
