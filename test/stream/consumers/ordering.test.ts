@@ -67,7 +67,7 @@ test('a new leader keeps the cursor of a key until it has read past all settled 
   const group = await TestGroup.create({ ackTimeoutMs: 3_600_000 });
   const useMemory = (bytes: number): void => group.stream.consumers['options'].budget.groupMemory.changed(bytes);
   useMemory(LIMITS.groupsBytes);
-  await group.append(Array(30).fill('/stuck'), 8000);
+  await group.append(new Array(30).fill('/stuck'), 8000);
   const consumer = await group.join();
   await group.cluster.advance(1000);
   assert.equal(group.state.deferred?.length, 1);
