@@ -159,7 +159,7 @@ function listCommand(): Command {
     if (settings.flag('json')) return await printResult(webhooks);
     const rows = webhooks.map((webhook) => [
       webhook.name,
-      webhook.pausedFor === '' ? 'running' : 'paused',
+      webhook.pausedFor === '' ? activeText(webhook) : 'paused',
       ...[webhook.lag, webhook.acknowledged, webhook.parked].map(String),
       webhook.url,
     ]);
@@ -305,11 +305,15 @@ async function change(
   await printResult(settings.flag('json') ? webhook : tableOf(rowsOf(webhook)));
 }
 
+function activeText({ failing }: WebhookInfo): string {
+  return failing > 0 ? `${failing} failing` : 'running';
+}
+
 function rowsOf(webhook: WebhookInfo): string[][] {
   return [
     ['webhook', webhook.name],
     ['url', webhook.url],
-    ['state', webhook.pausedFor === '' ? 'running' : `paused: ${webhook.pausedFor}`],
+    ['state', webhook.pausedFor === '' ? activeText(webhook) : `paused: ${webhook.pausedFor}`],
     ...(webhook.createdBy === undefined ? [] : [['created by', webhook.createdBy]]),
     ['filter', termsOf(webhook).join(' ')],
     ['order', orderText(webhook)],

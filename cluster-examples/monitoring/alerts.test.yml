@@ -251,6 +251,20 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: flotilla_consumer_group_failing_events{job="flotilla",instance="a",stream="orders",group="mail"}
+        values: 0x30 1x5 0x5 3x40
+    alert_rule_test:
+      - { alertname: FlotillaJobsFailing, eval_time: 36m, exp_alerts: [] }
+      - alertname: FlotillaJobsFailing
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, stream: orders, group: mail }
+            exp_annotations:
+              summary: Consumer group mail of stream orders has failing jobs.
+              runbook_url: docs/operations/runbook.md#jobs-failing
+
+  - interval: 1m
+    input_series:
       - series: flotilla_consumer_group_parked_events{job="flotilla",instance="a",stream="orders",group="mail"}
         values: 0x40 3x40
     alert_rule_test:

@@ -144,6 +144,14 @@ groups:
           summary: Consumer group {{ $labels.group }} of stream {{ $labels.stream }} is over 15 minutes behind.
           runbook_url: docs/operations/runbook.md#consumer-group-stalled
 
+      - alert: FlotillaJobsFailing
+        expr: max without (instance, pod) (flotilla_consumer_group_failing_events) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Consumer group {{ $labels.group }} of stream {{ $labels.stream }} has failing jobs.
+          runbook_url: docs/operations/runbook.md#jobs-failing
+
       - alert: FlotillaEventsParked
         expr: max without (instance, pod) (flotilla_consumer_group_parked_events) > 0
         for: 5m

@@ -27,18 +27,17 @@ import { deliveriesToProto, responseOf, settledToProto, settlementFromProto } fr
 /** Implements proto/flotilla/v1/group_service.proto. */
 export function groupHandlers(groups: GroupUseCases): Handlers<typeof proto.GroupServiceDefinition> {
   return {
-    createGroup: async ({ stream, name, settings, start, growFilter, derivedOrderBy }, { caller }) => ({
-      group: groupToProto(
-        await groups.create(caller, {
+    createGroup: async ({ stream, name, settings, start, growFilter, derivedOrderBy }, { caller }) => {
+      const { missedEvent = '', ...info } = await groups.create(caller, {
           stream,
           name,
           settings: settingsFromProto(settings),
           start: startFromProto(start),
           ...(growFilter && { growFilter }),
           ...(derivedOrderBy.length > 0 && { derivedOrderBy: orderRulesFromProto(derivedOrderBy) }),
-        }),
-      ),
-    }),
+      });
+      return { group: groupToProto(info), missedEvent };
+    },
     getGroup: async (request, { caller }) => ({ group: groupToProto(await groups.show(caller, request)) }),
     listGroups: async (request, { caller }) => {
       const { items, next } = pageOf(await groups.list(caller, request), request);

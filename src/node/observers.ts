@@ -312,6 +312,7 @@ async function mirrorConsumerGroups(
     state.groups.all().map(async (group) => ({
       labels: { stream, group: group.name },
       redelivered: group.redelivered,
+      failing: failingCountOf(group),
       end: state.nextCounter - 1,
       figures: await consumers.count(group, LIMITS.backlogScrapeMs),
     })),
@@ -319,12 +320,14 @@ async function mirrorConsumerGroups(
   const groups = await Promise.all(counting);
   // Resetting after the wait keeps concurrent scrapes from adding to the same counters.
   for (const metric of Object.values(metrics)) metric.reset();
-  for (const { labels, redelivered, end, figures } of groups) {
+  for (const { labels, redelivered, failing, end, figures } of groups) {
     metrics.lag.set(labels, figures.lag);
     metrics.backlog.set(labels, figures.backlog);
     metrics.backlogAge.set(labels, figures.backlogAgeMs / 1000);
     metrics.uncounted.set(labels, Math.max(0, end - figures.backlogCountedThrough));
     metrics.inFlight.set(labels, figures.inFlight);
+    metrics.failing.set(labels, failing);
+    metrics.declined.set(labels, figures.declined);
     metrics.parked.set(labels, figures.parked);
     metrics.redelivered.inc(labels, redelivered);
     metrics.skipped.inc(labels, figures.skipped);

@@ -249,6 +249,14 @@ function consumerGroupMetrics({ gaugeByGroup, counterByGroup }: Instruments) {
       'flotilla_consumer_group_in_flight_events',
       'Leader only: events delivered to consumers but not yet settled.',
     ),
+    failing: gaugeByGroup(
+      'flotilla_consumer_group_failing_events',
+      'Leader only: unsettled events with at least one failed attempt.',
+    ),
+    declined: gaugeByGroup(
+      'flotilla_consumer_group_declined_events',
+      'Leader only: events that wait because no connected consumer knows them.',
+    ),
     parked: gaugeByGroup(
       'flotilla_consumer_group_parked_events',
       'Leader only: parked events that have not been replayed or dropped.',

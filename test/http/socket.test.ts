@@ -87,7 +87,7 @@ describe('websocket', () => {
       });
     };
     const caller = await new Caller(await apis.serve({ groups: { consume } })).open();
-    const [given] = await caller.ask({ op: 'subscribe', id: 'g', group: 'billing', credit: 3 }, 'deliveries');
+    const [given] = await caller.ask({ op: 'subscribe', id: 'g', group: 'billing', consumerName: 'tab-1', credit: 3 }, 'deliveries');
     assert.match(JSON.stringify(given), /"deliveryId":7,"attempt":1,"event":\{/);
     assert.deepEqual(await caller.ask({ op: 'ack', id: 'g', ref: 'a', acknowledge: [7] }, 'acked'), [
       { op: 'acked', id: 'g', ref: 'a' },
@@ -98,6 +98,7 @@ describe('websocket', () => {
       asked.map(({ credit }) => credit),
       [3, 1, 0],
     );
+    assert.equal(asked[0]?.join?.consumerName, 'tab-1');
   });
 
   it('reports an invalid message and keeps the connection open', async () => {
@@ -109,6 +110,7 @@ describe('websocket', () => {
       [{ op: 'subscribe' }, /^subscribe.id: is missing/],
       [{ op: 'subscribe', id: 't' }, /^id: already used by another/],
       [{ op: 'subscribe', id: 'u', group: 'g', glob: ['/a'] }, /^glob: a group/],
+      [{ op: 'subscribe', id: 'u', consumerName: 'a' }, /^consumerName: requires a group/],
       [{ op: 'unsubscribe', id: 'u' }, /^id: subscription not found/],
       [{ op: 'ack', id: 't', acknowledge: [1] }, /^count: /],
       [{ op: 'publish', events: [1] }, /^events\[0\]: not a JSON object/],

@@ -102,13 +102,19 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
     const start = startOf(this.options.start, context.incarnation.first);
     const derivedOrderBy = settings.order === 0 || settings.derivedOrder ? orderRulesOf(entityKeys ?? []) : [];
     const request = { stream: context.stream, name, settings, start, growFilter, derivedOrderBy };
-    const send = async (): Promise<GroupInfo> =>
-      infoOf(await callWithRetry(context, GROUP, 'createGroup', request, { signal: signalOf(options) }));
-    const info = await send().catch(async (error: unknown) => {
+    const send = (): Promise<proto.CreateGroupResponse> =>
+      callWithRetry(context, GROUP, 'createGroup', request, { signal: signalOf(options) });
+    const response = await send().catch(async (error: unknown) => {
       if (!applySettings || !(error instanceof FlotillaError) || error.code !== 'ALREADY_EXISTS') throw error;
       await this.applySettings(settings, options);
       return await send();
     });
+    const info = infoOf(response);
+    if (response.missedEvent !== '')
+      warnOnce(
+        `the filter of consumer group ${name} grew after its position had passed event ${response.missedEvent}, ` +
+          'which it now matches; to deliver such events, reset the consumer group to a position before them',
+      );
     if (derivedOrderBy.length > 0 && info.order === 'namespace' && info.orderBy === undefined)
       warnOnce(
         `consumer group ${name} keeps order per namespace, so the events of one entity can overtake each other; ` +

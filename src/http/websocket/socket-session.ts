@@ -25,7 +25,7 @@ const MESSAGES = {
   authenticate: { type: 'object', properties: { op: TEXT, credential: TEXT }, required: ['credential'] },
   subscribe: {
     type: 'object',
-    properties: { ...READ_QUERY, tag: TAGS, tags: TAGS, anyOf: ANY_OF, op: TEXT, id: TEXT, group: TEXT, credit: COUNT },
+    properties: { ...READ_QUERY, tag: TAGS, tags: TAGS, anyOf: ANY_OF, op: TEXT, id: TEXT, group: TEXT, consumerName: TEXT, credit: COUNT },
     required: ['id'],
   },
   unsubscribe: { type: 'object', properties: { op: TEXT, id: TEXT }, required: ['id'] },
@@ -146,7 +146,7 @@ export class SocketSession {
     await socket.send({ op: 'published', ref, ...outcome });
   }
 
-  private subscribe({ op: _, id, group, credit, ...query }: Message<'subscribe'>): void {
+  private subscribe({ op: _, id, group, consumerName, credit, ...query }: Message<'subscribe'>): void {
     const { service, socket, stream, address } = this.options;
     if (this.subscriptions.has(id))
       throw invalidArgument('id: already used by another subscription; end that one first');
@@ -162,10 +162,12 @@ export class SocketSession {
       throw invalidArgument(`${Object.keys(query)[0]}: a group has its own filter and position`);
     const { tag = [], tags = [] } = query;
     const read = { ...query, tag: [...tag, ...tags] };
+    if (group === undefined && consumerName !== undefined) throw invalidArgument('consumerName: requires a group');
+    const member = { stream, address, ...(consumerName && { consumerName }) };
     const subscription =
       group === undefined
         ? new TailSubscription({ ...options, credit: credit ?? Number.POSITIVE_INFINITY }, readOf({ stream }, read))
-        : new GroupSubscription({ ...options, credit: credit ?? GROUP_CREDIT }, { stream, group, address });
+        : new GroupSubscription({ ...options, credit: credit ?? GROUP_CREDIT }, { group, ...member });
     const ending = new AbortController();
     this.subscriptions.set(id, { of: subscription, ending });
     const call = group === undefined ? 'EventService/Read' : 'GroupService/Consume';

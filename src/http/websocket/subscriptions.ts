@@ -112,7 +112,7 @@ export class TailSubscription implements Subscription {
 /** Consumes as part of a consumer group. */
 export class GroupSubscription implements Subscription {
   private readonly options: SubscriptionOptions;
-  private readonly member: { readonly stream: string; readonly group: string; readonly address: string };
+  private readonly member: NonNullable<MemberRequest['join']> & { readonly address: string };
   private sendRequest: (request: MemberRequest) => unknown = () => undefined;
   private isStopping = false;
 
@@ -123,12 +123,12 @@ export class GroupSubscription implements Subscription {
 
   async run(signal: AbortSignal): Promise<void> {
     const { service, caller, credit } = this.options;
-    const { stream, group, address } = this.member;
+    const { address, ...join } = this.member;
     await service.groups.consume(caller, {
       address,
       receive: async (onRequest) => {
         this.sendRequest = onRequest;
-        await onRequest({ join: { stream, group }, credit });
+        await onRequest({ join, credit });
         await new Promise((resolve) => {
           if (signal.aborted) resolve(undefined);
           else signal.addEventListener('abort', resolve, { once: true });

@@ -15,7 +15,7 @@ import { originOf, requireAdoptable } from '../auth/filter-origin.js';
 import { requireCluster } from '../cluster/members.js';
 import type { AppendAdmission } from '../produce/append-admission.js';
 import { Reader, type ReadResources } from '../read/read-resources.js';
-import { grownFilter } from '../read/stored-filter.js';
+import { addedNamespaces, grownFilter } from '../read/stored-filter.js';
 import { type OnSubscribed, tellingOfMember } from '../read/subscriptions.js';
 import {
   type Call,
@@ -56,6 +56,11 @@ export interface NewGroup extends GroupName {
   readonly derivedOrderBy?: readonly OrderRule[] | undefined;
 }
 
+export interface CreatedGroup extends GroupInfo {
+  /** See `CreateGroupResponse` in the protocol. */
+  readonly missedEvent?: string;
+}
+
 /** Absent settings are unchanged. */
 export interface GroupChanges extends GroupName {
   readonly settings: NewGroupSettings;
@@ -87,7 +92,7 @@ export class GroupUseCases {
    * Creates the consumer group unless it exists, and returns it. Rejects with ALREADY_EXISTS if it has different
    * settings, and with LIMIT_REACHED if the stream has too many groups.
    */
-  readonly create: Call<NewGroup, GroupInfo>;
+  readonly create: Call<NewGroup, CreatedGroup>;
   readonly show: Call<GroupName, GroupInfo>;
   readonly list: Call<Pick<GroupName, 'stream'>, GroupInfo[]>;
   readonly change: Call<GroupChanges, GroupInfo>;
@@ -169,7 +174,7 @@ async function sendParked(
   });
 }
 
-async function create(context: StreamContext, request: NewGroup): Promise<GroupInfo> {
+async function create(context: StreamContext, request: NewGroup): Promise<CreatedGroup> {
   const { name, settings, start } = request;
   const { stream, scope, view } = context;
   const filter = filterWithin(settings.filter ?? {}, scope);
@@ -192,17 +197,20 @@ async function create(context: StreamContext, request: NewGroup): Promise<GroupI
     });
   const given = { ...request, settings: { ...settings, filter: settings.filter && filter } };
   const found = groupOf(stream, name);
+  let missedEvent: string | undefined;
   if (isVisible(found, scope)) {
     requireAccess(stream, name, context);
     const stored = { filter: found.settings.filter, ...found };
     if (settings.filter === undefined)
       requireAdoptable(`consumer group "${found.name}"`, stored, scope, 'change the filter of the group');
-    await grow(context, given);
+    missedEvent = await grow(context, given);
   }
   const created = infoOf(stream, name);
   const asked = askedOf(created.settings, given);
-  if (isVisible(created, scope) && JSON.stringify(created.settings) === JSON.stringify(asked))
-    return created.lag > COUNTED_AT_CREATION ? created : await countedInfoOf(stream, name);
+  if (isVisible(created, scope) && JSON.stringify(created.settings) === JSON.stringify(asked)) {
+    const info = created.lag > COUNTED_AT_CREATION ? created : await countedInfoOf(stream, name);
+    return missedEvent === undefined ? info : { missedEvent, ...info };
+  }
   const conflict = `consumer group "${created.name}" already exists with different settings`;
   const hint = isVisible(created, scope) ? settingsHint(created.settings, asked) : '';
   throw new FlotillaError('ALREADY_EXISTS', `${conflict}${hint}`);
@@ -224,16 +232,21 @@ async function withDefaultOrder(
   return changedSettings(wanted, { orderBy: derivedOrderBy, derivedOrder: true });
 }
 
-/** Adds the caller's new definitions to the stored settings, unless the request conflicts with them otherwise. */
-async function grow({ stream, scope, view }: StreamContext, request: NewGroup): Promise<void> {
+/**
+ * Adds the caller's new definitions to the stored settings, unless the request conflicts with them otherwise. Returns the
+ * id of an event of a new kind that the consumer group has already passed, if it finds one.
+ */
+async function grow({ stream, scope, view }: StreamContext, request: NewGroup): Promise<string | undefined> {
   const { name, settings } = groupOf(stream, request.name);
   const grown = grownSettings(settings, request);
-  if (grown === undefined) return;
+  if (grown === undefined) return undefined;
   if (needsVersion5(grown.filter)) await requireCluster(view()).requireVersion(VERSION_5, 'a filter with templates');
   await stream.consumers.update(name, (group) => {
     const now = group.webhook === undefined && isVisible(group, scope) && grownSettings(group.settings, request);
     return now ? { settings: now, ...(group.limitedTo && { limitedTo: group.limitedTo }) } : undefined;
   });
+  const added = addedNamespaces(settings.filter, grown.filter);
+  return added && (await stream.consumers.findPassed(name, added, settings.filter));
 }
 
 /** Returns undefined if there is nothing to add, or if the result would still not match the request. */

@@ -1,6 +1,6 @@
 import { SerialQueue, withTimeout } from '../../async/index.js';
 import { type CounterSet, FlotillaError, LIMITS, type Term } from '../../base/index.js';
-import { areSameRules, type EventId, findRegroupedKey } from '../../event/index.js';
+import { areSameRules, type Event, type EventId, findRegroupedKey, formatEventId } from '../../event/index.js';
 import {
   type ConsumerGroup,
   encodeProgress,
@@ -10,6 +10,7 @@ import {
   groupKey,
   hasHashes,
   lagOf,
+  type StoredFilter,
   type Unparking,
   type Webhook,
 } from '../../machine/stream/index.js';
@@ -23,7 +24,9 @@ import type { AppendProgress } from './progress-committer.js';
 import { PullConsumer, type PullLimits } from './pull-consumer.js';
 import { changedGroup, Runner, type RunnerStats } from './runner.js';
 import { SkipCount } from './skip-count.js';
-import type { CountedLog } from './tally.js';
+import { type CountedLog, EventSet, scanToCount } from './tally.js';
+import { groupFilter } from './selected.js';
+import { compileStoredFilter } from '../../wire/index.js';
 
 /** Selects the parked events to unpark. Resolves to undefined if there are none. */
 type ChooseParked = (group: ConsumerGroup) => Promise<Unparking | undefined>;
@@ -202,6 +205,22 @@ export class Consumers {
         running.runner.resume(state, state.settings !== before.settings);
       }
     }
+  }
+
+  /** Searches briefly for an event that matches `added` but not `previous`, and that the consumer group has passed. */
+  async findPassed(name: string, added: StoredFilter, previous: StoredFilter): Promise<string | undefined> {
+    const { clock } = this.options;
+    const state = this.stateOf(name);
+    const last = Math.max(state.position, state.settled.at(-1)?.[1] ?? 0);
+    const unsettled = EventSet.unsettled(state, 1, last);
+    const { namespaces } = compileStoredFilter(previous);
+    const untilMs = clock.nowMs() + LIMITS.backlogWaitMs;
+    let passed: Event | undefined;
+    await scanToCount(this.log, groupFilter(added), [1, last], ({ events }) => {
+      passed = events.find((event) => !namespaces.matches(event.namespace) && !unsettled.has(event));
+      return passed === undefined && clock.nowMs() < untilMs;
+    });
+    return passed && formatEventId(passed.id);
   }
 
   /** Lists running, retrying and declined events. Must be called on the leader, like the next two methods. */

@@ -101,6 +101,19 @@ test('concurrent deployments all add their definitions, and only an explicit cal
   assert.deepEqual((await restarted.setFilter()).templates, ['/orders/*/placed']);
 });
 
+test('a worker warns if the group has already passed an event of a new kind', async (context) => {
+  const client = await newClient(context);
+  const warnings = captureWarnings(context);
+  const { id } = await client.produce({ namespace: '/orders/1/refunded' });
+  await append(client, '/orders/1/placed');
+  work(deployed(client, OLD), []);
+  await until('the old kind is done', async () => (await deployed(client, OLD).create()).acknowledged === 1);
+  await deployed(client, [...OLD, '/carts/{id}/opened']).create();
+  await deployed(client, NEW).create();
+  await until('the client warns', () => warnings.length > 0);
+  assert.match(warnings.join('\n'), new RegExp(`^.*had passed event ${id}.*$`));
+});
+
 test('a rejected start does not grow the filter', async (context) => {
   const client = await newClient(context);
   await deployed(client, OLD).create();

@@ -61,6 +61,9 @@ test('a failing job shows its attempt, error and next try, and can be retried or
   assert.equal((await http('GET', '/groups/mail/jobs?limit=1')).jobs[0].nextTry.length, 24);
   assert.match((await cluster.command(node, ['doctor'])).stdout, /"mail" has 1 failing event/);
 
+  const metrics = (await node.http('/metrics'))?.text ?? '';
+  assert.match(metrics, /^flotilla_consumer_group_failing_events\{stream="default",group="mail"\} 1$/m);
+
   assert.equal(await group.retryNow({ ids: [String(running?.id)] }), 0);
   assert.equal(await group.retryNow(), 1);
   await nextAttempt(3);
@@ -87,6 +90,17 @@ test('the CLI and HTTP set the ordering keys of consumer groups and webhooks', a
   const hook = await http('POST', '/webhooks', { name: 'b', fromNow: true, settings: { url, orderBy } });
   assert.deepEqual([hook.order, hook.orderBy], ['namespace', orderBy]);
   assert.match(await cli('webhook', 'set', 'b', '--order-by', '/carts/{id}'), /order +by \/carts\/\{id\}\n/);
+});
+
+test('a webhook with a failing delivery does not look healthy', async () => {
+  const client = cluster.client();
+  await client.produce({ namespace: '/hooked' });
+  const url = `http://127.0.0.1:${node.port + 1000}/missing`;
+  const webhook = client.webhook('failing');
+  await webhook.create({ url, glob: '/hooked', ...SLOW });
+  await until('the attempt has failed', async () => (await webhook.info()).failing === 1);
+  assert.match(await cli('webhook', 'list'), /failing +1 failing/);
+  assert.match(await cli('webhook', 'jobs', 'list', 'failing'), /retrying +2 .*status 4\d\d/);
 });
 
 test('a new leader lists and parks failed events while no consumer is connected', async (context) => {
