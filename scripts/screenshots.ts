@@ -9,7 +9,7 @@ import { parseArgs } from 'node:util';
 import { launchChromium } from '../test/support/browser/chromium.js';
 import { consoleUrl, DESKTOP, PHONE, Tab } from '../test/support/browser/tab.js';
 import { Cluster } from '../test/support/processes/cluster.js';
-import { createShop, PASSWORD, runShop } from './screenshots/shop.js';
+import { CART, createShop, PASSWORD, runShop } from './screenshots/shop.js';
 
 const { all } = parseArgs({ options: { all: { type: 'string' } } }).values;
 const IMAGES = fileURLToPath(new URL('../docs/images', import.meta.url));
@@ -65,6 +65,8 @@ try {
     await capture(tab, 'produce');
     for (const page of ['scheduled', 'groups', 'webhooks', 'settings'])
       await capture(tab, page, `streams/shop/${page}`);
+    await capture(tab, 'jobs', 'streams/shop/groups/mailer');
+    await capture(tab, 'timeline', `streams/shop/events?timeline=${CART}`);
     await capture(tab, 'webhook', 'streams/shop/webhooks/warehouse');
     for await (const { id } of connect('shop').read({ limit: 1 }))
       await capture(tab, 'event', `streams/shop/events?event=${id}`);

@@ -6,6 +6,7 @@ import { Receiver } from '../../test/support/clients/receiver.js';
 type Connect = (stream: string) => FlotillaClient;
 
 export const PASSWORD = 'sample password';
+export const CART = '/carts/a540ba21-3888-4b8e-b426-6f1c0d7e92aa';
 const DAY_MS = 86_400_000;
 const REGIONS = ['eu', 'us', 'eu', 'apac', 'us'];
 const CUSTOMERS = ['ada', 'grace', 'edsger', 'barbara', 'leslie', 'radia', 'alan'];
@@ -29,6 +30,8 @@ export async function createShop(connect: Connect): Promise<void> {
   await client.webhook('warehouse').create({ url: receiver.url, glob: '/shipments/**' });
   await client.group('analytics').create();
   for (let number = 1000; number < 1030; number++) await placeOrder(client, number);
+  for (const kind of ['opened', 'item-added', 'checked-out'])
+    await client.produce({ namespace: `${CART}/${kind}`, type: kind, data: { customer: 'ada', sku: 'ROPE-12' } });
   await client.append(
     CUSTOMERS.map((name, at) => ({
       namespace: `/customers/${name}`,
@@ -90,6 +93,13 @@ export async function runShop(connect: Connect, signal: AbortSignal): Promise<vo
         throw new Error('insert or update on table "revenue" violates foreign key constraint "revenue_customer_fkey"');
     }),
   ];
+  const mail = (): Promise<void> =>
+    shop.group('mailer', { glob: '/carts/**', orderBy: '/carts/{id}', backoffMs: 240_000 }).run(
+      () => {
+        throw new Error('SMTP refused the login');
+      },
+      { signal, consumerName: 'mailer-1', onFailure: () => undefined },
+    );
   const produce = async (): Promise<void> => {
     for (let tick = 0; !signal.aborted; tick++) {
       const batch = (size: number, period: number) =>

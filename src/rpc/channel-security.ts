@@ -38,6 +38,8 @@ export interface ChannelSecurity {
   readonly usesDefaultRoots?: true;
   /** @internal Replaces the network, for a store or test cluster in this process. */
   readonly route?: (address: string) => ChannelParts;
+  /** @internal The projection batches that are running. A test cluster waits for them before it skips time. */
+  readonly runningBatches?: Set<object>;
 }
 
 /** The key of a private client option that holds a routing {@link ChannelSecurity}. It is the same in all bundles. */

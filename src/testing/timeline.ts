@@ -122,7 +122,7 @@ export class Timeline {
   private async settle(): Promise<void> {
     let wait = { records: -1, untilMs: 0 };
     const limitMs = performance.now() + 10 * this.handlerWaitMs;
-    for (await this.idle(); this.hasDeliveries && this.records !== this.stuckAt; await this.idle()) {
+    for (await this.idle(); this.hasRunningHandlers && this.records !== this.stuckAt; await this.idle()) {
       const [records, nowMs] = [this.records, performance.now()];
       if (records !== wait.records) wait = { records, untilMs: nowMs + this.handlerWaitMs };
       if (this.isInterrupted || nowMs > Math.min(wait.untilMs, limitMs)) {
@@ -148,7 +148,8 @@ export class Timeline {
     return replicas.some(({ group }) => group.role === 'follower' && group.commitIndex < group.tail.index);
   }
 
-  private get hasDeliveries(): boolean {
-    return this.network.hosts.some(({ streams }) => streams.some(({ consumers }) => consumers.hasDeliveries));
+  private get hasRunningHandlers(): boolean {
+    const { hosts, runningBatches } = this.network;
+    return runningBatches.size > 0 || hosts.some(({ streams }) => streams.some(({ consumers }) => consumers.hasDeliveries));
   }
 }

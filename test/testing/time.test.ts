@@ -145,6 +145,27 @@ test(
   }),
 );
 
+test(
+  'advanceTime() waits for the handler of a projection',
+  withTestCluster({}, async (cluster) => {
+    const { client } = cluster;
+    const seen: string[] = [];
+    const mailer = client.group('mailer', { glob: '/reminders' });
+    mailer.run(({ event }) => void seen.push(event.text())).catch(() => undefined);
+    await client.produce({ namespace: '/trials' });
+    await new Promise<void>((started) => {
+      const handler = async (): Promise<void> => {
+        started();
+        await sleep(100);
+        await client.produce({ namespace: '/reminders', data: 'trial ends', delayMs: DAY });
+      };
+      client.projection('p', { glob: '/trials' }).run(handler).catch(() => undefined);
+    });
+    await cluster.advanceTime(2 * DAY);
+    assert.deepEqual(seen, ['trial ends']);
+  }),
+);
+
 test('the mock timers of node:test cause an error instead of a hang', async (context) => {
   await using cluster = await createTestCluster();
   const refusal = { code: 'INVALID_ARGUMENT', message: /needs real timers/ };

@@ -188,6 +188,7 @@ export class Epoch<Out, Transaction> {
     const { lease, calls } = this;
     const { context, name } = this.run.definition;
     const { batchTimeoutMs } = this.run.options;
+    const { runningBatches } = context.cluster.security;
     const firstId = sources[0]?.id ?? '';
     const what = `the batch of projection "${name}" that starts at event ${firstId}`;
     const warn = (): void =>
@@ -198,9 +199,11 @@ export class Epoch<Out, Transaction> {
     };
     return async (run) => {
       lease.batch = { firstId, events: sources.length, startedMs: performance.now() };
+      runningBatches?.add(sources);
       const timers = [setTimeout(warn, LIMITS.projectionSlowBatchMs)];
       if (batchTimeoutMs !== undefined) timers.push(setTimeout(expire, batchTimeoutMs, batchTimeoutMs));
       const cancel = (): void => {
+        runningBatches?.delete(sources);
         for (const timer of timers) clearTimeout(timer);
       };
       // A hung call never reaches the end of this function.

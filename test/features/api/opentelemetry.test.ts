@@ -11,7 +11,7 @@ import {
   SimpleSpanProcessor,
 } from '@opentelemetry/sdk-trace-node';
 import { LIMITS } from '../../../src/base/index.js';
-import type { Delivery, FlotillaClient } from '../../../src/client/index.js';
+import type { CheckpointStore, Delivery, FlotillaClient } from '../../../src/client/index.js';
 import { Receiver } from '../../support/clients/receiver.js';
 import { sharedCluster } from '../../support/processes/shared-cluster.js';
 import { until } from '../../support/until.js';
@@ -153,6 +153,30 @@ test(
     assert.deepEqual(linksOf(process), spans('send').map(idOf));
     assert.deepEqual([process, ...spans('query')].map(parentOf), [undefined, idOf(process)]);
     assert.equal(process?.attributes['messaging.destination.subscription.name'], 'totals');
+  }),
+);
+
+test(
+  "the spans of a checkpoint store belong to their batch, not to the span that started the projection",
+  withClient(async (client) => {
+    provider().register();
+    await client.append([{ namespace: '/orders' }, { namespace: '/orders' }]);
+    const tracer = trace.getTracer('test');
+    const stop = new AbortController();
+    let saved: string | undefined;
+    const checkpoint: CheckpointStore<undefined> = {
+      load: async () => saved,
+      compareAndSet: (_, __, next) => {
+        saved = next;
+        return true;
+      },
+      transaction: (work) => tracer.startActiveSpan('commit', (span) => work(undefined).finally(() => span.end())),
+    };
+    const options = { checkpoint, batchSize: 1, signal: stop.signal };
+    const running = inRequest(() => client.projection('totals').run(() => undefined, options));
+    await until('both batches are done', () => spans('process').length === 2).finally(() => stop.abort());
+    await running;
+    assert.deepEqual(spans('commit').flatMap((span) => parentOf(span) ?? []), spans('process').map(idOf));
   }),
 );
 
