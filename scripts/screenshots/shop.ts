@@ -122,6 +122,7 @@ export async function runShop(connect: Connect, signal: AbortSignal): Promise<vo
     ...projections,
     bill(),
     bill(),
+    mail(),
     produce(),
     read().catch((error) => signal.aborted || Promise.reject(error)),
   ]);

@@ -52,6 +52,7 @@ export interface CreateGroupRequest {
 
 export interface CreateGroupResponse {
   group: Group | undefined;
+  missedEvent: string;
 }
 
 export interface GroupStart {
@@ -637,13 +638,16 @@ export const CreateGroupRequest: MessageFns<CreateGroupRequest> = {
 };
 
 function createBaseCreateGroupResponse(): CreateGroupResponse {
-  return { group: undefined };
+  return { group: undefined, missedEvent: "" };
 }
 
 export const CreateGroupResponse: MessageFns<CreateGroupResponse> = {
   encode(message: CreateGroupResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.group !== undefined) {
       Group.encode(message.group, writer.uint32(10).fork()).join();
+    }
+    if (message.missedEvent !== "") {
+      writer.uint32(18).string(message.missedEvent);
     }
     return writer;
   },
@@ -667,6 +671,14 @@ export const CreateGroupResponse: MessageFns<CreateGroupResponse> = {
             }
 
             message.group = Group.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.missedEvent = reader.string();
             continue;
           }
         }
