@@ -29,12 +29,12 @@ export function groupHandlers(groups: GroupUseCases): Handlers<typeof proto.Grou
   return {
     createGroup: async ({ stream, name, settings, start, growFilter, derivedOrderBy }, { caller }) => {
       const { missedEvent = '', ...info } = await groups.create(caller, {
-          stream,
-          name,
-          settings: settingsFromProto(settings),
-          start: startFromProto(start),
-          ...(growFilter && { growFilter }),
-          ...(derivedOrderBy.length > 0 && { derivedOrderBy: orderRulesFromProto(derivedOrderBy) }),
+        stream,
+        name,
+        settings: settingsFromProto(settings),
+        start: startFromProto(start),
+        ...(growFilter && { growFilter }),
+        ...(derivedOrderBy.length > 0 && { derivedOrderBy: orderRulesFromProto(derivedOrderBy) }),
       });
       return { group: groupToProto(info), missedEvent };
     },

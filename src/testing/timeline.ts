@@ -150,6 +150,8 @@ export class Timeline {
 
   private get hasRunningHandlers(): boolean {
     const { hosts, runningBatches } = this.network;
-    return runningBatches.size > 0 || hosts.some(({ streams }) => streams.some(({ consumers }) => consumers.hasDeliveries));
+    return (
+      runningBatches.size > 0 || hosts.some(({ streams }) => streams.some(({ consumers }) => consumers.hasDeliveries))
+    );
   }
 }

@@ -87,7 +87,10 @@ describe('websocket', () => {
       });
     };
     const caller = await new Caller(await apis.serve({ groups: { consume } })).open();
-    const [given] = await caller.ask({ op: 'subscribe', id: 'g', group: 'billing', consumerName: 'tab-1', credit: 3 }, 'deliveries');
+    const [given] = await caller.ask(
+      { op: 'subscribe', id: 'g', group: 'billing', consumerName: 'tab-1', credit: 3 },
+      'deliveries',
+    );
     assert.match(JSON.stringify(given), /"deliveryId":7,"attempt":1,"event":\{/);
     assert.deepEqual(await caller.ask({ op: 'ack', id: 'g', ref: 'a', acknowledge: [7] }, 'acked'), [
       { op: 'acked', id: 'g', ref: 'a' },

@@ -159,7 +159,10 @@ test(
         await sleep(100);
         await client.produce({ namespace: '/reminders', data: 'trial ends', delayMs: DAY });
       };
-      client.projection('p', { glob: '/trials' }).run(handler).catch(() => undefined);
+      client
+        .projection('p', { glob: '/trials' })
+        .run(handler)
+        .catch(() => undefined);
     });
     await cluster.advanceTime(2 * DAY);
     assert.deepEqual(seen, ['trial ends']);

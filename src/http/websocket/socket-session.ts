@@ -25,7 +25,17 @@ const MESSAGES = {
   authenticate: { type: 'object', properties: { op: TEXT, credential: TEXT }, required: ['credential'] },
   subscribe: {
     type: 'object',
-    properties: { ...READ_QUERY, tag: TAGS, tags: TAGS, anyOf: ANY_OF, op: TEXT, id: TEXT, group: TEXT, consumerName: TEXT, credit: COUNT },
+    properties: {
+      ...READ_QUERY,
+      tag: TAGS,
+      tags: TAGS,
+      anyOf: ANY_OF,
+      op: TEXT,
+      id: TEXT,
+      group: TEXT,
+      consumerName: TEXT,
+      credit: COUNT,
+    },
     required: ['id'],
   },
   unsubscribe: { type: 'object', properties: { op: TEXT, id: TEXT }, required: ['id'] },

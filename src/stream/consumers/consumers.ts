@@ -14,6 +14,7 @@ import {
   type Unparking,
   type Webhook,
 } from '../../machine/stream/index.js';
+import { compileStoredFilter } from '../../wire/index.js';
 import type { EventIndex } from '../event-index/index.js';
 import { firstOf, type StreamOptions } from '../stream-group.js';
 import { Backlog, type CountedStats } from './backlog.js';
@@ -23,10 +24,9 @@ import type { Job } from './jobs.js';
 import type { AppendProgress } from './progress-committer.js';
 import { PullConsumer, type PullLimits } from './pull-consumer.js';
 import { changedGroup, Runner, type RunnerStats } from './runner.js';
+import { groupFilter } from './selected.js';
 import { SkipCount } from './skip-count.js';
 import { type CountedLog, EventSet, scanToCount } from './tally.js';
-import { groupFilter } from './selected.js';
-import { compileStoredFilter } from '../../wire/index.js';
 
 /** Selects the parked events to unpark. Resolves to undefined if there are none. */
 type ChooseParked = (group: ConsumerGroup) => Promise<Unparking | undefined>;

@@ -466,7 +466,8 @@ export class Runner {
       this.dispatchTask.schedule();
     };
     if (open.isCarried) this.endCarried(open, false);
-    else if (open.isErased || open.key < firstOf(this.options.log.group).firstCounter) this.skip([open], [], !open.isErased);
+    else if (open.isErased || open.key < firstOf(this.options.log.group).firstCounter)
+      this.skip([open], [], !open.isErased);
     else if (pauseMs <= 0) again();
     else this.pauses.set(open, this.options.clock.after(pauseMs, again));
   }

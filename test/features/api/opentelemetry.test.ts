@@ -157,7 +157,7 @@ test(
 );
 
 test(
-  "the spans of a checkpoint store belong to their batch, not to the span that started the projection",
+  'the spans of a checkpoint store belong to their batch, not to the span that started the projection',
   withClient(async (client) => {
     provider().register();
     await client.append([{ namespace: '/orders' }, { namespace: '/orders' }]);
@@ -176,7 +176,10 @@ test(
     const running = inRequest(() => client.projection('totals').run(() => undefined, options));
     await until('both batches are done', () => spans('process').length === 2).finally(() => stop.abort());
     await running;
-    assert.deepEqual(spans('commit').flatMap((span) => parentOf(span) ?? []), spans('process').map(idOf));
+    assert.deepEqual(
+      spans('commit').flatMap((span) => parentOf(span) ?? []),
+      spans('process').map(idOf),
+    );
   }),
 );
 
