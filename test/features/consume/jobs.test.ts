@@ -31,7 +31,7 @@ test('a failing job shows its attempt, error and next try, and can be retried or
   context.after(() => stop.abort());
   const { id } = await client.produce({ namespace: '/mail/1/requested' });
   await client.append([{ namespace: '/mail/1/sent' }, { namespace: '/mail/2/slow' }]);
-  const group = client.group('mail', { orderBy: '/mail/{id}', ...SLOW });
+  const group = client.group('mail', { orderBy: '/mail/{id}', ackTimeoutMs: HOUR_MS, ...SLOW });
   await group.create();
   const worker = group.run(
     async ({ event, signal }) => {
