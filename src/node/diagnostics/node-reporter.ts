@@ -65,6 +65,7 @@ export class NodeReporter {
         : [];
     return [
       ...(member === undefined ? [notJoined(this.node.reasonsNotReady())] : checkMember(member, directory.path)),
+      ...(member === undefined ? [] : checkIndexes(member)),
       ...ofDisk.flat(),
       ...checkDescriptors(connections),
       ...checkCertificate(security?.certificates.expiresMs),
@@ -98,6 +99,15 @@ function* checkMember(member: ClusterMember, path: string): Generator<Finding> {
     };
   for (const evidence of member.setAside?.warnings ?? [])
     yield { check: 'quarantine', severity: 'warning', evidence, command: shellCommand`du -sh ${path}/damaged-*` };
+}
+
+function* checkIndexes({ replication: { cluster, streams } }: ClusterMember): Generator<Finding> {
+  for (const { name, group } of cluster.state.streams) {
+    const index = streams.get(group)?.index;
+    if (index?.isFarBehind !== true) continue;
+    const evidence = `the index of stream "${name}" lacks ${index.lagEvents} events, so queries and conditions scan the log`;
+    yield { check: 'index', severity: 'warning', stream: name, evidence, command: 'flotilla doctor' };
+  }
 }
 
 async function checkStreams(member: ClusterMember | undefined, stalledAfterMs: number): Promise<Finding[]> {

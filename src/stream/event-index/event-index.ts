@@ -103,6 +103,14 @@ export class EventIndex implements BudgetUser {
     return Math.max(0, state.machine.nextCounter - Math.max(begin.nextCounter, this.tree.tail.nextCounter));
   }
 
+  /** Whether the index is being built, or has been paused for long. Queries then scan the uncovered range. */
+  get isFarBehind(): boolean {
+    const { lagEvents, log } = this;
+    if (lagEvents === 0) return false;
+    const eventBytes = log.storedBytes / (log.state.machine.nextCounter - log.begin.nextCounter);
+    return lagEvents > LIMITS.indexWaitEvents || lagEvents * eventBytes > LIMITS.indexWaitBytes;
+  }
+
   /** Whether writes outpace the index, so that new ones must {@link throttle}. */
   get isOverloaded(): boolean {
     const awaitsMerges = (this.tree?.runs.length ?? 0) > LIMITS.indexRuns && this.tasks.has('compact');
@@ -260,13 +268,6 @@ export class EventIndex implements BudgetUser {
 
   private get isBehind(): boolean {
     return (this.tree?.tail.index ?? -1) < this.log.state.appliedIndex;
-  }
-
-  private get isFarBehind(): boolean {
-    const { lagEvents, log } = this;
-    if (lagEvents === 0) return false;
-    const eventBytes = log.storedBytes / (log.state.machine.nextCounter - log.begin.nextCounter);
-    return lagEvents > LIMITS.indexWaitEvents || lagEvents * eventBytes > LIMITS.indexWaitBytes;
   }
 
   private get canUpdate(): boolean {

@@ -1,4 +1,6 @@
+import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { EventIndex } from '../../../src/stream/event-index/index.js';
 import { withTestCluster } from '../../support/in-memory.js';
 import { until } from '../../support/until.js';
 
@@ -17,3 +19,13 @@ test(
     await until('node 3 is no longer reported', async () => !(await isReported()), { state: () => findings });
   }),
 );
+
+test('diagnose reports an index while it is being built', (t) =>
+  withTestCluster({ nodes: 1 }, async ({ client }) => {
+    const find = async () => (await client.diagnose()).filter(({ check }) => check === 'index');
+    assert.deepEqual(await find(), []);
+    t.mock.getter(EventIndex.prototype, 'lagEvents', () => 1_000_000);
+    const [finding] = await find();
+    assert.deepEqual([finding?.severity, finding?.node, finding?.stream], ['warning', 1, 'default']);
+    assert.match(finding?.evidence ?? '', /lacks 1000000 events/);
+  })());
