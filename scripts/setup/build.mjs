@@ -79,23 +79,22 @@ async function transpile(root, made) {
  * module, which would add 200 ms to a node's startup.
  */
 async function bundleCommand(root, made) {
-  await esbuild(root, {
-    // Each worker thread is a separate entry point, located next to the file that starts it.
-    entryPoints: [
-      'cli/main.js',
-      'src/node/watchdog-thread.js',
-      'src/node/threads/pool-worker.js',
-      'src/storage/index-files/merge-worker.js',
-    ].map((path) => join(made, path)),
-    entryNames: '[name]',
-    outdir: join(made, 'bin'),
-    bundle: true,
-    splitting: true,
-    packages: 'external',
-    format: 'esm',
-    platform: 'node',
-    target: 'node20.19',
-  });
+  const bundle = (paths) =>
+    esbuild(root, {
+      entryPoints: paths.map((path) => join(made, path)),
+      entryNames: '[name]',
+      outdir: join(made, 'bin'),
+      bundle: true,
+      splitting: true,
+      packages: 'external',
+      format: 'esm',
+      platform: 'node',
+      target: 'node20.19',
+    });
+  // Each worker thread is a separate entry point, located next to the file that starts it.
+  await bundle(['cli/main.js', 'src/node/watchdog-thread.js', 'src/node/threads/pool-worker.js']);
+  // This thread needs little of the shared code, which would take 20 MB to load.
+  await bundle(['src/storage/index-files/merge-worker.js']);
 }
 
 /** The packages that the console bundles. Their licenses ship with it. */

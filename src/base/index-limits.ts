@@ -14,6 +14,8 @@ export const INDEX_LIMITS = {
   indexLargeMergeBytes: 128 * MiB,
   /** An index that receives less than this much log per tick merges its runs more thoroughly. */
   indexQuietBytes: 2 * MiB,
+  /** The share of one core that the purge of a large run uses. */
+  indexPurgeShare: 1 / 6,
   /** The index files that a node keeps open. */
   indexOpenFiles: 128,
   /** Background indexing starts when this much of a log is not covered. */

@@ -1,31 +1,67 @@
 import { Worker } from 'node:worker_threads';
 import { IndexFault, type MergeJob } from '../../stream/event-index/index.js';
 
-export interface MergeRequest {
-  readonly directory: string;
-  readonly job: MergeJob;
-}
+export type MergeRequest =
+  | { readonly kind: 'start'; readonly id: number; readonly directory: string; readonly job: MergeJob }
+  | { readonly kind: 'stop'; readonly id: number };
 
-/** The worker's only message: null if the merge succeeded. */
+/** Null if the merge succeeded. */
 export type MergeOutcome = Pick<IndexFault, 'kind' | 'message'> | null;
+
+/** Sent once the merge has closed its files. */
+export interface MergeResponse {
+  readonly id: number;
+  readonly outcome: MergeOutcome;
+}
 
 const WORKER = import.meta.url.endsWith('.ts') ? './merge-worker.ts' : './merge-worker.js';
 
-/** Merges index runs on a worker thread that exits afterwards, so that it uses no memory between merges. */
-export async function mergeInThread(directory: string, job: MergeJob, signal: AbortSignal): Promise<void> {
-  const workerData: MergeRequest = { directory, job };
-  const worker = new Worker(new URL(WORKER, import.meta.url), {
-    workerData,
+/** Concurrent merges share a thread, because each thread takes about 40 MB. It exits after the last one. */
+class MergeThread {
+  /** Whether the thread has ended or is about to. */
+  isClosed = false;
+  private readonly worker = new Worker(new URL(WORKER, import.meta.url), {
     resourceLimits: { maxYoungGenerationSizeMb: 4 },
   });
-  const abort = (): void => void worker.terminate();
-  signal.addEventListener('abort', abort);
-  const outcome = await new Promise<MergeOutcome>((resolve) => {
-    worker.once('message', resolve);
-    worker.on('error', ({ message }) => resolve({ kind: 'unavailable', message }));
-    worker.once('exit', () => resolve({ kind: 'unavailable', message: 'the merge was stopped' }));
-  });
-  signal.removeEventListener('abort', abort);
-  await worker.terminate();
+  private readonly running = new Map<number, (outcome: MergeOutcome) => void>();
+  private lastId = 0;
+
+  constructor() {
+    this.worker.on('message', ({ id, outcome }: MergeResponse) => this.running.get(id)?.(outcome));
+    this.worker.on('error', ({ message }) => this.failAll(message));
+    this.worker.once('exit', () => this.failAll('the merge thread has exited'));
+  }
+
+  async merge(directory: string, job: MergeJob, signal: AbortSignal): Promise<MergeOutcome> {
+    const id = ++this.lastId;
+    const stop = (): void => this.send({ kind: 'stop', id });
+    signal.addEventListener('abort', stop);
+    const outcome = await new Promise<MergeOutcome>((resolve) => {
+      this.running.set(id, resolve);
+      this.send({ kind: 'start', id, directory, job });
+    });
+    signal.removeEventListener('abort', stop);
+    this.running.delete(id);
+    this.isClosed ||= this.running.size === 0;
+    if (this.isClosed) await this.worker.terminate();
+    return outcome;
+  }
+
+  private send(request: MergeRequest): void {
+    this.worker.postMessage(request);
+  }
+
+  private failAll(message: string): void {
+    this.isClosed = true;
+    for (const resolve of this.running.values()) resolve({ kind: 'unavailable', message });
+  }
+}
+
+let thread: MergeThread | undefined;
+
+/** Merges index runs on a worker thread. */
+export async function mergeInThread(directory: string, job: MergeJob, signal: AbortSignal): Promise<void> {
+  if (thread === undefined || thread.isClosed) thread = new MergeThread();
+  const outcome = await thread.merge(directory, job, signal);
   if (outcome !== null) throw new IndexFault(outcome.kind, outcome.message);
 }

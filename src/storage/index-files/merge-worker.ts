@@ -1,22 +1,65 @@
-import { parentPort, workerData } from 'node:worker_threads';
-import { IndexFault, mergeRuns } from '../../stream/event-index/index.js';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { parentPort } from 'node:worker_threads';
+import type { TimeSlices } from '../../async/index.js';
+import { LIMITS } from '../../base/index.js';
+import { IndexFault, type MergeJob, mergeRuns } from '../../stream/event-index/index.js';
 import { nodeFiles } from '../disk/index.js';
 import { StoredIndexFolder } from './index-folder.js';
-import type { MergeOutcome, MergeRequest } from './merge-thread.js';
+import type { MergeOutcome, MergeRequest, MergeResponse } from './merge-thread.js';
 import { OpenFiles } from './open-files.js';
 
-const { directory, job } = workerData as MergeRequest;
-// The main thread has checked the disk space and chosen the runs.
+const SLICE_MS = 10;
+/** A longer slice has mostly waited for a core or the disk. */
+const CHARGED_MS_MAX = 2 * SLICE_MS;
 /** These files use the process's reserved descriptors. Inputs are read in large chunks, so reopening them is cheap. */
-const openFiles = new OpenFiles(nodeFiles, 4);
-const settings = { disk: nodeFiles, openFiles, segmentBytes: 0, hasSpaceFor: () => true };
-const folder = new StoredIndexFolder(directory, settings);
-let outcome: MergeOutcome = null;
-try {
-  await mergeRuns(folder, job);
-} catch (error) {
-  if (!(error instanceof IndexFault)) throw error;
-  outcome = { kind: error.kind, message: error.message };
+const OPEN_FILES = 4;
+
+/** Pauses a merge after each slice, so that it works for about a given share of the time, and ends a stopped one. */
+class MergeSlices implements TimeSlices {
+  isStopped = false;
+  private readonly share: number;
+  private resumedMs = performance.now();
+
+  constructor(share: number) {
+    this.share = share;
+  }
+
+  get isDue(): boolean {
+    return this.isStopped || (this.share < 1 && performance.now() - this.resumedMs >= SLICE_MS);
+  }
+
+  async next(): Promise<void> {
+    if (this.isStopped) throw new IndexFault('unavailable', 'the merge was stopped');
+    await sleep(Math.min(CHARGED_MS_MAX, performance.now() - this.resumedMs) * (1 / this.share - 1));
+    this.resumedMs = performance.now();
+  }
 }
-await folder.close();
-parentPort?.postMessage(outcome);
+
+/** Concurrent merges take turns at each read. */
+const running = new Map<number, MergeSlices>();
+
+async function merge(id: number, directory: string, job: MergeJob): Promise<void> {
+  const slices = new MergeSlices(job.purge === undefined ? 1 : LIMITS.indexPurgeShare);
+  running.set(id, slices);
+  // The main thread has checked the disk space and chosen the runs.
+  const openFiles = new OpenFiles(nodeFiles, OPEN_FILES);
+  const settings = { disk: nodeFiles, openFiles, segmentBytes: 0, hasSpaceFor: () => true };
+  const folder = new StoredIndexFolder(directory, settings);
+  let outcome: MergeOutcome = null;
+  try {
+    await mergeRuns(folder, job, slices);
+  } catch (error) {
+    if (!(error instanceof IndexFault)) throw error;
+    outcome = { kind: error.kind, message: error.message };
+  }
+  await folder.close();
+  running.delete(id);
+  parentPort?.postMessage({ id, outcome } satisfies MergeResponse);
+}
+
+parentPort?.on('message', (request: MergeRequest) => {
+  const slices = running.get(request.id);
+  // A rejection is a bug. It ends the thread, and the main thread reports it.
+  if (request.kind === 'start') void merge(request.id, request.directory, request.job);
+  else if (slices !== undefined) slices.isStopped = true;
+});

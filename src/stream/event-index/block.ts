@@ -16,7 +16,7 @@ import { IndexFault } from './folder.js';
  * `offset` and `count` are the child's position and size in the file.
  */
 
-const CHECKSUM_BYTES = 4;
+export const CHECKSUM_BYTES = 4;
 const ENCODINGS = { plain: 0, snappy: 1 } as const;
 /** A block stays uncompressed unless it shrinks to this fraction of its size. */
 const COMPRESSED_SHARE = 7 / 8;
@@ -48,6 +48,8 @@ export interface Row {
 export class Block {
   readonly bytes: Buffer;
   readonly rows: number;
+  /** The block as it is stored, without its checksum. Only a pass over all leaves keeps it. */
+  stored: Uint8Array | undefined = undefined;
   private readonly nextKeyStart: number;
   private readonly trailer: number;
 

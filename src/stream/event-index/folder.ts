@@ -39,6 +39,7 @@ export interface MergeJob {
   readonly removedThrough: number;
   /** Recorded in the output. */
   readonly purgedThrough: number;
+  /** Requires a single input. */
   readonly purge?: Purge | undefined;
 }
 

@@ -3,7 +3,7 @@ import { present } from '../../base/index.js';
 import { UNSLICED } from '../ports.js';
 import type { Block, Row } from './block.js';
 import type { IndexFolder, MergeJob } from './folder.js';
-import { readPosting } from './posting.js';
+import { type Posting, readPosting } from './posting.js';
 import { purged } from './purge.js';
 import { Run } from './run.js';
 import { RunWriter } from './run-writer.js';
@@ -23,21 +23,55 @@ export async function mergeRuns(
   turns: TimeSlices = UNSLICED,
 ): Promise<void> {
   const runs = await Promise.all(job.inputs.map((name) => Run.open(folder, name)));
-  const { incarnation, after, firstCounter } = present(runs[0], 'no runs to merge').header;
+  const oldest = present(runs[0], 'no runs to merge');
+  const { incarnation, after, firstCounter } = oldest.header;
   const { tail } = present(runs.at(-1), 'no runs to merge');
   const { purgedThrough } = job;
   const coverage = { incarnation, after: Math.max(after, job.removedThrough), tail, firstCounter, purgedThrough };
-  const inputs: Input[] = [];
-  for (const run of runs) inputs.push(...(await nextLeaf({ run, leaves: run.leaves() })));
   await folder.write(job.output, async (output) => {
     const writer = new RunWriter(output, coverage, true);
-    while (inputs.length > 0) {
-      const exhausted = copyRows(inputs, writer, job);
-      inputs.splice(inputs.indexOf(exhausted), 1, ...(await nextLeaf(exhausted)));
-      if (turns.isDue) await turns.next();
-    }
+    if (job.purge === undefined) await mergeLeaves(runs, writer, job, turns);
+    else await purgeLeaves(oldest, writer, job, turns);
     writer.finish();
   });
+}
+
+async function mergeLeaves(runs: readonly Run[], writer: RunWriter, job: MergeJob, turns: TimeSlices): Promise<void> {
+  const inputs: Input[] = [];
+  for (const run of runs) inputs.push(...(await nextLeaf({ run, leaves: run.leaves() })));
+  while (inputs.length > 0) {
+    const exhausted = copyRows(inputs, writer, job);
+    inputs.splice(inputs.indexOf(exhausted), 1, ...(await nextLeaf(exhausted)));
+    if (turns.isDue) await turns.next();
+  }
+}
+
+/** Encodes only the leaves that change, and those before them, because a leaf stores the next one's first key. */
+async function purgeLeaves(run: Run, writer: RunWriter, job: MergeJob, turns: TimeSlices): Promise<void> {
+  const copy = (leaf: Block, isIntact: boolean): void => {
+    if (isIntact && writer.addLeaf(leaf)) return;
+    for (let at = 0; at < leaf.rows; at++) copyPostings(leaf.key(at), leaf, leaf.row(at), writer, job);
+  };
+  let previous: { readonly leaf: Block; readonly isKept: boolean } | undefined;
+  for await (const leaf of run.leaves()) {
+    const isKept = keepsAll(leaf, job);
+    if (previous !== undefined) copy(previous.leaf, previous.isKept && isKept);
+    previous = { leaf, isKept };
+    if (turns.isDue) await turns.next();
+  }
+  if (previous !== undefined) copy(previous.leaf, previous.isKept);
+}
+
+function keepsAll(leaf: Block, job: MergeJob): boolean {
+  for (let at = 0; at < leaf.rows; at++) {
+    const [key, row] = [leaf.key(at), leaf.row(at)];
+    for (let { start } = row; start < row.end; ) {
+      const posting = readPosting(key, leaf.bytes, start);
+      if (restOf(posting, job) !== undefined) return false;
+      start = posting.end;
+    }
+  }
+  return true;
 }
 
 async function nextLeaf({ run, leaves }: Pick<Input, 'run' | 'leaves'>): Promise<[Input] | []> {
@@ -51,18 +85,18 @@ function copyRows(inputs: readonly Input[], writer: RunWriter, job: MergeJob): I
     // For equal keys the older run wins, which keeps postings in log order.
     const input = inputs.reduce((least, other) => (other.key < least.key ? other : least));
     const row = input.leaf.row(input.at);
-    if (job.purge === undefined && input.run.after >= job.removedThrough) writer.add(input.key, input.leaf.bytes, row);
-    else copyPostings(input, row, writer, job);
+    if (input.run.after >= job.removedThrough) writer.add(input.key, input.leaf.bytes, row);
+    else copyPostings(input.key, input.leaf, row, writer, job);
     if (++input.at === input.leaf.rows) return input;
     input.key = input.leaf.key(input.at);
   }
 }
 
-function copyPostings({ key, leaf }: Input, row: Row, writer: RunWriter, { removedThrough, purge }: MergeJob): void {
+function copyPostings(key: string, leaf: Block, row: Row, writer: RunWriter, job: MergeJob): void {
   for (let start = row.start; start < row.end; ) {
     const posting = readPosting(key, leaf.bytes, start);
     const { index, count, end } = posting;
-    const rest = index <= removedThrough ? NOTHING : purge && purged(posting, purge);
+    const rest = restOf(posting, job);
     if (rest === undefined) writer.add(key, leaf.bytes, { index, count, start, end });
     else if (rest.byteLength > 0) {
       const bytes = Buffer.from(rest);
@@ -70,6 +104,11 @@ function copyPostings({ key, leaf }: Input, row: Row, writer: RunWriter, { remov
     }
     start = end;
   }
+}
+
+/** What remains of a posting, or undefined if it is unchanged. */
+function restOf(posting: Posting, { removedThrough, purge }: MergeJob): Uint8Array | undefined {
+  return posting.index <= removedThrough ? NOTHING : purge && purged(posting, purge);
 }
 
 const NOTHING = new Uint8Array(0);

@@ -1,5 +1,5 @@
 import { ByteSink } from '../../base/index.js';
-import { BlockBuilder, type Row } from './block.js';
+import { appendChecksum, type Block, BlockBuilder, type Row } from './block.js';
 import type { IndexOutput } from './folder.js';
 import { areRelated, holdsCopies } from './keys.js';
 import { blockSeed, encodeHeader, HEADER_BYTES, type RunCoverage } from './run.js';
@@ -50,10 +50,34 @@ export class RunWriter {
     row.postings.append(source, start, end);
   }
 
+  /**
+   * Adds a leaf of another run without encoding it again. The next key that is added must be the leaf's `nextKey`.
+   * Returns false, and adds nothing, if the leaf counts events of its first key that this run lacks.
+   */
+  addLeaf(leaf: Block): boolean {
+    const { row, unwritten } = this;
+    const { stored } = leaf;
+    const firstKey = leaf.key(0);
+    const eventsBefore = firstKey === row.key ? row.eventsBefore + row.count : 0;
+    if (stored === undefined || leaf.row(0).offset !== eventsBefore) return false;
+    this.finishRow();
+    if (this.builder(0).rows > 0) this.finishChild(0, firstKey);
+    const [offset, start] = [this.size, unwritten.byteLength];
+    unwritten.append(stored, 0, stored.byteLength);
+    appendChecksum(unwritten, start, blockSeed(this.coverage, offset));
+    this.plainBytes += leaf.bytes.byteLength;
+    const last = leaf.row(leaf.rows - 1);
+    row.key = leaf.key(leaf.rows - 1);
+    row.eventsBefore = last.offset + last.count;
+    row.count = 0;
+    this.addChild(1, row.key, last.index, offset);
+    return true;
+  }
+
   finish(): void {
     this.finishRow();
     let height = 0;
-    while (height < this.levels.length - 1) this.finishChild(height++);
+    for (; height < this.levels.length - 1; height++) if (this.builder(height).rows > 0) this.finishChild(height);
     const rootOffset = this.finishBlock(height);
     this.write();
     const { writtenBytes: bytes, plainBytes } = this;
@@ -80,10 +104,14 @@ export class RunWriter {
 
   private finishChild(level: number, nextKey = ''): void {
     const { lastKey, lastIndex } = this.builder(level);
-    const offset = this.finishBlock(level, nextKey);
+    this.addChild(level + 1, lastKey, lastIndex, this.finishBlock(level, nextKey));
+  }
+
+  /** Adds the block that was written last to its parent. */
+  private addChild(level: number, lastKey: string, lastIndex: number, offset: number): void {
     const length = this.size - offset;
-    const parent = this.builder(level + 1);
-    if (parent.sink.byteLength >= INNER_BYTES && parent.rows >= INNER_ROWS_MIN) this.finishChild(level + 1);
+    const parent = this.builder(level);
+    if (parent.sink.byteLength >= INNER_BYTES && parent.rows >= INNER_ROWS_MIN) this.finishChild(level);
     parent.addRow(lastKey, lastIndex, offset, length);
     if (this.unwritten.byteLength >= WRITE_BYTES) this.write();
   }

@@ -1,6 +1,6 @@
 import { asciiText, ByteSink } from '../../base/index.js';
 import type { LogTail } from '../../wire/index.js';
-import { appendChecksum, Block, type Row, verified } from './block.js';
+import { appendChecksum, Block, CHECKSUM_BYTES, type Row, verified } from './block.js';
 import { IndexFault, type IndexFolder } from './folder.js';
 import type { Coverage, IndexPart } from './posting.js';
 import { RunCursor } from './run-cursor.js';
@@ -133,7 +133,10 @@ export class Run implements IndexPart {
         const length = Math.max(count, Math.min(READ_AHEAD_BYTES, this.header.bytes - offset));
         chunk = await this.folder.read(this.name, offset, length);
       }
-      yield this.decode(chunk.subarray(offset - position, offset - position + count), offset);
+      const stored = chunk.subarray(offset - position, offset - position + count);
+      const leaf = this.decode(stored, offset);
+      leaf.stored = stored.subarray(0, -CHECKSUM_BYTES);
+      yield leaf;
     }
   }
 

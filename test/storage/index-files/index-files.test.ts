@@ -42,24 +42,36 @@ async function withRuns(t: TestContext) {
     await folder.write(runName(table), async (output) => finish(table.writing(new RunWriter(output, coverage, false))));
     table = new MemoryTable(table.tail, 0);
   }
-  const purge = { through: 200, counters: [[100, 120]] as const };
-  const job = { inputs, output: 'merged', removedThrough: 20, purgedThrough: purge.through, purge };
+  const job = { inputs, output: 'merged', removedThrough: 20, purgedThrough: 0 };
   return { directory, folder, openFiles, job, name: inputs[1] ?? assert.fail() };
 }
 
-test('a merge on a thread writes the same run, reports a corrupt input, and can be stopped', async (t) => {
+test('a merge on a thread writes the same run, and reports a corrupt input', async (t) => {
   const { mergeInThread } = await import(BUILT);
   const { directory, folder, openFiles, job, name } = await withRuns(t);
-  const stop = new AbortController();
+  const { signal } = new AbortController();
   await mergeRuns(folder, { ...job, output: 'inline' });
   assert.equal(openFiles.size, 2);
-  await mergeInThread(directory, job, stop.signal);
+  await mergeInThread(directory, job, signal);
   assert.deepEqual(await readFile(join(directory, 'merged')), await readFile(join(directory, 'inline')));
   await writeFile(join(directory, name), (await readFile(join(directory, name))).fill(7, 600, 610));
-  await assert.rejects(mergeInThread(directory, job, stop.signal), { kind: 'corrupt' });
-  const stopped = mergeInThread(directory, job, stop.signal);
+  await assert.rejects(mergeInThread(directory, job, signal), { kind: 'corrupt' });
+});
+
+test('a purge and merges share a thread, and stopping one leaves the others running', async (t) => {
+  const { mergeInThread } = await import(BUILT);
+  const { directory, folder, job } = await withRuns(t);
+  const purge = { through: 200, counters: [[100, 120]] as const };
+  const jobs = [job, { ...job, inputs: job.inputs.slice(0, 1), output: 'purged', purge }];
+  const stop = new AbortController();
+  const stopped = mergeInThread(directory, { ...job, output: 'stopped' }, stop.signal);
+  const others = jobs.map((each) => mergeInThread(directory, each, new AbortController().signal));
   stop.abort();
-  await assert.rejects(stopped, { kind: 'unavailable' });
+  await Promise.all([assert.rejects(stopped, { kind: 'unavailable' }), ...others]);
+  for (const each of jobs) {
+    await mergeRuns(folder, { ...each, output: 'inline' });
+    assert.deepEqual(await readFile(join(directory, each.output)), await readFile(join(directory, 'inline')));
+  }
 });
 
 test('reads become asynchronous after a slow read, and inline again later', () => {

@@ -4,11 +4,13 @@ import { test } from 'node:test';
 import { actorId, counter, LIMITS, seededRandom } from '../../../src/base/index.js';
 import { compileQuery, type NewEvent } from '../../../src/event/index.js';
 import { type CounterRange, isIn } from '../../../src/machine/stream/index.js';
+import { BlockBuilder } from '../../../src/stream/event-index/block.js';
 import { namespaceKeyIn } from '../../../src/stream/event-index/id-pages.js';
 import { KEY_KINDS } from '../../../src/stream/event-index/keys.js';
 import { rowsIn } from '../../../src/stream/event-index/point-lookup.js';
 import { FORMS, idsOf, type Posting, WHOLE_LOG } from '../../../src/stream/event-index/posting.js';
 import { isRunName, Run } from '../../../src/stream/event-index/run.js';
+import { RunWriter } from '../../../src/stream/event-index/run-writer.js';
 import type { Stream } from '../../../src/stream/index.js';
 import { eventOfRow, eventToJson, packBody } from '../../../src/wire/index.js';
 import { trackPromise } from '../../support/fakes/group-parts.js';
@@ -81,6 +83,16 @@ test('a purge rewrites only the affected run, and deletes leftover files', async
   const written = files.changes.length;
   await finished(cluster, stream.index.purge(purge));
   assert.deepEqual(files.changes.slice(written), ['sync index']);
+});
+
+test('a purge encodes only the leaves around an erased event', async (t) => {
+  const { cluster, stream } = await filled(eventAt, 256 * 1024, 8000);
+  await cluster.advance(IDLE_MS);
+  const encoded = t.mock.method(BlockBuilder.prototype, 'finish');
+  const copied = t.mock.method(RunWriter.prototype, 'addLeaf');
+  await finished(cluster, stream.index.purge({ through: stream.group.commitIndex + 1, counters: [[ERASED, ERASED]] }));
+  const counts = [encoded.mock.callCount(), copied.mock.calls.filter(({ result }) => result).length] as const;
+  assert.ok(counts[0] <= 20 && counts[1] >= 50, `encoded and copied: ${counts}`);
 });
 
 test('a purge that crashes at any step finishes when it is repeated', async () => {
@@ -191,7 +203,7 @@ for (let seed = 1; seed <= scaled(2, 60); seed++) {
     for (let first = 1 + draws.below(5); first < stream.state.nextCounter; ) {
       const last = first + draws.pick([0, 0, 0, 1, 40]);
       counters.push([first, last]);
-      first = last + 2 + draws.below(30);
+      first = last + 2 + draws.below(seed % 2 === 0 ? 30 : 300);
     }
     const expected = await contentOf(stream, (each) => !isIn(counters, each));
     assert.ok(expected !== undefined && expected.length > 100);
