@@ -42,11 +42,11 @@ export class ReadSpreading {
 
   /**
    * Returns the local replica. The client has another node to turn to, so this throws NOT_READY instead of forwarding
-   * the read or serving it without a leader.
+   * the read, or serving it without a leader or an index.
    */
   currentReplica(name: string): Stream {
     const stream = this.localReplica(name);
-    if (stream?.group.hasLeaderContact === true) return stream;
+    if (stream?.group.hasLeaderContact === true && !stream.index.isFarBehind) return stream;
     throw new FlotillaError('NOT_READY', 'this node has no up-to-date replica of the stream; use another node');
   }
 
