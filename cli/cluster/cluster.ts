@@ -1,10 +1,12 @@
 import { Command } from 'commander';
-import { LIMITS, oneLine } from '../../src/base/index.js';
+import { oneLine } from '../../src/base/index.js';
 import type { NodeStatus } from '../../src/client/index.js';
 import { collect } from '../command-word.js';
 import { authorityOf, clientCommand, Settings, withClient, withReader } from '../io/options.js';
 import { alignedLines, note, printColored, printResult, showsColours, sizeText, withProgress } from '../io/output.js';
+import { actorOf } from './actor-argument.js';
 import { recoverCommand } from './cluster-recover.js';
+import { safeToStopCommand } from './safe-to-stop.js';
 
 /** `flotilla cluster …`: shows the cluster status and changes its membership. */
 export function clusterCommand(): Command {
@@ -15,6 +17,7 @@ export function clusterCommand(): Command {
     .addCommand(removeCommand())
     .addCommand(transferCommand())
     .addCommand(drainCommand())
+    .addCommand(safeToStopCommand())
     .addCommand(balanceCommand())
     .addCommand(recoverCommand())
     .addCommand(caCommand());
@@ -144,12 +147,6 @@ function balanceCommand(): Command {
         : `${alignedLines([['STREAM', 'FROM', 'TO', 'LEADER'], ...rows]).join('\n')}\n`,
     );
   });
-}
-
-function actorOf(settings: Settings, text: string): number {
-  const actor = Number(text);
-  if (/^\d{1,5}$/.test(text) && actor >= 1 && actor <= LIMITS.actorIdMax) return actor;
-  return settings.fail(`actor ${JSON.stringify(text)} is not a valid actor id; use 1 to ${LIMITS.actorIdMax}`);
 }
 
 const CA_HELP = `Clients use this certificate to verify nodes. Pass it with --ca, or as the root

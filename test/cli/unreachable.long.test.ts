@@ -41,6 +41,7 @@ const COMMANDS = [
   'cluster remove 1',
   'cluster transfer',
   'cluster drain 1',
+  'cluster safe-to-stop 1',
   'cluster balance',
   'channel create a',
   'webhook create a http://127.0.0.1:1',

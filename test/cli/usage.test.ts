@@ -89,6 +89,7 @@ const INVALID_COMMANDS: readonly (readonly [line: string, message: RegExp, env?:
     ['consume --stream a --stream b', /^error: option '--stream <name>' was given more than once/],
     ['--config a --config b', /^error: option '--config <FILE>' was given more than once/],
     ['group reset g --to end --start beginning', /^error: option '--to <where>' was given more than once/],
+    ['cluster safe-to-stop 0', /^error: actor "0" is not a valid actor id/],
     ['cluster transfer --stream orders', /^error: option '--stream <name>': does not apply/],
     ['key delete k --stream orders', /^error: option '--stream <name>': does not apply/],
     ['stream discard-snapshots a --stream b', /^error: option '--stream <name>': contradicts the argument/],

@@ -90,6 +90,10 @@ for (const { release, version, callCount } of RELEASES)
       const isActive = async (wanted: number) => (await activeVersions()).every((active) => active === wanted);
       const restart = async (node: ClusterNode, root: string): Promise<void> => {
         assert.deepEqual(await activeVersions(), [version, version, version]);
+        if (version >= VERSION_4) {
+          const check = await cluster.command(node, ['cluster', 'safe-to-stop', String(node.actor), '--wait', '50s']);
+          assert.equal(check.code, 0, check.stdout + check.stderr);
+        }
         assert.equal((await node.kill('SIGTERM')).code, 0);
         install(node, root);
         node.start();

@@ -1,0 +1,122 @@
+import { FlotillaError } from '../../src/base/index.js';
+import type { Finding, FlotillaClient, NodeStatus, StreamInfo } from '../../src/client/index.js';
+
+/** The most committed entries that a replica may lack while it keeps pace with a busy leader. */
+const BUSY_LAG_ENTRIES = 64;
+const CONCURRENT_STREAMS = 16;
+
+export interface StopVerdict {
+  /** Why the member must keep running. Empty if it is safe to stop. */
+  readonly reasons: readonly string[];
+  /** Streams with too few replicas to stay available without the member. Waiting would not change that. */
+  readonly interruptedStreams: readonly string[];
+}
+
+type ClusterCalls = Pick<FlotillaClient, 'status' | 'diagnose' | 'streams'> & {
+  forStream(name: string): Pick<FlotillaClient, 'stream' | 'close'>;
+};
+
+/**
+ * Checks that all members except one are up, linked and caught up. It uses only calls that 0.2.0 also serves, so it can
+ * guard an upgrade from that release. Call {@link run} repeatedly: a replica has caught up once any run has seen that.
+ */
+export class StopCheck {
+  private readonly client: ClusterCalls;
+  private readonly actor: number;
+  /** The previous sample of each stream, by incarnation. */
+  private readonly samples = new Map<string, StreamInfo>();
+  /** The actors whose replicas have caught up, by incarnation. */
+  private readonly caughtUp = new Map<string, Set<number>>();
+
+  constructor(client: ClusterCalls, actor: number) {
+    this.client = client;
+    this.actor = actor;
+  }
+
+  /** Rejects with NOT_FOUND if the actor is not a member. */
+  async run(): Promise<StopVerdict> {
+    const before = await this.memberProblems();
+    const streams = before.length === 0 ? await this.sampleStreams() : [];
+    // With many streams, a member may have failed while they were sampled.
+    const ofMembers = before.length === 0 ? await this.memberProblems() : before;
+    if (ofMembers.length > 0) this.caughtUp.clear();
+    return {
+      reasons: [...ofMembers, ...streams.flatMap((stream) => this.streamProblems(stream))],
+      interruptedStreams: streams.filter((stream) => this.needsMember(stream)).map(({ name }) => name),
+    };
+  }
+
+  private async memberProblems(): Promise<string[]> {
+    const members = await this.client.status();
+    if (!members.some(({ actorId }) => actorId === this.actor))
+      throw new FlotillaError('NOT_FOUND', `actor ${this.actor} is not a member of the cluster`);
+    const problems = members.filter(({ actorId }) => actorId !== this.actor).flatMap(problemsOfMember);
+    if (problems.length > 0) return problems;
+    const findings = await this.client.diagnose();
+    return findings.filter((finding) => this.blocks(finding)).map(({ evidence }) => evidence);
+  }
+
+  /** Stopping the member cannot make its own failures worse. */
+  private blocks({ severity, check, node }: Finding): boolean {
+    return severity === 'failure' && ['node', 'link', 'quorum', 'divergence'].includes(check) && node !== this.actor;
+  }
+
+  private async sampleStreams(): Promise<StreamInfo[]> {
+    const names = (await this.client.streams()).map(({ name }) => name);
+    const streams: StreamInfo[] = [];
+    for (let at = 0; at < names.length; at += CONCURRENT_STREAMS) {
+      const some = names.slice(at, at + CONCURRENT_STREAMS).map((name) => this.sample(name));
+      streams.push(...(await Promise.all(some)).flat());
+    }
+    return streams;
+  }
+
+  /** Returns nothing if the stream has just been deleted. */
+  private async sample(name: string): Promise<StreamInfo[]> {
+    const client = this.client.forStream(name);
+    try {
+      return [await client.stream()];
+    } catch (error) {
+      if (error instanceof FlotillaError && error.code === 'NOT_FOUND') return [];
+      throw error;
+    } finally {
+      await client.close();
+    }
+  }
+
+  private streamProblems(stream: StreamInfo): string[] {
+    const { name, incarnation, replicas } = stream;
+    const previous = this.samples.get(incarnation);
+    const caughtUp = this.caughtUp.get(incarnation) ?? new Set();
+    this.samples.set(incarnation, stream);
+    this.caughtUp.set(incarnation, caughtUp);
+    const others = replicas.filter(({ actorId }) => actorId !== this.actor);
+    if (others.some(({ lag }) => lag === null)) return [`stream "${name}" has no reachable leader`];
+    return others.flatMap(({ actorId, voter, lag }) => {
+      if (!voter) return `actor ${actorId} is still copying stream "${name}"`;
+      if (lag === 0 || keepsPace(actorId, previous, stream)) caughtUp.add(actorId);
+      else if (Number(lag) > BUSY_LAG_ENTRIES) caughtUp.delete(actorId);
+      return caughtUp.has(actorId) ? [] : `actor ${actorId} lags behind in stream "${name}" (entries: ${lag})`;
+    });
+  }
+
+  private needsMember({ replicas }: StreamInfo): boolean {
+    const voters = replicas.filter(({ voter }) => voter);
+    return voters.length <= 2 && voters.some(({ actorId }) => actorId === this.actor);
+  }
+}
+
+function problemsOfMember({ actorId, reachable, quarantinedReplicas = [] }: NodeStatus): string[] {
+  if (!reachable) return [`actor ${actorId} is unreachable`];
+  return quarantinedReplicas.length > 0 ? [`actor ${actorId} is replacing a quarantined replica`] : [];
+}
+
+/**
+ * Under load, the slower follower may never show a lag of 0. A replica that has stalled is told apart by its lag, which
+ * grows with every commit.
+ */
+function keepsPace(actor: number, earlier: StreamInfo | undefined, later: StreamInfo): boolean {
+  const lagIn = (sample?: StreamInfo) => sample?.replicas.find(({ actorId }) => actorId === actor)?.lag ?? Number.NaN;
+  const hasGrown = earlier !== undefined && later.nextCounter > earlier.nextCounter;
+  return hasGrown && lagIn(later) <= Math.min(lagIn(earlier), BUSY_LAG_ENTRIES);
+}
