@@ -6,7 +6,8 @@ name: flotilla
 
 x-node: &node
   image: flotilla
-  build: ../..
+  # The image is local. Only node-1 builds it, because parallel builds of one tag collide.
+  pull_policy: never
   restart: unless-stopped
   # Allows a node to transfer leadership and finish requests in flight before it is killed.
   stop_grace_period: 15s
@@ -15,6 +16,7 @@ x-node: &node
 services:
   node-1:
     <<: *node
+    build: ../..
     command:
       [
         serve,

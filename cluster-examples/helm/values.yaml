@@ -14,7 +14,15 @@ clusterKey:
   secretName: flotilla-cluster-key
   key: cluster.key
 
+user:
+  # Set this to false on OpenShift, which assigns the ids itself.
+  fixed: true
+  uid: 1000
+  gid: 1000
+
 clusterDomain: cluster.local
+# Use "::" in an IPv6 or dual-stack cluster.
+listenAddress: 0.0.0.0
 ports:
   grpc: 3000
   http: 4000
@@ -42,6 +50,15 @@ nodeSelector: {}
 tolerations: []
 podAnnotations: {}
 
+# A Job that replaces outdated pods after each upgrade. Without it, a pod changes only when you delete it.
+rollout:
+  enabled: true
+  deadlineSeconds: 3600
+
+# Renders a pod with the volume of this actor, for offline commands. See the README.
+maintenance:
+  actor: 0
+
 # Requires the Prometheus Operator.
 serviceMonitor:
   enabled: false
@@ -54,6 +71,8 @@ serviceMonitor:
 backup:
   enabled: false
   schedule: "17 * * * *"
+  # A run that takes longer is stopped. Allow for the first one, which copies everything.
+  deadlineSeconds: 10800
   size: 20Gi
   className: ""
   # Use this PersistentVolumeClaim instead of creating one.

@@ -362,3 +362,52 @@ tests:
             exp_annotations:
               summary: Node a has not purged erased events for over an hour.
               runbook_url: docs/operations/runbook.md#purge-overdue
+
+  # Node 3 loses its target and all links. Node 2 loses only one of its links.
+  - interval: 1m
+    input_series:
+      - series: flotilla_peer_link_state{job="flotilla",instance="a",peer="3",state="open"}
+        values: 1x40 0x40
+      - series: flotilla_peer_link_state{job="flotilla",instance="b",peer="3",state="open"}
+        values: 1x40 0x40
+      - series: flotilla_peer_link_state{job="flotilla",instance="a",peer="2",state="open"}
+        values: 1x40 0x40
+      - series: flotilla_peer_link_state{job="flotilla",instance="d",peer="2",state="open"}
+        values: 1x80
+    alert_rule_test:
+      - { alertname: FlotillaNodeDown, eval_time: 40m, exp_alerts: [] }
+      - alertname: FlotillaNodeDown
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: flotilla, peer: "3" }
+            exp_annotations:
+              summary: Node 3 is unreachable for its peers.
+              runbook_url: docs/operations/runbook.md#node-down
+
+  # One backup succeeds for the last time after two hours, and the other never does.
+  - interval: 1m
+    input_series:
+      - series: kube_cronjob_created{cronjob="flotilla-backup"}
+        values: 0x400
+      - series: kube_cronjob_status_last_successful_time{cronjob="flotilla-backup"}
+        values: 0+60x120 7200x280
+      - series: kube_cronjob_created{cronjob="shop-flotilla-backup"}
+        values: 0x400
+    alert_rule_test:
+      - { alertname: FlotillaBackupOld, eval_time: 3h, exp_alerts: [] }
+      - alertname: FlotillaBackupOld
+        eval_time: 5h
+        exp_alerts:
+          - &never
+            exp_labels: { severity: warning, cronjob: shop-flotilla-backup }
+            exp_annotations:
+              summary: The CronJob shop-flotilla-backup has not completed a backup for four hours.
+              runbook_url: docs/operations/runbook.md#backup-old
+      - alertname: FlotillaBackupOld
+        eval_time: 390m
+        exp_alerts:
+          - *never
+          - exp_labels: { severity: warning, cronjob: flotilla-backup }
+            exp_annotations:
+              summary: The CronJob flotilla-backup has not completed a backup for four hours.
+              runbook_url: docs/operations/runbook.md#backup-old

@@ -4,11 +4,18 @@ groups:
   - name: flotilla
     rules:
       - alert: FlotillaNodeDown
-        expr: up{job="flotilla"} == 0
+        # A pod that cannot be scheduled is not a target, so only its peers know that it is missing.
+        expr: >-
+          up{job="flotilla"} == 0 or (
+            max without (instance, pod, state) (flotilla_peer_link_state{state="open"}) == 0
+            unless on (job, namespace) up == 0
+          )
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: Node {{ $labels.instance }} cannot be scraped.
+          summary: >-
+            Node {{ or $labels.instance $labels.peer }}
+            {{ if $labels.instance }}cannot be scraped{{ else }}is unreachable for its peers{{ end }}.
           runbook_url: docs/operations/runbook.md#node-down
 
       - alert: FlotillaNoNodes
@@ -196,6 +203,18 @@ groups:
         annotations:
           summary: Node {{ $labels.instance }} has not purged erased events for over an hour.
           runbook_url: docs/operations/runbook.md#purge-overdue
+
+      # For the Helm chart's hourly backup. It needs kube-state-metrics.
+      - alert: FlotillaBackupOld
+        expr: >-
+          time() - (
+            kube_cronjob_status_last_successful_time{cronjob=~".*flotilla.*-backup"}
+            or kube_cronjob_created{cronjob=~".*flotilla.*-backup"}
+          ) > 4 * 3600
+        labels: { severity: warning }
+        annotations:
+          summary: The CronJob {{ $labels.cronjob }} has not completed a backup for four hours.
+          runbook_url: docs/operations/runbook.md#backup-old
 
       - alert: FlotillaLogLinesDropped
         expr: increase(flotilla_log_lines_dropped_total[10m]) > 0

@@ -33,9 +33,11 @@ nodeSelector: {{ toJson .Values.nodeSelector }}
 tolerations: {{ toJson .Values.tolerations }}
 securityContext:
   runAsNonRoot: true
-  runAsUser: 1000
-  runAsGroup: 1000
-  fsGroup: 1000
+  {{- if .Values.user.fixed }}
+  runAsUser: {{ int .Values.user.uid }}
+  runAsGroup: {{ int .Values.user.gid }}
+  fsGroup: {{ int .Values.user.gid }}
+  {{- end }}
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile:
     type: RuntimeDefault

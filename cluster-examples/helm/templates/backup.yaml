@@ -11,6 +11,8 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 2
+      # A stuck job would otherwise suppress all later ones.
+      activeDeadlineSeconds: {{ int .Values.backup.deadlineSeconds }}
       template:
         metadata:
           labels: {{- include "flotilla.labels" . | nindent 12 }}
@@ -47,5 +49,32 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
 spec: {{- include "flotilla.claim" .Values.backup | nindent 2 }}
+---
+# Most storage classes bind a claim only when a pod uses it, and "helm install --wait" waits for that.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  # A Job cannot be updated, so each revision has its own.
+  name: {{ include "flotilla.name" . }}-bind-{{ .Release.Revision }}
+  labels: {{- include "flotilla.labels" . | nindent 4 }}
+spec:
+  activeDeadlineSeconds: {{ int .Values.backup.deadlineSeconds }}
+  template:
+    metadata:
+      labels: {{- include "flotilla.labels" . | nindent 8 }}
+        app.kubernetes.io/component: backup
+    spec:
+      {{- include "flotilla.pod" . | nindent 6 }}
+      restartPolicy: Never
+      containers:
+        - name: bind
+          {{- include "flotilla.container" . | nindent 10 }}
+          command: [test, -w, /backup]
+          volumeMounts:
+            - { name: backup, mountPath: /backup }
+      volumes:
+        - name: backup
+          persistentVolumeClaim:
+            claimName: {{ $name }}
 {{- end }}
 {{- end }}

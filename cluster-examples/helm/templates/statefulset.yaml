@@ -9,7 +9,11 @@ spec:
   replicas: {{ .Values.replicas }}
   # A node is not ready until its peers are running, so the pods must start together.
   podManagementPolicy: Parallel
-  minReadySeconds: 10
+  # A rolling update would stop a pod while another is down or behind, so the Job in rollout.yaml replaces the pods.
+  updateStrategy:
+    type: OnDelete
+    # Removes the default that Kubernetes added under an earlier version of this chart.
+    rollingUpdate: null
   selector:
     matchLabels: {{- include "flotilla.nodeLabels" . | nindent 6 }}
   template:
@@ -41,7 +45,7 @@ spec:
             - 'exec flotilla serve --actor-id "$((${POD_NAME##*-} + 1))" "$@"'
             - flotilla
           args:
-            - --host=0.0.0.0
+            - {{ printf "--host=%s" .Values.listenAddress | quote }}
             - --port={{ .Values.ports.grpc }}
             - --http-port={{ .Values.ports.http }}
             - --advertise=$(POD_NAME).{{ include "flotilla.addressSuffix" . }}

@@ -1,36 +1,27 @@
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
-import { chmodSync, chownSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { parse, parseAllDocuments } from 'yaml';
+import { parse } from 'yaml';
 import { VERSION } from '../../../src/node/version.js';
-import { COMMAND, CommandProcess, killCommands } from '../../support/processes/command-process.js';
+import { killCommands } from '../../support/processes/command-process.js';
 import { freePort } from '../../support/processes/free-ports.js';
 import { getOverTls, TestKey } from '../../support/processes/secure-cluster.js';
 import { until } from '../../support/until.js';
-import { EXAMPLES, outputOf, run } from './programs.js';
+import { addressOf, CHART, createPod, podFolder, render, SWITCHES_USER } from './chart.js';
+import { outputOf, run } from './programs.js';
 
-const CHART = join(EXAMPLES, 'helm');
 const EVERYTHING = 'backup.enabled=true,serviceMonitor.enabled=true';
-/** Switching to the pod's user requires root, and a checkout that other users can read. */
-const SWITCHES_USER =
-  process.getuid() === 0 && spawnSync(process.execPath, [COMMAND, '-V'], { uid: 1000, gid: 1000 }).status === 0;
-
-/** Returns the first object of each kind. */
-async function render(values) {
-  const text = await outputOf('helm', 'template', 'shop', CHART, '--namespace', 'events', '--set', values);
-  const objects = parseAllDocuments(text).map((document) => document.toJS());
-  return Object.fromEntries(objects.reverse().map((object) => [object.kind, object]));
-}
-
 test('the chart passes helm lint and rejects unknown values', async () => {
-  for (const values of ['replicas=1,antiAffinity=preferred', EVERYTHING])
+  for (const values of ['replicas=1,antiAffinity=preferred,maintenance.actor=1', EVERYTHING])
     await outputOf('helm', 'lint', '--strict', CHART, '--set', values);
   assert.match((await run('helm', 'template', CHART, '--set', 'backup.enable=true')).stderr, /enable/);
   assert.equal(parse(readFileSync(join(CHART, 'Chart.yaml'), 'utf8')).appVersion, VERSION);
-  assert.deepEqual(Object.keys(await render('replicas=3')).sort(), ['PodDisruptionBudget', 'Service', 'StatefulSet']);
+  assert.deepEqual(Object.keys(await render('rollout.enabled=false')).sort(), [
+    'PodDisruptionBudget',
+    'Service',
+    'StatefulSet',
+  ]);
 });
 
 test('selectors match the nodes but not the backup job, and unready nodes have DNS names', async () => {
@@ -49,47 +40,31 @@ test('selectors match the nodes but not the backup job, and unready nodes have D
   assert.equal(StatefulSet.spec.podManagementPolicy, 'Parallel');
 });
 
-const addressOf = (ordinal) => `127.0.0.${Number(ordinal) + 2}`;
-
-/**
- * Prepares a pod's volumes as the kubelet does, and returns a function that runs a command in the pod. Mount paths are
- * mapped to a directory, and pod addresses to loopback addresses.
- */
-function createPod(folder, name, { containers: [container], volumes, securityContext }, key) {
-  const root = join(folder, name);
-  const own = (path, mode) => {
-    if (SWITCHES_USER) chownSync(path, 0, securityContext.fsGroup);
-    chmodSync(path, mode);
-  };
-  for (const mount of container.volumeMounts) {
-    const path = join(root, mount.mountPath);
-    mkdirSync(join(path, 'lost+found'), { recursive: true });
-    own(path, mount.readOnly ? 0o755 : 0o2775);
-    const { secret } = volumes.find((volume) => volume.name === mount.name) ?? {};
-    for (const item of secret?.items ?? []) {
-      writeFileSync(join(path, item.path), readFileSync(key.path));
-      own(join(path, item.path), secret.defaultMode);
-    }
+test('the listen address and the user can be changed for IPv6 and OpenShift', async () => {
+  const { StatefulSet, CronJob, Job } = await render(`${EVERYTHING},listenAddress=::,user.fixed=false`);
+  assert.equal(StatefulSet.spec.template.spec.containers[0].args[0], '--host=::');
+  for (const { spec } of [StatefulSet, CronJob.spec.jobTemplate, Job]) {
+    const { runAsUser, runAsGroup, fsGroup, runAsNonRoot } = spec.template.spec.securityContext;
+    assert.deepEqual([runAsUser, runAsGroup, fsGroup, runAsNonRoot], [undefined, undefined, undefined, true]);
   }
-  const env = { PATH: `${folder}:${process.env['PATH']}`, HOME: root, TINI_SUBREAPER: '1', NODE_EXTRA_CA_CERTS: '' };
-  const local = (text) =>
-    text
-      .replace(/\$\((\w+)\)/g, (_, variable) => env[variable])
-      .replace(/shop-flotilla-(\d)\.shop-flotilla-nodes\.events\.svc\.cluster\.local/g, (_, n) => addressOf(n))
-      .replace('0.0.0.0', addressOf(name.at(-1)))
-      .replace(/(^|=)\//, `$1${root}/`);
-  for (const { name: variable, value, valueFrom } of container.env ?? [])
-    env[variable] = valueFrom?.fieldRef.fieldPath === 'metadata.name' ? name : local(value);
-  return ([program, ...args] = [...container.command, ...container.args]) =>
-    new CommandProcess(program, args.map(local), {
-      env,
-      cwd: root,
-      ...(SWITCHES_USER && { uid: securityContext.runAsUser }),
-    });
-}
+});
+
+test("an ordinary Job binds the backup's claim during the install, and backups have a deadline", async () => {
+  const { Job, CronJob, PersistentVolumeClaim } = await render('backup.enabled=true,rollout.enabled=false');
+  assert.equal(Job.metadata.annotations, undefined, 'a hook would run only after the wait for the claim');
+  assert.equal(Job.spec.template.spec.volumes[0].persistentVolumeClaim.claimName, PersistentVolumeClaim.metadata.name);
+  assert.ok(CronJob.spec.jobTemplate.spec.activeDeadlineSeconds > 0);
+});
+
+test("the maintenance pod mounts the actor's volume and is not selected as a node", async () => {
+  const { Pod, StatefulSet } = await render('maintenance.actor=2');
+  const claim = `${StatefulSet.spec.volumeClaimTemplates[0].metadata.name}-${StatefulSet.metadata.name}-1`;
+  assert.equal(Pod.spec.volumes[0].persistentVolumeClaim.claimName, claim);
+  assert.equal(Pod.metadata.labels['app.kubernetes.io/component'], 'maintenance');
+});
 
 test('three nodes, their probes and the backup job work as rendered', async (context) => {
-  const folder = mkdtempSync(join(tmpdir(), 'flotilla-helm-'));
+  const folder = podFolder();
   const nodes = [];
   context.after(async () => {
     // Outside a container, killing tini would leave its node running.
@@ -98,8 +73,6 @@ test('three nodes, their probes and the backup job work as rendered', async (con
     await killCommands();
     rmSync(folder, { recursive: true });
   });
-  chmodSync(folder, 0o755);
-  writeFileSync(join(folder, 'flotilla'), `#!/bin/sh\nexec '${process.execPath}' '${COMMAND}' "$@"\n`, { mode: 0o755 });
   const key = new TestKey(folder, 'secret');
   const port = await freePort();
   const { StatefulSet, CronJob } = await render(`${EVERYTHING},ports.grpc=${port},ports.http=${port + 1000}`);

@@ -35,6 +35,20 @@ test('the Compose example mounts the rules and the dashboard where they are load
   assert.ok(mounts.includes(`../monitoring/dashboard.json:${path}/flotilla.json:ro`));
 });
 
+test('the Compose example builds its image once and does not pull it', () => {
+  const nodes = Object.values(
+    parse(readFileSync(join(EXAMPLES, 'docker-compose/compose.yaml'), 'utf8'), { merge: true }).services,
+  ).filter(({ image }) => image === 'flotilla');
+  assert.deepEqual(
+    nodes.map(({ build, pull_policy }) => [build, pull_policy]),
+    [
+      ['../..', 'never'],
+      [undefined, 'never'],
+      [undefined, 'never'],
+    ],
+  );
+});
+
 /** Scrapes the cluster every second. Returns a function that runs a query. */
 async function startPrometheus(cluster) {
   const file = (name) => join(cluster.dataDir, '..', name);
@@ -92,6 +106,13 @@ test(
     await fires();
     await cluster.node(3).kill();
     await fires(alert('NodeDown', 3));
+    // A pod without an address has no `up` series.
+    const [{ expr }] = dashboard.panels.find(({ title }) => title === 'Nodes down').targets;
+    const withoutTarget = expr.replace('up{', `up{instance!~".*:${cluster.node(3).port + 1000}",`);
+    await until(
+      'the dashboard counts the node without its target',
+      async () => (await query(withoutTarget.replaceAll('$job', 'flotilla')))[0]?.value[1] === '1',
+    );
     await cluster.node(2).kill();
     await fires(alert('NodeDown', 3), alert('NodeDown', 2), alert('NoLeader', 1));
   }),

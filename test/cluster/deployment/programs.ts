@@ -6,7 +6,9 @@ export const EXAMPLES = join(ROOT, 'cluster-examples');
 
 /** Runs a program from the PATH, or one that .ci/run has installed from conda-forge. */
 export function run(program, ...args) {
-  const PATH = [process.env['PATH'], join(ROOT, '.setup/helm/bin')].join(delimiter);
+  const PATH = [process.env['PATH'], ...['helm', 'actionlint'].map((name) => join(ROOT, '.setup', name, 'bin'))].join(
+    delimiter,
+  );
   return new CommandProcess(program, args, { env: { PATH } }).result();
 }
 
