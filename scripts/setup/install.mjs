@@ -91,7 +91,7 @@ function readJson(path) {
 /**
  * Returns the npm that started this process, or else the one installed with this Node.js, or else the one on the PATH.
  */
-function npmCommand() {
+export function npmCommand() {
   const starter = process.env.npm_execpath;
   if (starter !== undefined && /^np[mx]-cli\.js$/.test(basename(starter))) {
     return [process.execPath, join(dirname(starter), 'npm-cli.js')];

@@ -64,9 +64,14 @@ test('no class has too many collaborators or exposes a field before it is assign
 
 test('npm scripts use no shell syntax beyond &&', () => none(shellSyntax(manifest.scripts)));
 
-test('dependencies are pinned exactly', () => {
+/** The dependencies whose internals are used. See ADR 26. */
+const PINNED = ['@bufbuild/protobuf', '@grpc/grpc-js', 'ajv', 'classic-level'];
+
+test('dependencies use caret ranges unless their internals are used, and development tools are pinned', () => {
   const all = Object.entries({ ...manifest.dependencies, ...manifest.devDependencies, ...manifest.overrides });
-  none(all.filter(([, version]) => !/^\d+\.\d+\.\d+$/.test(version)).map(([name, version]) => `${name} ${version}`));
+  const formOf = (name: string): RegExp =>
+    name in manifest.dependencies && !PINNED.includes(name) ? /^\^\d+\.\d+\.\d+$/ : /^\d+\.\d+\.\d+$/;
+  none(all.filter(([name, version]) => !formOf(name).test(version)).map(([name, version]) => `${name} ${version}`));
 });
 
 test('the lockfile matches package.json', () => {

@@ -89,6 +89,20 @@ test('a program bundled with the client runs without any installed package', asy
   await assertPrintsHello(bundle);
 });
 
+test('an ES module bundle runs with the banner that the guide shows', async () => {
+  const [, banner] = /(--banner:js=".*")/.exec(readFileSync(join(ROOT, 'docs/guides/typescript.md'), 'utf8')) ?? [];
+  const bundle = join(folder, 'esm-bundle.mjs');
+  const options = [
+    '--bundle',
+    '--platform=node',
+    '--format=esm',
+    `--outfile=${bundle}`,
+    String(banner).replaceAll('"', ''),
+  ];
+  await run(tool('esbuild'), [write('bundled.mjs', ES_MODULE), ...options]);
+  await assertPrintsHello(bundle);
+});
+
 test('the client compiles with each TypeScript module setting', async () => {
   // For this program, nodenext is equivalent to node16.
   for (const setting of MODULE_SETTINGS.filter(({ module }) => module !== 'nodenext')) {

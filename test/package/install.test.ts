@@ -1,13 +1,16 @@
-/** Installs the package into an empty project with npm, which needs the registry or npm's cache. */
+/** Installs the package into an empty project with npm and pnpm, which needs the registry or npm's cache. */
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { VERSION } from '../../src/node/version.js';
-import { Cluster } from '../support/processes/cluster.js';
+import { CommandProcess } from '../support/processes/command-process.js';
+import { freePort } from '../support/processes/free-ports.js';
 import { packedPackage, ROOT, run } from './packed-package.js';
+
+const PNPM = 'pnpm@12.31.0';
 
 const PROGRAM = `
 import { startNode } from 'flotilla';
@@ -19,37 +22,65 @@ console.log((await client.get(id)).namespace, typeof startNode, typeof verifyBac
 await client.close();
 `;
 
-async function installAndUse(cwd: string, specifier: string): Promise<void> {
+type Install = (cwd: string, specifier: string) => Promise<unknown>;
+
+const withNpm: Install = (cwd, specifier) =>
+  run('npm', ['install', '--prefer-offline', '--no-audit', '--no-fund', specifier], { cwd });
+
+/** Follows the manual, including its advice for the error about a git URL. */
+const withPnpm: Install = async (cwd, specifier) => {
+  const tools = join(cwd, '..', 'pnpm');
+  await run('npm', ['install', '--prefix', tools, '--prefer-offline', '--no-audit', '--no-fund', PNPM]);
+  const [settings = ''] =
+    /^allowBuilds:\n(?: .*\n)+/m.exec(readFileSync(join(ROOT, 'docs/getting-started.md'), 'utf8')) ?? [];
+  const add = (more = '') => {
+    writeFileSync(join(cwd, 'pnpm-workspace.yaml'), settings + more);
+    return run(join(tools, 'node_modules/.bin/pnpm'), ['add', specifier], { cwd });
+  };
+  await add().catch(({ stdout, stderr }) => {
+    const [entry] = /flotilla@git\S+: true/.exec(`${stdout}${stderr}`) ?? assert.fail(`${stdout}${stderr}`);
+    return add(`  ${entry}\n`);
+  });
+};
+
+async function installAndUse(cwd: string, specifier: string, install: Install): Promise<void> {
   mkdirSync(cwd);
   writeFileSync(join(cwd, 'package.json'), '{"private":true}');
   writeFileSync(join(cwd, 'program.mjs'), PROGRAM);
-  await run('npm', ['install', '--prefer-offline', '--no-audit', '--no-fund', specifier], { cwd });
+  await install(cwd, specifier);
   assert.equal((await run('npx', ['--offline', 'flotilla', '--version'], { cwd })).stdout, `${VERSION}\n`);
-  const cluster = await Cluster.plan({ nodes: 1 });
+  // The output is a pipe, as under Docker or systemd.
+  const port = String(await freePort());
+  const node = new CommandProcess(join(cwd, 'node_modules/.bin/flotilla'), ['serve', '-p', port], { cwd });
   try {
-    cluster.node(1).program = [join(cwd, 'node_modules/.bin/flotilla')];
-    await cluster.start();
-    const { stdout } = await run(process.execPath, ['program.mjs', cluster.node(1).address], { cwd });
+    await node.waitForOutput(/"msg":"ready"/);
+    const { stdout } = await run(process.execPath, ['program.mjs', `127.0.0.1:${port}`], { cwd });
     assert.equal(stdout, '/installed function function\n');
   } finally {
-    await cluster.close();
+    node.kill('SIGTERM');
+    await node.result();
   }
 }
 
 const folder = mkdtempSync(join(tmpdir(), 'flotilla-install-'));
 after(() => rmSync(folder, { recursive: true, force: true }));
 
-test('the tarball installs a working command and client', async () => {
-  await installAndUse(join(folder, 'from-tarball'), (await packedPackage()).tarball);
-});
-
-test('a git URL installs a working command and client', async () => {
-  // A new repository with the working tree, so that uncommitted changes are tested too.
-  const repository = join(folder, 'flotilla.git');
+/** Creates a repository with the working tree, so that uncommitted changes are tested too. */
+async function gitUrl(repository: string): Promise<string> {
   await run('git', ['init', '--bare', repository]);
   const settings = ['user.name=Test', 'user.email=test@example.com', 'commit.gpgSign=false'];
   const options = ['--git-dir', repository, '--work-tree', ROOT, ...settings.flatMap((each) => ['-c', each])];
   await run('git', [...options, 'add', '--all'], { cwd: ROOT });
   await run('git', [...options, 'commit', '--quiet', '--message', 'Snapshot'], { cwd: ROOT });
-  await installAndUse(join(folder, 'from-git'), `git+${pathToFileURL(repository).href}`);
-});
+  return `git+${pathToFileURL(repository).href}`;
+}
+
+for (const [manager, install] of Object.entries({ npm: withNpm, pnpm: withPnpm })) {
+  test(`${manager} installs a working node and client from the tarball`, async () => {
+    await installAndUse(join(folder, `${manager}-tarball`), (await packedPackage()).tarball, install);
+  });
+
+  test(`${manager} installs a working node and client from a git URL`, async () => {
+    await installAndUse(join(folder, `${manager}-git`), await gitUrl(join(folder, `${manager}.git`)), install);
+  });
+}
