@@ -14,7 +14,7 @@ export function raise(signal: NodeJS.Signals): void {
   else if (!process.emit(signal, signal)) process.exit(128 + constants.signals[signal]);
 }
 
-/** Asks a child to shut down. Windows has no signal for that, so the child must also stop when its IPC channel closes. */
+/** Asks a child to shut down. Windows has no signal for that, so it must also stop when its IPC channel closes. */
 export function askToStop(child: ChildProcess): void {
   if (!isWindows()) {
     child.kill('SIGTERM');

@@ -3,12 +3,14 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { before, test } from 'node:test';
+import { CLIENT_CONTRACT } from '../contract/client-contract.js';
 import { type Cluster, withCluster } from '../support/processes/cluster.js';
 import type { ClusterNode } from '../support/processes/cluster-node.js';
 import { COMMAND, CommandProcess, ROOT } from '../support/processes/command-process.js';
 import { run } from './packed-package.js';
 import { projectWith } from './tools.js';
 
+const OLDEST = '20.19.0';
 const NEWEST = '26.15.1';
 /** This version's zstd decoder stops after one frame and accepts truncated input. */
 const EARLY_ZSTD = '22.24.0';
@@ -16,7 +18,7 @@ const EARLY_ZSTD = '22.24.0';
 let folder = '';
 before(async () => {
   const packageOf = (version: string) => `node-${version}@npm:node-${process.platform}-${process.arch}@${version}`;
-  folder = await projectWith([NEWEST, EARLY_ZSTD].map(packageOf));
+  folder = await projectWith([OLDEST, NEWEST, EARLY_ZSTD].map(packageOf));
 });
 
 const binaryOf = (version: string): string => join(folder, 'node_modules', `node-${version}`, 'bin/node');
@@ -67,6 +69,27 @@ test(
     const produced = await command(cluster.node(1), 'produce', '-n', '/a', '-d', 'hello');
     assert.deepEqual([produced.code, produced.stderr], [0, '']);
     assert.match((await command(cluster.node(2), 'consume')).stdout, /hello/);
+  }),
+);
+
+test(
+  `a cluster of Node.js ${OLDEST} and ${NEWEST} passes the client contract`,
+  withCluster({ args: ['--webhook-allow', '127.0.0.1'] }, async (cluster, context) => {
+    for (const node of cluster.nodes)
+      Object.assign(node, { runtime: binaryOf(node.actor === 1 ? OLDEST : NEWEST), program: [COMMAND] });
+    await cluster.start();
+    for (const [index, [title, body]] of Object.entries(CLIENT_CONTRACT).entries()) {
+      await context.test(title, async () => {
+        const stream = `contract-${index}`;
+        // The client would go to the leader. An HTTP request makes each node in turn forward the call.
+        const url = `http://127.0.0.1:${cluster.node((index % 3) + 1).port + 1000}/v1/streams`;
+        const headers = { 'content-type': 'application/json' };
+        const created = await fetch(url, { method: 'POST', headers, body: JSON.stringify({ name: stream }) });
+        assert.ok(created.ok, await created.text());
+        await using client = cluster.client({ stream });
+        await body(client, (options) => cluster.client({ stream, ...options }));
+      });
+    }
   }),
 );
 

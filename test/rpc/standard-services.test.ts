@@ -15,6 +15,9 @@ function openRaw(address: string): Client {
 
 const same = (value: Buffer): Buffer => value;
 
+/** Not the link in node_modules/.bin, which Windows cannot start without a shell. */
+const BUF = 'node_modules/@bufbuild/buf/bin/buf';
+
 test('reflection lists the Flotilla services', async (context) => {
   const { address } = await startFixture(context);
   const client = openRaw(address);
@@ -54,7 +57,7 @@ test('the health status follows setServing', async (context) => {
 
 test('the checked-in descriptor set matches the proto files', () => {
   const compiled = execFileSync(process.execPath, [
-    'node_modules/@bufbuild/buf/bin/buf',
+    BUF,
     'build',
     '--as-file-descriptor-set',
     '--exclude-source-info',
@@ -71,7 +74,8 @@ test('buf curl can call a method using only the reflection service', async (cont
   const { address } = await startFixture(context, { append: async () => appendResponse('seen by buf') });
   const url = `http://${address}/flotilla.v1.EventService/Append`;
   const data = JSON.stringify({ events: [{ namespace: '/a', metadata: { key: 'value' } }] });
-  const { stdout } = await promisify(execFile)('node_modules/.bin/buf', [
+  const { stdout } = await promisify(execFile)(process.execPath, [
+    BUF,
     'curl',
     '--http2-prior-knowledge',
     '--protocol',

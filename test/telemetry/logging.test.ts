@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
-import { closeSync, mkdtempSync, openSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
+import { closeSync, mkdtempSync, openSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
 import { FlotillaError } from '../../src/base/index.js';
+import { permissionsOf } from '../../src/platform/index.js';
 import { createLogging, LOG_MODULES, type LogLevels } from '../../src/telemetry/index.js';
 import { needsLinux } from '../support/needs.js';
 
@@ -90,7 +91,7 @@ describe('logging', () => {
       .logger('node')
       .info({}, 'two');
     assert.equal(linesOf(path).length, 2);
-    assert.equal(statSync(path).mode & 0o007, 0);
+    assert.equal(permissionsOf(path) & 0o007, 0);
     renameSync(path, `${path}.1`);
     logging.reopen();
     logging.logger('node').info({}, 'three');
