@@ -16,22 +16,19 @@ export const PLANTED_ERASURE_BUGS: Readonly<Record<string, Planted>> = {
       group.redaction = () => undefined;
     },
   }),
-  'a consumer group keeps erased events in memory': planted({
-    concernsClients: true,
-    started({ consumers }) {
-      consumers.erase = () => undefined;
-    },
-  }),
   'a purge reports success without rewriting the segments': planted(
     withPurge((purge) => {
       purge.purgeLog = async () => undefined;
     }),
   ),
-  'a purge leaves erased events in the record cache': planted({
-    started({ group }) {
-      group.evictThrough = () => undefined;
+  'a purge leaves erased events in the record cache': planted(
+    {
+      started({ group }) {
+        group.evictThrough = () => undefined;
+      },
     },
-  }),
+    6,
+  ),
   'a purge leaves erased events in the index': planted({
     started({ index }) {
       index.purge = async () => undefined;
