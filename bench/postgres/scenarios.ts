@@ -205,5 +205,6 @@ export class Run {
 /** Drops only this directory's files from the page cache, which needs GNU dd but no privileges. */
 function evictFromPageCache(directory: string): void {
   const evict = 'for file; do sync "$file" && dd if="$file" iflag=nocache count=0 status=none; done';
-  execFileSync('find', [directory, '-type', 'f', '-exec', 'sh', '-c', evict, 'sh', '{}', '+']);
+  // PostgreSQL has thousands of small catalog files, and each would cost two processes.
+  execFileSync('find', [directory, '-type', 'f', '-size', '+256k', '-exec', 'sh', '-c', evict, 'sh', '{}', '+']);
 }
