@@ -10,6 +10,7 @@ import type { PageOptions } from '../list-page.js';
 import type { Receipt } from '../produce/receipt.js';
 import type { ProjectionInfo } from '../projections/projection-info.js';
 import type { Trace, TraceOptions } from '../read/trace.js';
+import type { ScheduledState } from '../schedule.js';
 import type { Webhook, WebhookInfo } from '../webhook.js';
 import type { UntypedClient } from './untyped-client.js';
 
@@ -49,6 +50,10 @@ export abstract class ForwardedCalls extends Administration implements AsyncDisp
   /** The events of a trace are untyped, because other programs may have appended some of them. */
   trace(id: string, options?: TraceOptions): Promise<Trace> {
     return this.client.trace(id, options);
+  }
+
+  scheduledState(id: string, options?: CallOptions): Promise<ScheduledState> {
+    return this.client.scheduledState(id, options);
   }
 
   cancelScheduled(id: string, options?: CallOptions): Promise<void> {

@@ -185,8 +185,9 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
     name: string,
     options?: TypedFilter<GroupOptions, Schemas, IsStrict, Glob>,
   ): ConsumerGroup<EventAt<Schemas, Glob>, InputAt<Schemas>> {
-    const { options: settings, kinds } = this.select<GroupOptions>(options, checkGroupOptions);
-    return new ConsumerGroup(this.context, name, settings, this.formOf<Glob>(kinds));
+    const { options: settings, kinds } = this.follow<GroupOptions>(options, checkGroupOptions);
+    const keys = new Set((kinds ?? this.catalog.kinds).flatMap(({ orderKey }) => orderKey ?? []));
+    return new ConsumerGroup(this.context, name, settings, this.formOf<Glob>(kinds), [...keys]);
   }
 
   /**

@@ -13,7 +13,7 @@ import type { Event, EventIterator } from '../read/event.js';
 import type { NamespaceSummary, NamespacesOptions } from '../read/namespaces.js';
 import type { ReadOptions } from '../read/read-options.js';
 import type { Trace, TraceOptions } from '../read/trace.js';
-import type { ScheduledOptions } from '../schedule.js';
+import type { ScheduledOptions, ScheduledState } from '../schedule.js';
 import type { Webhook, WebhookInfo } from '../webhook.js';
 
 /** The members of FlotillaClient that a typed client delegates to. Importing the class would create a cycle. */
@@ -33,6 +33,7 @@ export interface UntypedClient {
   trace(id: string, options?: TraceOptions): Promise<Trace>;
   namespaces(glob?: string, options?: NamespacesOptions): AsyncGenerator<NamespaceSummary, void, undefined>;
   scheduled(options?: ScheduledOptions): AsyncGenerator<Event, void, undefined>;
+  scheduledState(id: string, options?: CallOptions): Promise<ScheduledState>;
   cancelScheduled(id: string, options?: CallOptions): Promise<void>;
   discardSnapshots(options?: CallOptions): Promise<void>;
   erase(selector: ErasureSelector, options?: EraseOptions): Promise<Erasure>;

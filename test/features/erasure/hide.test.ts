@@ -129,7 +129,9 @@ test(
   'an erased name can be claimed again, but not by a command that read it before the erasure',
   withStream(async ({ client }) => {
     const claim = (basis?: { erasureGeneration: number }) =>
-      client.append([{ namespace: '/names/ann' }], { [CONDITION_TERMS]: [{ globs: ['/names/*'], ...basis }] } as object);
+      client.append([{ namespace: '/names/ann' }], {
+        [CONDITION_TERMS]: [{ globs: ['/names/*'], ...basis }],
+      } as object);
     await claim({ erasureGeneration: 1 });
     await assert.rejects(claim(), { code: 'CONDITION_FAILED' });
     await client.erase({ glob: '/names/ann' });

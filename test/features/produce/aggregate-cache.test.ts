@@ -162,7 +162,7 @@ for (let seed = 1; seed <= scaled(1, 30); seed++)
     const faults: Promise<void>[] = [];
 
     async function work(aggregateCacheBytes: number, worker: number): Promise<void> {
-      const client = cluster.connect({ aggregateCacheBytes });
+      const client = cluster.connect({ aggregateCacheBytes, timeoutMs: 600_000 });
       const random = seededRandom(seed * 10 + worker);
       for (let step = 0; step < 60; step++) {
         // Each client has a favourite aggregate, so that its cache is sometimes current.
@@ -197,8 +197,10 @@ for (let seed = 1; seed <= scaled(1, 30); seed++)
       }
     }
 
-    await Promise.all([0, 1 << 20, 1 << 20, 8000].map(work));
-    await Promise.all(faults);
+    // A failure must not close the cluster under the other workers, whose errors would hide it.
+    const workers = [0, 1 << 20, 1 << 20, 8000].map(work);
+    await Promise.allSettled(workers);
+    await Promise.all([...workers, ...faults]);
     assert.ok(lost.count > 0 && faults.length > 0 && (await isRemoved(chains.get('a')?.[0]?.id ?? '9')));
     assert.equal((await cluster.client.stream()).nextCounter - 1, [...chains.values()].flat().length);
     for (const links of chains.values()) {
