@@ -116,14 +116,15 @@ export class Instance<Out, Transaction> {
     const cause = causeOf(error);
     const events = (error instanceof CallbackFailure && this.epoch?.uncommitted) || [];
     const eventId = onlyIdIn(events);
+    const isForOthers = eventId !== undefined && isUnknownEvent(cause);
     if (onError !== undefined) await onError(cause, { eventId });
     else {
       const where = eventId === undefined ? '' : ` at event ${eventId}`;
-      const message = `projection "${name}" failed${where} and will retry: ${oneLine(textOf(cause))}`;
+      const what = isForOthers ? `waits${where} for a newer instance` : `failed${where} and will retry`;
+      const message = `projection "${name}" ${what}: ${oneLine(textOf(cause))}`;
       process.emitWarning(message, 'FlotillaWarning');
     }
     const delayMs = this.retries.failed(events);
-    const isForOthers = eventId !== undefined && isUnknownEvent(cause);
     await this.standBy(isForOthers ? Number.POSITIVE_INFINITY : delayMs, eventId);
   }
 
