@@ -58,6 +58,8 @@ export class StopCheck {
 
   /** Stopping the member cannot make its own failures worse. */
   private blocks({ severity, check, node }: Finding): boolean {
+    // An upgraded member that is still building its index could not take over conditional appends at full speed.
+    if (check === 'index') return node !== this.actor;
     return severity === 'failure' && ['node', 'link', 'quorum', 'divergence'].includes(check) && node !== this.actor;
   }
 

@@ -33,6 +33,7 @@ test('another member that is down, unlinked, copying or quarantined blocks the s
     'actor 3 is replacing a quarantined replica': ({ members }) => members[2].quarantinedReplicas.push({}),
     'actor 2 is still copying stream "orders"': ({ replicas }) => Object.assign(replicas[1], { voter: false }),
     'stream "orders" has no reachable leader': ({ replicas }) => Object.assign(replicas[1], { lag: null }),
+    building: ({ findings }) => findings.push({ severity: 'warning', check: 'index', node: 2, evidence: 'building' }),
     'no link': ({ findings }) => findings.push({ severity: 'failure', check: 'link', node: 2, evidence: 'no link' }),
   };
   for (const [reason, cause] of Object.entries(faults)) {
