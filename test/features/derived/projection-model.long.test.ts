@@ -98,9 +98,8 @@ async function runSeed(seed: number, count: World['count']): Promise<void> {
     }
     for (const subject of [database, flotilla]) await settle(subject);
   } catch (cause) {
-    throw new Error(`replay with PROJECTION_SEED=${seed}; the last steps:\n${history.slice(-30).join('\n')}`, {
-      cause,
-    });
+    const last = history.slice(-30).join('\n');
+    throw new Error(`${String(cause)}\nreplay with PROJECTION_SEED=${seed}; the last steps:\n${last}`, { cause });
   } finally {
     await Promise.all([...database.instances, ...flotilla.instances].map((instance) => instance.kill()));
   }
