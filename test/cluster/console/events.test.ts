@@ -122,6 +122,37 @@ describe('events in the console', () => {
     assert.equal(await tab.page.locator('main img').count(), 0);
   });
 
+  it("shows an event's tags, and a tag's history", async () => {
+    const client = await newStream('tags');
+    await client.append([
+      { namespace: '/courses/1', tags: ['course:1'] },
+      { namespace: '/students/1', tags: [MARKUP] },
+    ]);
+    await using tab = await open('#/streams/tags/events');
+    await tab.submit('Produce event', { Namespace: '/enrolments/1', Tags: 'x'.repeat(257) });
+    await tab.sees('longer than 256 bytes', tab.dialog);
+    await tab.submit(undefined, { Tags: `course:1\n${MARKUP}` });
+    await tab.lists(['/enrolments/1', '/students/1', '/courses/1']);
+    await tab.checkAccessibility();
+    await tab.link('course:1', tab.row('/enrolments/1')).click();
+    await tab.lists(['/enrolments/1', '/courses/1']);
+    await tab.link('3.1').click();
+    await tab.link(MARKUP, tab.card('Details')).click();
+    await tab.lists(['/enrolments/1', '/students/1']);
+    assert.equal(await tab.page.getByLabel('Tag', { exact: true }).inputValue(), MARKUP);
+    await tab.fill({ Tag: 'course:1' });
+    await tab.button('Apply').click();
+    await tab.lists(['/enrolments/1', '/courses/1']);
+    assert.equal(JSON.parse(await shell(await tab.copied(tab.button('Copy as curl')))).events.length, 2);
+
+    await tab.go('#/streams/tags/settings');
+    await tab.submit('Create channel', { Name: 'both', Tags: `course:1\n${MARKUP}` });
+    await tab.sees(`tag ${MARKUP}`, tab.card('Channels'));
+    await tab.link('both').click();
+    await tab.lists(['/enrolments/1']);
+    assert.equal(await tab.page.locator('main img').count(), 0);
+  });
+
   it('does not duplicate an event whose response was lost', async () => {
     await newStream('retry');
     await using tab = await open('#/streams/retry/events');
