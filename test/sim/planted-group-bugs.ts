@@ -58,9 +58,9 @@ export const PLANTED_GROUP_BUGS: Readonly<Record<string, Planted>> = {
       concernsClients: true,
       started(stream) {
         const { consumers } = stream;
-        const begin = Reflect.get(consumers, 'begin').bind(consumers);
-        Reflect.set(consumers, 'begin', (state: { readonly settings: object }) =>
-          begin({ ...state, settings: { ...state.settings, order: 'none' } }),
+        const startRunner = Reflect.get(consumers, 'startRunner').bind(consumers);
+        Reflect.set(consumers, 'startRunner', (state: { readonly settings: object }) =>
+          startRunner({ ...state, settings: { ...state.settings, order: 'none' } }),
         );
       },
     },

@@ -11,10 +11,12 @@ const trace = (line) => appendFileSync(process.env.TRACE_PATH, `${line}\n`);
 const { RelayedCalls } = await load(
   readdirSync(dist, { recursive: true }).find((path) => basename(path) === 'relayed-calls.js'),
 );
-const { answerTo } = RelayedCalls.prototype;
-RelayedCalls.prototype.answerTo = function (name, answer) {
+// Releases up to 0.2.0 call this method `answerTo`.
+const method = 'register' in RelayedCalls.prototype ? 'register' : 'answerTo';
+const register = RelayedCalls.prototype[method];
+RelayedCalls.prototype[method] = function (name, answer) {
   trace(`defines ${name}`);
-  answerTo.call(this, name, (caller, relay) => {
+  register.call(this, name, (caller, relay) => {
     const send = relay.send.bind(relay);
     relay.send = (...args) => {
       trace(`${relay.from} ${name}`);

@@ -55,6 +55,8 @@ async function useProjections(client: FlotillaClient): Promise<void> {
 }
 
 async function useSnapshots(client: FlotillaClient): Promise<void> {
+  // Until version 5 is active, an upgraded leader saves no snapshots in a stream with a size limit.
+  await client.setStream({ maxEvents: null });
   await client.append([{ namespace: '/meter' }, { namespace: '/meter' }]);
   let replayed = 0;
   const evolve = (count: number): number => {
