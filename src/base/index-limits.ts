@@ -28,6 +28,6 @@ export const INDEX_LIMITS = {
   indexRetryMs: 2000,
   /** The ids that a `latest` read keeps from one listing of the namespaces. */
   latestCounters: 128 * 1024,
-  /** The sealed segments of a node whose table layout is cached for point reads. */
+  /** The maximum number of cached table readers per node. Each serves point reads from one sealed segment. */
   tableReaders: 256,
 } as const;

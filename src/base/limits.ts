@@ -39,7 +39,7 @@ export const LIMITS = {
   streamNameLength: 50,
   /** Streams per cluster. */
   streams: 10_000,
-  /** The concurrency and the timeout of the search for a revoked account's webhooks across streams. */
+  /** When an account is revoked: how many streams are searched at once for its webhooks, and the timeout. */
   revocationSearchStreams: 64,
   revocationSearchMs: 5000,
   /** Maximum and default number of replicas per stream. */

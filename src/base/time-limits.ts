@@ -9,7 +9,7 @@ export const TIME_LIMITS = {
   markerSyncMs: 50,
   /** The journal is drained when its first record reaches this age. */
   journalAgeMs: 10_000,
-  /** How long a busy journal keeps reusing its file. */
+  /** The age at which a journal file is deleted instead of reused. */
   journalFileAgeMs: 60_000,
   /** Election timeouts that may pass without a sparse heartbeat, as long as the sender's node is alive. */
   missedSparseHeartbeats: 5,
@@ -81,7 +81,7 @@ export const TIME_LIMITS = {
   leaderReturnMs: 5000,
   /** How often the leader of group 0 checks which members are connected. */
   awayCheckMs: 1000,
-  /** The allowed range of the time after which an unreachable member counts as away. */
+  /** The minimum and maximum timeout after which the replicas of an unreachable member are moved. */
   replaceAfterMsMin: 1000,
   replaceAfterMsMax: 30 * 86_400_000,
   /** How often a node checks that there is a leader, and logs the reason if not. */

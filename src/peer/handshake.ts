@@ -162,7 +162,7 @@ export async function callAfterHandshake<Request, Response>(
   });
 }
 
-/** Receives the single request of such a call. Rejects with FOREIGN_NODE if none arrives in time. */
+/** Receives the single request of a `callAfterHandshake` call. Rejects with FOREIGN_NODE on timeout. */
 export async function firstRequestOf<Request>(stream: DuplexStream<Request, unknown>): Promise<Request> {
   return await new Promise((resolve, reject) => {
     const late = (): void => reject(foreign('the caller did not prove its identity in time'));

@@ -85,7 +85,7 @@ export class Members {
     return candidates.filter(isReady).flatMap((ready) => members.filter(({ actor }) => actor === ready));
   }
 
-  /** Whether a follower has reported a full disk or has been silent for a long time, as one without a replica is. */
+  /** Whether a follower has reported a full disk or stopped responding. A node without a replica never responds. */
   isStalled(actor: ActorId): boolean {
     const { core, clock, settings } = this.parts;
     const progress = core.progressOf(actor);

@@ -175,7 +175,7 @@ export class Inbound {
     return this.streamOf(metadata)?.unsent ?? this.budgets.node.unsent;
   }
 
-  /** Throws CANCELLED if the carrying call has ended. */
+  /** Returns the limits for calls multiplexed over a gRPC stream. Throws CANCELLED if that stream has ended. */
   nestingIn(metadata: Metadata): Nesting {
     const { session, caller, budget } = this.streamOf(metadata) ?? {};
     const connection = session && this.connections.get(session);

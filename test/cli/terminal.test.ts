@@ -22,7 +22,7 @@ async function written(isTTY: boolean, ...pieces: readonly (string | Uint8Array)
   return Buffer.concat(chunks);
 }
 
-test('a terminal gets no control characters, and JSON keeps its values', async () => {
+test('terminal output has no raw control characters, and JSON output keeps its values', async () => {
   assert.doesNotMatch(String(await written(true, MARK, Buffer.from(MARK), Uint8Array.of(0x9b))), RAW);
   const value = { [MARK]: [MARK, 'ö✓😀\n\t'] };
   const json = String(await written(true, JSON.stringify(value, undefined, 2)));

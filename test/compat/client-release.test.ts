@@ -18,7 +18,7 @@ test('the packaged clients are recognized on any cluster', () => {
   assert.deepEqual(releasesOf(client(NODE, 3)), ['ad8c9e0', 'ad8c9e0']);
 });
 
-test('other clients are treated as the release that created the cluster, unless they send a version', () => {
+test('a client without a version header is assumed to be from the release that created the cluster', () => {
   for (const call of [client(PYTHON, 8), client(NODE, 1)]) assert.deepEqual(releasesOf(call), ['a8c31cb', 'ad8c9e0']);
   assert.deepEqual(releasesOf(client(NODE, 8, '0.2.0')), [undefined, undefined]);
 });

@@ -147,7 +147,7 @@ describe('websocket', () => {
     }
   });
 
-  it('unsubscribes while the read is waiting for credit in a loop', async () => {
+  it('unsubscribe completes while the read is waiting for flow-control credit', async () => {
     const readInto: EventUseCases['readInto'] = async (_, __, sink) => {
       for (let at = 1; ; at++) {
         for (let open = sink.whenOpen?.(); open !== undefined; open = sink.whenOpen?.()) await open;

@@ -49,7 +49,7 @@ const common = [
   { datacontenttype: 'application/octet-stream', data: Uint8Array.of(0, 255) },
   { datacontenttype: 'application/octet-stream', data: Buffer.from('valid UTF-8') },
 ].map(eventOf);
-// Binary mode has no attribute types, and the SDK always gives it a content type.
+// The extra events are not sent in binary mode, where attributes are strings and the SDK always sets a content type.
 const all = [...common, ...[{ priority: 5, urgent: true }, { data: [1] }, { data: Buffer.from('1') }].map(eventOf)];
 const batch = { headers: { 'content-type': batchType }, body: JSON.stringify(all) };
 for (const message of [...common.map(HTTP.binary), ...all.map(HTTP.structured), batch]) {

@@ -219,7 +219,7 @@ test('a follower that loses its replica still returns the result from the leader
   assert.deepEqual(await nodes.outcome(nodes.at(2).open(CALLER, TILL)), { epoch: FIRST_NAMED_EPOCH });
 });
 
-test('an operation is rejected before routing until the version in its table entry is active', async () => {
+test('an operation is rejected before routing until its required cluster version is active', async () => {
   const requireVersion = (version: number, feature: string): Promise<never> =>
     Promise.reject(new FlotillaError('UPGRADE_NEEDED', `${feature} ${version}`));
   const usesEverything = {

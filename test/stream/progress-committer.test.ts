@@ -65,7 +65,7 @@ test('an open event holds the position back, however many later events are settl
   assert.deepEqual([written.at(-1)?.position, written.at(-1)?.settled, keeper.openCount], [31, [], 0]);
 });
 
-test('releases events that were settled together with a batch, even if no position is written', async () => {
+test('stops tracking events that are acknowledged with a batch, even if no position is written', async () => {
   const place = { index: logIndex(1), term: term(1), firstCounter: counter(1), actor: actorId(1) };
   const keeper = new ProgressCommitter(groupAt(0), term(1), async () => place);
   const batch = { body: packBody([{ namespace: '/a', data: new Uint8Array(0) }]) };

@@ -31,7 +31,7 @@ export class HttpConnections {
     };
   }
 
-  /** Counts an API request until the returned function is called. Throws TOO_MANY_REQUESTS if its share is full. */
+  /** Counts an API request until the returned function is called. Throws TOO_MANY_REQUESTS at the limit for `kind`. */
   admit(socket: Socket, kind: RequestKind): () => void {
     const release = this.shares[kind].claim(this.port.of(socket));
     if (release !== undefined) return release;

@@ -32,7 +32,7 @@ export interface ConsumerGroup extends FilterOrigin, WebhookState {
   readonly position: number;
   /** Settled ranges after `position`, sorted and disjoint. */
   readonly settled: readonly CounterRange[];
-  /** Namespaces that have fallen behind the position. Requires version 4. */
+  /** Namespaces with unsettled events before `position`, each with its own cursor. Requires version 4. */
   readonly deferred?: readonly NamespaceCursor[];
   /** Nothing is delivered, but consumers keep their leases. Requires version 4. */
   readonly isPaused?: boolean;

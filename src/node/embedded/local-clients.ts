@@ -32,7 +32,7 @@ export class LocalClients {
     await Promise.all([...this.clients].map((client) => client.close()));
   }
 
-  /** Keeps a client, and those that `forStream` derives from it, until each is closed. */
+  /** Tracks a client and its `forStream` clients until each is closed. */
   private track(client: FlotillaClient): FlotillaClient {
     const { close, forStream } = client;
     client.close = () => close.call(client).finally(() => this.clients.delete(client));

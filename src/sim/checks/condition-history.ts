@@ -34,7 +34,7 @@ export class ConditionHistory {
     if (record.kind !== 'events') return;
     for (const batch of batchesOf(record)) {
       for (const condition of this.conditions.get(batch.header.bodyChecksum) ?? []) {
-        // An event removed by retention can only violate a condition that specifies an earlier event.
+        // Ignore events that retention has deleted, unless the condition has an `afterCounter`.
         const from = condition.afterCounter > 0 ? 0 : this.firstCounter;
         const breaking = this.events.findLast((event) => event.counter >= from && breaks(event, condition));
         if (breaking !== undefined)

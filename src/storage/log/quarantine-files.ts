@@ -16,7 +16,7 @@ export function quarantineNotePath(groupsPath: string, group: GroupId): string {
   return join(groupsPath, `${group}${SUFFIX}`);
 }
 
-/** While a Raft group has a note, its directory in `groupsPath` is absent or holds an incomplete replacement. */
+/** Reads the quarantine markers. While one exists, its group's directory is missing or is an incomplete replacement. */
 export async function readQuarantineNotes(
   disk: Disk,
   groupsPath: string,

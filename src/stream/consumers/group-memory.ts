@@ -52,7 +52,7 @@ export class GroupShare {
     return false;
   }
 
-  /** The bytes to keep from one read. */
+  /** The maximum number of event bytes to buffer from one log read. */
   quota(demand: Demand): number {
     const isAmple = demand !== 'reserve' && this.memory.bytes < LIMITS.groupsBytes;
     return isAmple ? LIMITS.groupBytes / 2 : LIMITS.groupReserveBytes;

@@ -133,7 +133,7 @@ export class ProgressCommitter {
 
   /** Like {@link commit}, but commits the changes atomically with a batch. */
   async commitWithBatch(changes: Changes, batch: SubmittedBatch): Promise<Proposed> {
-    // The events stay open until the commit, so that concurrent entries cannot advance the position past them.
+    // The events remain unsettled until the commit, so that concurrent progress records cannot move past them.
     this.batches++;
     try {
       const settled = rangesOf(changes.settled);

@@ -46,7 +46,7 @@ export function rangeOf(first: number, last: number): CounterRange[] {
 }
 
 export interface CountedLog extends ScannedLog {
-  /** Limits the memory that a node uses for counting. */
+  /** Limits a node's concurrent event-counting reads, to cap their memory use. */
   readonly countingReads: Semaphore;
 }
 

@@ -110,7 +110,7 @@ export class PendingEvents {
     return keys.length > 0;
   }
 
-  /** The keys of the events below a counter, a page at a time. */
+  /** Yields pages of the keys of pending events whose counter is less than `endCounter`. */
   async *below(endCounter: number): AsyncGenerator<readonly ScheduleKey[], void, undefined> {
     let from: ScheduleKey | undefined = [0, firstOf(this.source.group).firstCounter];
     while (from !== undefined && from[1] < endCounter) {

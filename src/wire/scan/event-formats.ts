@@ -8,7 +8,7 @@ import { ReadResponse } from '../protobuf/proto.js';
 /** `json` and `cloud-events` are the elements of an array, without its brackets. */
 export type TextFormat = 'json' | 'ndjson' | 'sse' | 'cloud-events';
 
-/** The forms in which transports send plain events. `protobuf` is a whole ReadResponse. */
+/** The response formats for events that are not sent as packed batches. `protobuf` is a whole ReadResponse. */
 export type EventFormat = TextFormat | 'protobuf';
 
 /** Only CloudEvents need the stream's incarnation. */

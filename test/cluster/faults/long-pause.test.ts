@@ -31,7 +31,7 @@ test(
     await producers.progress(50);
 
     for (const node of paused) node.pause();
-    // The pause duration is what is being tested, and a paused process offers nothing to wait for.
+    // Use a fixed sleep: the pause duration is under test, and there is no condition to poll.
     await sleep(PAUSE_MS);
     for (const node of paused) node.resume();
 

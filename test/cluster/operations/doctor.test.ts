@@ -106,7 +106,7 @@ test(
 );
 
 test(
-  'doctor explains a cluster that is waiting for its founders',
+  'doctor reports that bootstrap is waiting for the other initial members',
   withCluster({}, async (cluster) => {
     cluster.node(1).start();
     await until('the node listens', () => cluster.node(1).readiness());

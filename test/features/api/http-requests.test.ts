@@ -24,7 +24,7 @@ async function send(path: string, own: NodeJS.Dict<string | string[]> = {}, body
   return `${response.statusCode} ${await text(response)}`;
 }
 
-test('a condition takes effect after hundreds of other headers', async () => {
+test('the append-condition header is enforced after hundreds of other headers', async () => {
   const others = Object.fromEntries(Array.from({ length: 300 }, (_, at) => [`x-${at}`, '1']));
   const headers = { ...others, 'append-condition': '{"globs":["/once"]}' };
   assert.match(await send(EVENTS, headers, '{"namespace":"/once"}'), /^201/);

@@ -165,7 +165,7 @@ test('streams move back from two new members that failed before copying them', (
   for (const { replicas } of placementsIn(machine.state)) assert.deepEqual(replicas, [1, 2, 3]);
 });
 
-test('a new member that is not connected yet still gives up replicas to the next one', () => {
+test('adding a member also rebalances replicas from a new member that has not connected yet', () => {
   const machine = clusterOf(3, 100);
   apply(machine, takeIn(member(4), 4));
   const next = member(5);

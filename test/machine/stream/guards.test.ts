@@ -160,7 +160,7 @@ test('a condition lookup that is too old must be repeated', () => {
   assert.equal(decide(11, 11), 'append');
 });
 
-test('a condition waits for a batch with unknown events to be applied and is then rechecked', () => {
+test('a conditional append is rechecked after an earlier batch without `lastEvents` is applied', () => {
   const admission = new StreamAdmission(term(1));
   const batch = appendCommand(ACTOR, { body: { ...BODY, count: 1 } });
   admission.appended(batch, { index: logIndex(9), firstCounter: counter(50) });

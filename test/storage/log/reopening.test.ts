@@ -67,7 +67,7 @@ for (const [where, share] of [
   });
 }
 
-test('replicas that share one slot lose no acknowledged record in a power cut', async () => {
+test('with a limit of one open database, no acknowledged record is lost in a power cut', async () => {
   for (let seed = 1; seed <= scaled(8, 200); seed++) {
     const random = seededRandom(seed);
     const node = new SimulatedNode(random);

@@ -17,7 +17,7 @@ test('the backlog excludes settled events, and only unsettled removed events cou
   assert.deepEqual([backlog, backlogAgeMs, lag, skipped, group.state.acknowledged], [0, 0, 0, 1, 999]);
 });
 
-test('an unattended consumer group counts only matching events, even after retention and failover', async () => {
+test('the backlog of a group without consumers counts only matching events, after retention and failover', async () => {
   const group = await TestGroup.create(MAILS);
   await group.append(jobs(1000));
   const before = await group.figures();
