@@ -153,7 +153,7 @@ export class ProgressCommitter {
 
   /** Like {@link commit}, but commits the changes atomically with a batch. */
   async commitWithBatch(changes: Changes, batch: SubmittedBatch): Promise<Proposed> {
-    // The events stay open until the commit, so that concurrent entries cannot advance the position past them.
+    // The events remain unsettled until the commit, so that concurrent progress records cannot move past them.
     const { ranges, count, settled } = settlementOf([changes]);
     const appended = this.append(this.encoded([changes], settled, 0, NOTHING_PASSED), batch);
     this.batches.add(appended);
