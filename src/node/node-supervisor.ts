@@ -250,8 +250,11 @@ export class NodeSupervisor {
 
   private ended(outcome: { readonly error?: unknown }): void {
     const { error } = outcome;
+    // An operation that was in flight when the directory vanished fails with ENOENT, which hides the cause.
+    const loss = error === undefined ? undefined : this.parts.directory.guard?.detect();
     const isRolledBack = error instanceof FlotillaError && error.code === 'ROLLED_BACK';
-    if (this.stopping || !(isRolledBack || error instanceof ClusterReplicaLost)) this.settle(outcome);
+    if (loss !== undefined) this.directoryLost(loss);
+    else if (this.stopping || !(isRolledBack || error instanceof ClusterReplicaLost)) this.settle(outcome);
     else this.restarting = this.resync(error).catch((failure: unknown) => this.settle({ error: failure }));
   }
 
