@@ -45,7 +45,7 @@ test(
     assert.match(await run('consume --tag a --tag c'), /^\nEventId: \d+\nNamespace: \/2\nTags: a, c\n/);
     assert.match(await run('get 1.1'), /Tags: a, b\n/);
     assert.deepEqual(eventsIn(await run('consume --json -g tagged --tag c -l 1')), ['/2 a,c']);
-    assert.match(await run('group show tagged'), /--tag c/);
+    assert.match(await run('group show tagged'), /--tag 'c'/);
     await run(`channel create query --any-of ${QUERY}`);
     assert.match(await run('channel list'), /--any-of/);
     assert.deepEqual(eventsIn(await run('consume --json --channel query')), ['/1 a,b', '/3 ']);
