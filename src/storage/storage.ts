@@ -172,7 +172,8 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
     });
     await this.notes.complete(names, this.groups());
     await this.settings.tombstones.stamp();
-    // If a power failure undid a deletion from the previous run, the file would look like an outdated copy.
+    // Make the previous run's deletions durable. If a power failure brought a deleted file back, it would look like an
+    // outdated copy.
     await this.settings.disk.syncDirectory(this.directory.groupsPath);
   }
 
@@ -251,7 +252,7 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
       await this.notes.remove(created.group);
       await removeDirectories(this.settings.disk, path);
     }
-    // No earlier boot can have written to the new replica.
+    // No earlier boot can have written to the new replica, so its files must carry the current boot number.
     const { bootCounter } = this.directory.identity;
     const { group } = created;
     try {
@@ -276,7 +277,9 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
     await removeDirectories(disk, this.pathOf(id));
   }
 
-  /** Creates the `.held` file for a new replica and opens it. Its directory must already be in place. */
+  /**
+   * Creates the `.held` file for a new replica and opens the replica. The replica's directory must already be in place.
+   */
   private async adopt(id: GroupId, boots: Parameters<typeof openGroup>[2]): Promise<GroupStore> {
     await this.notes.add(id);
     const store = await openGroup(this.pathOf(id), id, boots, this.settingsOf(id));

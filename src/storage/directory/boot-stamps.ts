@@ -1,8 +1,9 @@
 import type { NodeIdentity } from './node-files.js';
 
-/*
- * Each start writes its boot number into the files whose older versions would look valid, and then records in the
- * identity that it has done so. A file with a lower number is a copy from before that start.
+/**
+ * Detects files that were replaced with older copies. Each boot (start of the node) writes its boot number, the stamp,
+ * into the files whose older versions would otherwise look valid. It then records in the identity file that it has done
+ * so. A file with a lower stamp is a copy from before that boot.
  */
 
 export type Boots = Pick<NodeIdentity, 'bootCounter' | 'stampedBoot' | 'trackedBoot'>;

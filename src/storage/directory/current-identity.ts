@@ -15,9 +15,9 @@ import {
 } from './node-files.js';
 
 /**
- * Reads the identity, and advances an outdated copy to the last boot in the hard states. Otherwise boot numbers would
- * repeat, and other outdated files would pass. Throws DATA_LOSS if the file is corrupt, or if it is outdated and the
- * node has since become another instance or joined another cluster.
+ * Reads the identity file. If it is an outdated copy, advances its boot counter to the highest boot number in the hard
+ * state files. Otherwise boot numbers would repeat, and other outdated files would go undetected. Throws DATA_LOSS if
+ * the file is corrupt, or if it is outdated and the node has since become another instance or joined another cluster.
  */
 export async function readCurrentIdentity(nodePath: string, disk: Disk = nodeDisk): Promise<NodeIdentity | undefined> {
   const found = await readIdentity(nodePath, disk);
@@ -29,13 +29,16 @@ export async function readCurrentIdentity(nodePath: string, disk: Disk = nodeDis
   if (known !== undefined && (known.clusterId !== found.clusterId || known.self.instance !== found.instance))
     throw new FlotillaError('DATA_LOSS', `${identityPath(nodePath)} is ${older}`);
   const { trackedBoot: _, ...untracked } = found;
-  // The forgotten boots get new ids, so that peers still notice the rollback.
+  // The boots that the outdated copy lacks get new random ids, so that peers still detect the rollback.
   let identity = { ...untracked, bootCounter: Math.max(found.bootCounter, lastBoot - LIMITS.bootsRemembered) };
   while (identity.bootCounter < lastBoot) identity = withNextBoot(identity);
   return { ...identity, stampedBoot: lastBoot };
 }
 
-/** Corrupt files are skipped here, and reported when their Raft groups are opened. */
+/**
+ * Returns the highest boot number in the hard state files. Corrupt files are skipped here, and reported when their Raft
+ * groups are opened.
+ */
 async function lastStampIn(disk: Disk, groupsPath: string): Promise<number> {
   let last = 0;
   for (const group of groupIdsAmong((await listIfPresent(disk, groupsPath)) ?? [])) {

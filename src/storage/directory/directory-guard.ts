@@ -5,7 +5,7 @@ import { type Fence, systemCodeOf } from '../disk/index.js';
 
 /** The check interval, which determines how soon an idle node detects the loss of its directory. */
 const IDLE_CHECK_MS = 1000;
-/** A check takes a few microseconds. Under load, writes within this interval share one. */
+/** A check takes a few microseconds. Under load, all writes within this interval share one check. */
 const WRITE_CHECK_MS = 1;
 
 const GONE_CODES: ReadonlySet<string | undefined> = new Set(['ENOENT', 'ENOTDIR', 'ELOOP', 'ESTALE']);
@@ -35,7 +35,7 @@ export class DirectoryGuard implements Fence {
     });
   }
 
-  /** Expects both paths to keep their current inodes. The caller keeps the lock file open. */
+  /** Starts checking that both paths keep their current inodes. The caller must keep the lock file open. */
   watch(lockFile: string, folder: string): void {
     this.stop();
     // File systems reuse the inode number of a deleted directory immediately, unless it is still open.

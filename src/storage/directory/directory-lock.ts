@@ -6,7 +6,7 @@ import { systemCodeOf } from '../disk/index.js';
 
 /** A lock that the kernel releases when the process exits or is killed. */
 export interface DirectoryLock {
-  /** Idempotent. */
+  /** Releases the lock. Calling it again has no effect. */
   release(): Promise<void>;
 }
 

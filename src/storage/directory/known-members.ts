@@ -28,7 +28,7 @@ export interface KnownCluster {
   readonly self: Member & { readonly secret: string };
   /** The other members. */
   readonly others: readonly KnownMember[];
-  /** Prove this node's membership to peers whose member list is out of date. */
+  /** Signed statements that prove this node's membership to peers whose member list is out of date. */
   readonly vouchers: readonly Voucher[];
   /** Key fingerprints of members migrated from release a8c31cb, by instance id. */
   readonly migratedKeys?: Readonly<Record<string, string>>;

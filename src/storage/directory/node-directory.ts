@@ -45,7 +45,10 @@ export interface NodeDirectoryOptions {
   readonly actor: ActorId;
   /** Whether peers are configured. Without peers, the first start forms a single-node cluster. */
   readonly hasPeers: boolean;
-  /** A disk that stays writable when full. A restarted peer is accepted only after its boot has been persisted. */
+  /**
+   * A disk that uses reserved space (ballast-file.ts) to stay writable when it is full. This is needed because a
+   * restarted peer is accepted only after its boot number has been persisted.
+   */
   readonly ballasted?: Disk;
   /** Watches the directory while it is open. */
   readonly guard?: DirectoryGuard;
@@ -172,18 +175,21 @@ export class NodeDirectory {
     await this.change(({ predecessor: _, ...identity }) => withStamps({ ...identity, clusterId }));
   }
 
-  /** Durably records that this boot has stamped every file (see boot-stamps.ts). */
+  /** Durably records that this boot has written its boot number into every file that needs it (see boot-stamps.ts). */
   async recordStamped(): Promise<void> {
     if (this.current.clusterId === undefined) return;
     await this.change(withStamps);
   }
 
-  /** The cluster version whose data the directory may hold. Releases that do not support it are locked out. */
+  /**
+   * The highest cluster version whose formats may be in the directory. A release that does not support this version
+   * refuses to open the directory.
+   */
   get requiredVersion(): number {
     return guardedVersionOf(this.current);
   }
 
-  /** Durably locks out the releases that do not support a cluster version. */
+  /** Durably marks the directory so that releases that do not support this cluster version refuse to open it. */
   async recordVersion(version: number): Promise<void> {
     if (version > this.requiredVersion) await this.change((identity) => guardedFor(identity, version));
   }

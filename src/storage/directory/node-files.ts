@@ -14,7 +14,10 @@ const planPath = (nodePath: string): string => join(nodePath, 'recovery');
 export interface Predecessor {
   readonly clusterId: string;
   readonly instance: string;
-  /** The previous private key, which proves the succession. If it is lost, an operator must remove the old member. */
+  /**
+   * The node's previous private key, which proves that it may replace the old member. If the key is lost, an operator
+   * must remove the old member.
+   */
   readonly secret?: string;
   /** The last known other members. Empty if only the configured peer addresses are known. */
   readonly members: readonly Member[];
@@ -24,7 +27,7 @@ export interface Predecessor {
 
 /** The contents of a node's `identity` file. */
 export interface NodeIdentity {
-  /** Locks out older releases; see `guardFormatOf`. Default: 1. */
+  /** The format number, which keeps older releases from opening the directory. See `guardFormatOf`. Default: 1. */
   readonly format?: number;
   /** Present if release a8c31cb created the directory. Its `instance` is then random instead of a fingerprint. */
   readonly migration?: 'started' | 'finished';
@@ -37,9 +40,12 @@ export interface NodeIdentity {
   readonly bootCounter: number;
   /** The random ids of recent boots, newest last. They let peers distinguish two boots with the same number. */
   readonly boots: readonly string[];
-  /** The last boot that wrote its number into the hard state of every Raft group. Absent until one has. */
+  /** The last boot that wrote its number into the hard state of every Raft group. Absent until a boot has done so. */
   readonly stampedBoot?: number;
-  /** Equals `bootCounter` unless a release before 0.3.0 ran at or after `stampedBoot`. */
+  /**
+   * The last boot by a release that stamps every file (see boot-stamps.ts). It equals `bootCounter` unless a release
+   * before 0.3.0 ran at or after `stampedBoot`.
+   */
   readonly trackedBoot?: number;
   /** The cluster id, as 32 hexadecimal digits. Absent until the cluster is formed. */
   readonly clusterId?: string;
@@ -104,7 +110,8 @@ export interface NewClusterPlan {
 export async function readPlan(disk: Disk, nodePath: string): Promise<NewClusterPlan | undefined> {
   const plan = await readPlanFile(disk, nodePath);
   if (plan?.boot === undefined) return plan;
-  // A node cannot start before its plan is complete. Running the plan again could split a cluster that has grown since.
+  // A node cannot start while its plan is unfinished, so a later boot means that this file is an old copy. Running the
+  // plan again could split a cluster that has grown since.
   const { bootCounter = 0 } = (await unlessDataLoss(readIdentity(nodePath, disk))) ?? {};
   if (bootCounter <= plan.boot) return plan;
   throw new FlotillaError(

@@ -91,7 +91,10 @@ export async function nextQuarantinePath(disk: Disk, nodePath: string): Promise<
   return join(nodePath, `${QUARANTINE_PREFIX}${(earlier.at(-1) ?? 0) + 1}`);
 }
 
-/** Performs step 1. Returns the quarantine path, or undefined if there were no Raft groups. */
+/**
+ * Renames `groups/` (step 1 at the top of this file). Returns the quarantine path, or undefined if there were no Raft
+ * groups.
+ */
 async function quarantineAllGroups(nodePath: string, groupsPath: string): Promise<string | undefined> {
   const aside = await nextQuarantinePath(nodeDisk, nodePath);
   const present = await hasEntries(groupsPath);

@@ -45,7 +45,10 @@ export class BallastFile {
   private size: number;
   private wanted: number;
   private largestLog = 0;
-  /** The extra space needed to replay the journal. `freedForReplay` is the space released for that at startup. */
+  /**
+   * `replayBytes` is the extra space needed to replay the journal. `freedForReplay` is the space that was released for
+   * the replay at startup.
+   */
   private replayBytes = 0;
   private freedForReplay = 0;
   private used = false;
@@ -57,7 +60,7 @@ export class BallastFile {
     this.measure = measure;
     this.onUsed = onUsed;
     this.size = size;
-    // If the existing file is larger, an earlier run needed that size.
+    // If the existing file is larger than the minimum, an earlier run needed that size, so keep it.
     this.wanted = Math.max(size, LIMITS.runningSpareBytes + bytesToOpen(MIN_HEADROOM_BYTES));
   }
 
@@ -69,7 +72,7 @@ export class BallastFile {
     return this.size;
   }
 
-  /** The size of the largest write-ahead log covered since startup. */
+  /** The size of the largest write-ahead log that the ballast has reserved space for since startup. */
   get largestLogBytes(): number {
     return this.largestLog;
   }
@@ -95,7 +98,7 @@ export class BallastFile {
     return freeBytes;
   }
 
-  /** Grows the ballast to cover a write-ahead log that is about to reach this size. */
+  /** Grows the ballast so that a database can be opened after its write-ahead log has reached this size. */
   async cover(logBytes: number): Promise<void> {
     this.largestLog = Math.max(this.largestLog, logBytes);
     const besideBytes = LIMITS.runningSpareBytes + this.replayBytes;
@@ -107,7 +110,7 @@ export class BallastFile {
     await this.refill();
   }
 
-  /** Grows the ballast to cover the replay of a journal of this size. */
+  /** Grows the ballast so that a journal of this size can be replayed. */
   async coverJournal(bytes: number): Promise<void> {
     this.replayBytes = bytesToOpen(bytes);
     await this.cover(this.largestLog);
@@ -287,7 +290,7 @@ export function ballastedDisk(disk: Disk, ballast: BallastFile): Disk {
   };
 }
 
-/** Wraps the journal so that the ballast covers its contents before each fsync. */
+/** Wraps the journal file so that, before each fsync, the ballast reserves enough space to replay its contents. */
 function ballastedJournal(file: DiskFile, ballast: BallastFile): DiskFile {
   let bytes = 0;
   return {
@@ -302,7 +305,7 @@ function ballastedJournal(file: DiskFile, ballast: BallastFile): DiskFile {
   };
 }
 
-/** Grows the ballast before each write, so that it covers reopening the database. */
+/** Grows the ballast before each write, so that there is always enough space to reopen the database. */
 class BallastedDatabase implements DiskDatabase {
   private readonly database: DiskDatabase;
   private readonly ballast: BallastFile;
@@ -319,7 +322,8 @@ class BallastedDatabase implements DiskDatabase {
     const bytes = entries.reduce((sum, entry) => sum + entry.bytes.byteLength, changes * CHANGE_BYTES);
     this.logBytes += bytes;
     await this.ballast.cover(this.logBytes);
-    // Events are already being rejected at this point, but votes and a new leader's records must still be written.
+    // If the disk is almost full, events are already being rejected, but votes and a new leader's records must still be
+    // written.
     if (this.ballast.isTight) await this.ballast.ensureFree(bytes + SMALL_FILE_BYTES);
     await this.database.write(entries, deleteFrom, deleteTo);
   }

@@ -30,7 +30,7 @@ export function diskBudget(
 
 /**
  * Limits the files that a disk has open. If descriptors run out anyway, for example because an embedding program took
- * them, operations wait for one. They can be repeated safely, since a failure to open a file loses no data.
+ * them, operations wait for one. They can be retried safely, since a failure to open a file loses no data.
  */
 export function budgetedDisk(disk: Disk, budget: DiskBudget, clock: Clock = systemClock): Disk {
   const { openReader } = disk;

@@ -12,7 +12,7 @@ export function processBudget(): DescriptorBudget {
   return budget;
 }
 
-/** `open` is undefined if the system cannot list the descriptors. */
+/** Returns the process's limit on file descriptors and the number that are open, if the system can list them. */
 export function descriptorUsage(): { readonly limit: number; readonly open: number | undefined } {
   return { limit: processBudget().limit, open: openFileCount() };
 }

@@ -3,8 +3,8 @@ import { systemCodeOf } from '../../platform/index.js';
 import type { HandlePool } from './handle-pool.js';
 
 /**
- * The disk operations that the log, the hard state and the marker need. The server uses `nodeDisk`. The simulator's
- * implementation loses and corrupts data as real disks do.
+ * The disk operations that the storage layer needs. The server uses `nodeDisk`. The simulator's implementation loses
+ * and corrupts data as real disks do.
  *
  * Paths use `/` or the host's separator. No method creates parent directories. Calls reject with the operating system's
  * error, after which the node stops, because the state of the written data is unknown.
@@ -47,7 +47,10 @@ export interface Disk {
 /** Limits the files that all users of a disk keep open. */
 export interface DiskBudget {
   readonly databases: HandlePool;
-  /** One slot covers a replica's hard state and marker. Take it before a slot for a database. */
+  /**
+   * Limits the replicas that have their hard state and marker files open, at one slot per replica. Acquire this slot
+   * before a slot for a database.
+   */
   readonly replicaFiles: HandlePool;
   readonly indexFiles: number;
 }
@@ -56,7 +59,10 @@ export type FileSystem = Omit<Disk, 'createDatabase' | 'openDatabase' | 'databas
 
 export interface DatabaseFault {
   readonly problem: string;
-  /** An open database would read the corrupt block unchecked, so it must be reopened. */
+  /**
+   * Whether the fault is in a LevelDB table. An open database would read the corrupt block without verifying it, so the
+   * database must be reopened.
+   */
   readonly isInTable: boolean;
 }
 
@@ -65,7 +71,7 @@ export interface DatabaseReader {
 }
 
 export interface FileOptions {
-  /** Marks the journal. After a crash, startup needs enough space to write its contents a second time. */
+  /** Set for the journal file. After a crash, startup needs enough space to write its contents a second time. */
   readonly isJournal?: boolean;
 }
 
@@ -128,7 +134,7 @@ export interface DiskDatabase {
 export { systemCodeOf };
 
 const FULL_CODES: ReadonlySet<string | undefined> = new Set(['ENOSPC', 'EDQUOT']);
-/** The same errors as they appear in LevelDB's messages on Linux, macOS and Windows. */
+/** The messages that LevelDB uses for a full disk or an exhausted quota on Linux, macOS and Windows. */
 const DISK_FULL_MESSAGES = [
   'No space left on device',
   'Disk quota exceeded',

@@ -14,7 +14,10 @@ export class EnvironmentFailure extends FlotillaError {
 
 /** System errors that describe a file itself: it is missing, of the wrong type, or on an unreadable sector. */
 const FILE_FAULTS = ['ENOENT', 'ENOTDIR', 'EISDIR', 'EIO', 'EBADMSG', 'EUCLEAN'];
-/** The same errors in LevelDB's messages. LevelDB reports a read past the end of a table as an invalid argument. */
+/**
+ * Matches the errors of `FILE_FAULTS` in LevelDB's messages. LevelDB reports a read past the end of a table as an
+ * invalid argument.
+ */
 const LEVEL_FILE_FAULTS =
   /No such file|Not a directory|Is a directory|Input\/output error|Invalid argument|cannot find the (file|path)/;
 const OUT_OF_MEMORY = /allocation failed|failed to allocate|cannot allocate memory|not enough memory|out of memory/i;
@@ -32,7 +35,7 @@ export function isEnvironmentFailure(error: unknown): boolean {
   return false;
 }
 
-/** Call this before recording a caught error as corruption. */
+/** Rethrows an error that the host caused. Call this before recording a caught error as corruption. */
 export function rethrowEnvironmentFailure(error: unknown): undefined {
   if (isEnvironmentFailure(error)) throw error;
   return undefined;

@@ -1,6 +1,6 @@
 import type { Disk, DiskDatabase, DiskFile } from './disk.js';
 
-/** Both methods throw if the caller no longer owns its directory. */
+/** Checks that the caller still owns its directory. Both methods throw if it does not. */
 export interface Fence {
   check(): void;
   /** May reuse the result of a very recent check, so it is cheap enough for every append. */

@@ -5,12 +5,12 @@ import { FIRST_VERSION, VERSION_4, VERSION_5 } from '../../base/index.js';
  * know the file's format. That format number therefore encodes the cluster version that the other files may require.
  */
 
-/** The cluster versions of the formats 1, 2 and so on. */
+/** The cluster version that each format number stands for, starting with format 1. */
 const GUARDED_VERSIONS = [FIRST_VERSION, VERSION_4, VERSION_5];
 
 export const NEWEST_GUARD_FORMAT = GUARDED_VERSIONS.length;
 
-/** Returns the format that locks out releases that do not support a cluster version. */
+/** Returns the format number that releases without support for this cluster version refuse to open. */
 export function guardFormatOf(version: number): number {
   return GUARDED_VERSIONS.findLastIndex((each) => each <= version) + 1;
 }

@@ -10,7 +10,7 @@ export interface Evictable {
 
 /**
  * A strict limit on open handles. If all slots are taken, opening waits until the least recently used handle has been
- * closed. A handle must not be used inside the use of another from the same pool, because that could deadlock.
+ * closed. Code that is using one handle must not use a second handle from the same pool, because that could deadlock.
  */
 export class HandlePool implements BudgetUse {
   readonly limit: number;

@@ -1,6 +1,6 @@
 /** A read that takes longer than this has probably waited for the device. */
 const CACHED_READ_MS = 0.05;
-/** Inline reads pause once their time in excess of `CACHED_READ_MS` adds up to this. */
+/** Inline reads are suspended once the time that they took beyond `CACHED_READ_MS` adds up to this total. */
 const BLOCKED_MS_MAX = 25;
 /** Inline reads resume after this multiple of the blocked time. */
 const PAUSE_RATIO = 10;

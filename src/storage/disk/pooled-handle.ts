@@ -41,7 +41,7 @@ export class PooledHandle<Resource> implements Evictable {
     }
   }
 
-  /** Postpones the closing of an open resource. */
+  /** Marks the resource as recently used, so that the pool closes it later. */
   touch(): void {
     if (this.isOpen) this.options.pool?.touch(this);
   }

@@ -9,12 +9,18 @@ import type { MergeOutcome, MergeRequest, MergeResponse } from './merge-thread.j
 import { OpenFiles } from './open-files.js';
 
 const SLICE_MS = 10;
-/** A longer slice has mostly waited for a core or the disk. */
+/** The most work time that one slice counts for. A longer slice has mostly waited for a CPU core or the disk. */
 const CHARGED_MS_MAX = 2 * SLICE_MS;
-/** These files use the process's reserved descriptors. Inputs are read in large chunks, so reopening them is cheap. */
+/**
+ * The number of files that a merge keeps open, taken from the process's reserved descriptors. Inputs are read in large
+ * chunks, so reopening them is cheap.
+ */
 const OPEN_FILES = 4;
 
-/** Pauses a merge after each slice, so that it works for about a given share of the time, and ends a stopped one. */
+/**
+ * Throttles a merge by pausing after each time slice, so that it runs for about the given fraction of the time. Also
+ * aborts the merge once it has been stopped.
+ */
 class MergeSlices implements TimeSlices {
   isStopped = false;
   private readonly share: number;
@@ -35,7 +41,7 @@ class MergeSlices implements TimeSlices {
   }
 }
 
-/** Concurrent merges take turns at each read. */
+/** The running merges, by id. They interleave whenever one waits for a read. */
 const running = new Map<number, MergeSlices>();
 
 async function merge(id: number, directory: string, job: MergeJob): Promise<void> {

@@ -15,7 +15,10 @@ export class OpenFiles {
   private readonly disk: Pick<Disk, 'openFile'>;
   private readonly limit: number;
   private readonly files = new Map<string, OpenFile>();
-  /** An evicted file stays open until its reads end, so this also limits the excess over `limit`. */
+  /**
+   * Limits concurrent reads. An evicted file stays open until its reads end, so this also caps the number of open files
+   * above `limit`.
+   */
   private readonly reads = new Semaphore(8);
   private uses = 0;
 

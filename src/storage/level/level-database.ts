@@ -174,7 +174,7 @@ class LevelDatabase implements DiskDatabase {
 
   /**
    * LevelDB compacts only tables that overlap, and a Raft log's tables do not. Rewriting the first and last key
-   * unchanged creates a table that overlaps all of them. No other write may be in progress.
+   * unchanged creates a table that overlaps all the existing tables. No other write may be in progress.
    */
   async merge(tables: readonly LiveTable[]): Promise<void> {
     const from = keyOf(Math.min(...tables.map(({ first }) => first)));
@@ -239,7 +239,10 @@ const BLOCK_CACHE_BYTES = 256 * 1024;
 
 /** The maximum number of values per `getMany` call. Their size is estimated from the values read so far. */
 const READ_ENTRIES = 256;
-/** The maximum for a read's first call, whose size estimate comes only from the previous read. */
+/**
+ * The maximum number of values in the first `getMany` call of a read, whose size estimate comes only from the previous
+ * read.
+ */
 const FIRST_ENTRIES = 8;
 
 /** The maximum number of entries per iterator call, which matters if values are very small. */

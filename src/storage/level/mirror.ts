@@ -62,7 +62,8 @@ async function requireReadable(path: string): Promise<void> {
 async function mirror(path: string, view: string): Promise<void> {
   await mkdir(view, { recursive: true });
   const entries = await readdir(path, { withFileTypes: true });
-  // LevelDB may reuse the name of a table that its manifest does not list, and would then write through the link.
+  // LevelDB may create a new table under the name of one that its manifest does not list. If that name were a symbolic
+  // link, LevelDB would overwrite the original file.
   const tables = entries.some(({ name }) => name === 'CURRENT') ? await unlessDataLoss(liveTables(resolve(path))) : [];
   for (const entry of entries) {
     const [from, to] = [resolve(path, entry.name), join(view, entry.name)];

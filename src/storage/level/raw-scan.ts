@@ -83,7 +83,7 @@ function withoutBlockHeaders(log: Buffer): Buffer {
   return Buffer.concat(parts);
 }
 
-/** Each block includes its trailer. */
+/** Returns the blocks of a table file, each including its trailer. */
 async function blocksOf(file: TableFile): Promise<Buffer[]> {
   const content = await readableBytes(file);
   try {

@@ -36,8 +36,8 @@ export interface GroupSettings extends DatabaseSettings {
 }
 
 /**
- * A replica's files are an outdated copy. That copy may also lack newer replicas and tombstones, which cannot be
- * detected, so quarantining only this replica would not be enough.
+ * Reports that a replica's files are an outdated copy. The same copy of the node's directory may also lack newer
+ * replicas and tombstones, which cannot be detected, so quarantining only this replica would not be enough.
  */
 export class OutdatedReplica extends FlotillaError {
   constructor(damage: FlotillaError) {
@@ -74,7 +74,7 @@ export async function createGroupFiles(
   await disk.remove(unfinished);
   await disk.makeDirectory(unfinished);
   await disk.makeDirectory(segmentsPath(unfinished));
-  // Stamp the files now, because the node may restart before it opens this Raft group.
+  // Write the boot number into the files now, because the node may restart before it opens this Raft group.
   await HardStateFile.create(disk, hardStatePath(unfinished), {
     ...hardState,
     boot,
@@ -112,15 +112,15 @@ export async function cleanGroupsDirectory({ disk }: GroupSettings, groupsPath: 
 }
 
 /**
- * Returns a description of the problem if the marker predates the boot recorded in the hard state. Such a marker would
- * validate equally old segments, although more records have been acknowledged since.
+ * Returns a description of the problem if the `marker` file is older than the boot recorded in the hard state. Such a
+ * marker would let equally old segments pass verification, although more records have been acknowledged since.
  */
 export function describeOutdatedMarker(
   marker: SlotsOnDisk<Marker> | undefined,
   { boot, markerSequence }: StoredHardState,
 ): string | undefined {
   if (marker?.newest === undefined || markerSequence === undefined) return undefined;
-  // The offline tools of older releases drop the marker's stamp without changing the hard state.
+  // The offline tools of older releases drop the boot number from the marker without changing the hard state.
   return describeOutdated(marker.newest.boot ?? (marker.sequence < markerSequence ? -1 : boot), boot);
 }
 
@@ -153,8 +153,8 @@ export async function openGroup(
     const hardState = await HardStateFile.open(disk, hardStatePath(directory));
     opened.push(hardState);
     older = describeOutdated(hardState.stored.boot, stampedBoot);
-    // Check this first. Opening the marker advances its sequence, and its content determines which segments are
-    // deleted.
+    // Check the marker's age before opening it. Opening advances its sequence number, and its content determines which
+    // segments are deleted.
     const olderMarker = describeOutdatedMarker(await readSlots<Marker>(disk, markerPath(directory)), hardState.stored);
     if (olderMarker !== undefined) throw new FlotillaError('DATA_LOSS', `${markerPath(directory)} is ${olderMarker}`);
     const marker = await TwoSlotFile.open<Marker>(disk, markerPath(directory));

@@ -16,8 +16,8 @@ import type { GroupWrite } from './write-queue.js';
 type StateFile = Pick<TwoSlotFile<unknown>, 'path' | 'isIntact' | 'restore'>;
 
 /**
- * The storage of one Raft group: its hard state, log and marker. Writes must be serialized, and reads may run
- * concurrently with them.
+ * The storage of one Raft group: its hard state, its log, and the marker file that records how far the log extends.
+ * Writes must be serialized, and reads may run concurrently with them.
  */
 export class GroupStore implements StreamLog {
   readonly recovered: RecoveredGroup;
@@ -26,7 +26,7 @@ export class GroupStore implements StreamLog {
   /** The hard state and the marker, which are open only while the replica is being written to. */
   private readonly files: PooledHandle<void>;
   private readonly stateFiles: readonly StateFile[];
-  /** The state files that the next write must restore first. */
+  /** The state files (hard state or marker) that were found corrupt. The next write restores them first. */
   private readonly corruptFiles = new Set<StateFile>();
   private readonly settings: Pick<DatabaseSettings, 'healing' | 'wakeWriter'>;
   private isClosed = false;
@@ -139,7 +139,8 @@ export class GroupStore implements StreamLog {
   }
 
   /**
-   * Marks the replica corrupt. The next write runs `moveAway` instead, with the records that are only in the journal.
+   * Marks the replica corrupt. The next write calls `moveAway` instead of writing, and passes it the records that exist
+   * only in the journal.
    */
   markCorrupt(damage: FlotillaError, moveAway: NonNullable<GroupStore['quarantine']>): void {
     this.damage = damage;
@@ -265,8 +266,8 @@ export class GroupStore implements StreamLog {
     const staged = await this.log.stage(checkpoint);
     await this.marker.writeBoth({ ...this.markerAt(before), commitIndex: before.index, beginIndex: before.index });
     await this.log.swap(staged);
-    // Advance these only after the swap. The old log's uncommitted suffix may conflict with the leader's log, and
-    // readers would otherwise see it as committed.
+    // Advance these indexes only after the swap. The old log's uncommitted suffix may conflict with the leader's log,
+    // and readers would otherwise see it as committed.
     this.committed = before.index;
     this.begin = before.index;
   }

@@ -6,7 +6,10 @@ import { type Disk, TwoSlotFile } from '../disk/index.js';
 export interface StoredHardState extends HardState {
   /** The last boot that opened the file, or 0 if none has. Used to detect an outdated copy. */
   readonly boot: number;
-  /** The marker's slot sequence when that boot stamped it. Releases before 0.3.0 drop this field at startup. */
+  /**
+   * The marker file's sequence number at the time when `boot` was written to the marker. Releases before 0.3.0 drop
+   * this field at startup.
+   */
   readonly markerSequence?: number | undefined;
   /** The replica id. It is stored with the vote, so that a replica cannot lose one and keep the other. */
   readonly replica?: number | undefined;

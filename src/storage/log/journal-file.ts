@@ -35,7 +35,10 @@ export const ENTRY_HEADER_BYTES = 12;
 
 const RECORDS_NAME = 'journal';
 const MARKER_NAME = 'journal.marker';
-/** Release ad8c9e0 deletes `*.new` files at startup, so this file never outlives a journal that it replays. */
+/**
+ * An empty file that exists while the journal is in use. Release ad8c9e0 deletes `*.new` files at startup, so it does
+ * not leave this file behind when it replays and removes a journal.
+ */
 export const JOURNAL_WITNESS = 'uses-journal.new';
 export const JOURNAL_NAMES: readonly string[] = [RECORDS_NAME, MARKER_NAME, JOURNAL_WITNESS];
 
@@ -187,12 +190,12 @@ export async function readJournal(disk: Disk, groupsPath: string, boots?: Boots)
   if (marker === undefined && wasInUse)
     throw new FlotillaError('DATA_LOSS', `${path} is missing, but it was in use when the node stopped`);
   const found = new Map<GroupId, LogRecord[]>();
-  // The removal of the marker is not fsynced, so a zero marker can survive later restarts.
+  // The removal of the marker is not fsynced, so a marker with length 0 can survive later restarts.
   if (marker === undefined || (marker.bytes === 0 && content.byteLength === 0 && !wasInUse)) return found;
   const older = describeOutdatedJournal(marker, boots);
   if (older !== undefined) throw new FlotillaError('DATA_LOSS', `${markerPath} is ${older}`);
   if (frameAt(content, 0) !== undefined && !hasSaltOf(marker, content, 0)) {
-    // A rewind changes the marker first, once every record is in its segment.
+    // A rewind was interrupted. It resets the marker first, and only after every record is in its segment.
     if (marker.bytes === 0) return found;
     throw new FlotillaError(
       'DATA_LOSS',

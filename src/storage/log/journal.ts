@@ -71,7 +71,7 @@ export class Journal {
   /** Set during a drain, when the journal accepts no new records. */
   private draining: Draining | undefined;
   private timer: Timer | undefined;
-  /** The number of files that have been deleted. */
+  /** The number of times that the journal file has been deleted. */
   removedFiles = 0;
 
   constructor(options: JournalOptions) {
@@ -127,7 +127,9 @@ export class Journal {
     await Promise.all(own);
   }
 
-  /** Empties the journal if a drain has finished. Runs after one write is acknowledged and before the next starts. */
+  /**
+   * Empties the journal if a drain has finished. Runs after one write is acknowledged and before the next write starts.
+   */
   async emptyIfDrained(): Promise<void> {
     if (this.draining?.unflushed.length !== 0) return;
     await (this.draining.keepsFile ? this.file?.rewind() : this.removeFile());
@@ -146,7 +148,10 @@ export class Journal {
     return this.heldBytes > 0 || this.file !== undefined;
   }
 
-  /** A drain costs each Raft group two fsyncs, so each should have accumulated several batches by then. */
+  /**
+   * Whether the journal is due for a drain. A drain costs each Raft group two fsyncs, so each Raft group should have
+   * accumulated several batches by then.
+   */
   private get isFull(): boolean {
     const { journalBytes, journalBytesPerGroup, journalBytesMax } = LIMITS;
     const wantedBytes = Math.max(journalBytes, this.journaledGroups.size * journalBytesPerGroup);

@@ -20,14 +20,17 @@ export class LogCheckpoints {
   private readonly read: GroupLog['read'];
   /** Every segment that starts at or before this index has a checkpoint. */
   private through = logIndex(0);
-  /** A cut point inside a segment. It is kept in memory until the log starts there or later. */
+  /**
+   * The checkpoint of a cut point (an index up to which the log can be deleted) that lies inside a segment. It is kept
+   * in memory until the log starts there or later.
+   */
   private inner: Checkpoint | undefined;
   /** The checkpoint at the start of a truncated log, which cannot be rebuilt from records. */
   private first: IndexedState | undefined;
   /** The indexes whose checkpoint has been written or read. Others may not exist yet. */
   private readonly stored = new Set<LogIndex>();
   private readonly writes = new SerialQueue();
-  /** The erasure that is being purged, or was purged last. */
+  /** The index of the erasure record that is being purged, or that was purged last. */
   private erasureIndex = logIndex(0);
 
   constructor(parts: LogParts, machine: StoredMachine, read: GroupLog['read']) {
@@ -50,7 +53,7 @@ export class LogCheckpoints {
     return (segments.lastWhere(({ before }) => before.index <= limit) ?? segments.oldest).before.index;
   }
 
-  /** Makes a committed record inside a segment a cut point, replacing the previous inner cut point. */
+  /** Allows the log to be cut at a committed record inside a segment. Replaces the previous such cut point. */
   async addInner(origin: Omit<Checkpoint, 'state'>): Promise<void> {
     const { segments, removals } = this.parts;
     const { index } = origin.before;
@@ -62,7 +65,10 @@ export class LogCheckpoints {
     });
   }
 
-  /** Purges a segment's checkpoint, and those in memory, if they precede an erasure record. */
+  /**
+   * Removes erased data from a segment's checkpoint and from the checkpoints in memory, if they precede the erasure
+   * record at `erasureIndex`.
+   */
   async purge(segment: Segment, erasureIndex: LogIndex): Promise<void> {
     const { index } = segment.before;
     this.erasureIndex = erasureIndex;
@@ -90,7 +96,10 @@ export class LogCheckpoints {
     for (const index of this.stored) if (index < through) this.stored.delete(index);
   }
 
-  /** Keeps the first checkpoint in memory for the scrub. Call it whenever the start of the log has moved. */
+  /**
+   * Keeps the first checkpoint in memory, so that the scrub can restore its file. Call this whenever the start of the
+   * log has moved.
+   */
   async keepFirst(): Promise<void> {
     const { segments, settings } = this.parts;
     const { oldest } = segments;
@@ -101,7 +110,10 @@ export class LogCheckpoints {
     this.first = state && { index, state };
   }
 
-  /** Verifies a segment's checkpoint, and restores it from memory or from the checkpoint and records before it. */
+  /**
+   * Verifies a segment's checkpoint. A corrupt one is restored from memory, or rebuilt from the previous checkpoint and
+   * the records in between.
+   */
   async scrub(segment: Segment, pace: Pace): Promise<void> {
     const { segments, removals, settings } = this.parts;
     const { observer } = settings.healing;
@@ -149,14 +161,16 @@ export class LogCheckpoints {
 
   /**
    * Verifies the checkpoints up to a committed index at startup, and returns the state at that index. Checks all of
-   * them, so that a corrupt one is repaired before a second one fails. Throws DATA_LOSS if the first is lost.
+   * them, so that a corrupt checkpoint is repaired before a second one becomes corrupt. Throws DATA_LOSS if the first
+   * checkpoint of the log is lost.
    */
   async recover(index: LogIndex): Promise<StateMachine> {
     const { segments } = this.parts;
     await this.decodedAt(segments.oldest);
     await this.keepFirst();
     for (const { before } of [...segments.all]) {
-      // If the records needed to rebuild it are corrupt too, it is rebuilt on demand after they have been repaired.
+      // If the records needed to rebuild a checkpoint are corrupt too, the checkpoint is rebuilt on demand after they
+      // have been repaired.
       if (before.index < index) await unlessDataLoss(this.stateAt(before.index));
     }
     const state = await this.stateAt(index);

@@ -15,14 +15,20 @@ import {
 import type { Segment } from '../segment/index.js';
 import type { SegmentedLog } from './segmented-log.js';
 
-/** A record that a purge has rewritten. If it is found unpurged, an old copy of its segment was put back. */
+/**
+ * A sample record that a purge has rewritten. If that record is later found unpurged, its segment has been replaced
+ * with an old copy.
+ */
 type Witness = readonly [index: LogIndex, purgedBy: LogIndex];
 
-/** The content of a replica's `purged` file. Without a valid one, all erasures in the log are purged again. */
+/**
+ * The content of a replica's `purged` file. If the file is missing or invalid, all erasures in the log are purged
+ * again.
+ */
 interface PurgedFile {
   readonly incarnation: string;
   readonly through: LogIndex;
-  /** At most one per segment. */
+  /** Sample records that reveal a restored old segment, at most one per segment. */
   readonly witnesses: readonly Witness[];
 }
 
@@ -46,7 +52,10 @@ export class LogPurge implements StoredPurge {
   private readonly node: NodePurge;
   private readonly incarnation: string;
   private witnesses: readonly Witness[] = [];
-  /** The erasure record up to which a segment is known to be purged, so that a retry skips it. */
+  /**
+   * For each segment, the last erasure record whose data is known to be purged from it, so that a retry skips the
+   * segment.
+   */
   private readonly checked = new WeakMap<Segment, LogIndex>();
 
   private constructor(log: SegmentedLog, node: NodePurge) {
@@ -62,7 +71,7 @@ export class LogPurge implements StoredPurge {
     purge.noteErasure(stored.through);
     for (const [index, purgedBy] of stored.witnesses) {
       if (index <= log.parts.segments.oldest.before.index) continue;
-      // A corrupt segment is repaired from peers that have applied the erasure.
+      // A corrupt segment needs no purge, because it is repaired from peers that have applied the erasure.
       const records = await unlessDataLoss(log.read(index, index, 1));
       if (records !== undefined && (records[0]?.purgedBy ?? 0) < purgedBy) return purge;
     }
@@ -118,7 +127,8 @@ export class LogPurge implements StoredPurge {
   private async purgeSegment(segment: Segment, erased: Erased, pacing: PurgePacing): Promise<void> {
     const { checkpoints, parts } = this.log;
     const { before, tail } = segment;
-    // Snapshots and webhook responses before the previous erasure are already gone.
+    // The previous purge has already removed the aggregate snapshots and webhook responses that precede its erasure
+    // record.
     const isNew = tail.index > this.through;
     if (!isNew && !erased.counters.overlaps(before.nextCounter, tail.nextCounter - 1)) {
       this.checked.set(segment, erased.through);
@@ -137,14 +147,20 @@ export class LogPurge implements StoredPurge {
     }
   }
 
-  /** LevelDB keeps truncated records in its files. A truncation happens shortly before the start of a term. */
+  /**
+   * Whether a segment's LevelDB files may still contain records that were truncated from the log. A truncation happens
+   * shortly before the start of a term.
+   */
   private mayHoldTruncated(segment: Segment): boolean {
     const following = this.log.parts.segments.following(segment);
     const starts = [...segment.termStarts, ...(following?.termStarts ?? [])];
     return starts.some(({ index }) => index > Math.max(1, this.through));
   }
 
-  /** Also notes a witness in a segment that an interrupted purge has already rewritten. */
+  /**
+   * Whether a segment still contains erased data. If an interrupted purge has already rewritten the segment, this also
+   * records a `Witness` for it.
+   */
   private async holdsErased(segment: Segment, erased: Erased, { turns, pace }: PurgePacing): Promise<boolean> {
     const last = logIndex(Math.min(segment.tail.index, erased.through - 1));
     for (let next = logIndex(segment.before.index + 1); next <= last; ) {
@@ -184,7 +200,7 @@ export class LogPurge implements StoredPurge {
     return replacement;
   }
 
-  /** Keeps the most recently purged record of each segment. */
+  /** Keeps the most recently purged record of each segment as its `Witness`. */
   private noteWitness({ before, tail }: Segment, records: readonly LogRecord[]): void {
     const isInside = ([index]: Witness): boolean => index > before.index && index <= tail.index;
     for (const { index, purgedBy } of records) {

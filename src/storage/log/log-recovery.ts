@@ -209,8 +209,8 @@ async function openSegment(
 }
 
 /**
- * Verifies the marked record if it is in a sealed segment. That happens after a crash during a truncation, or if the
- * marker's newer slot is corrupt.
+ * Verifies the record that the marker names if it is in a sealed segment. That happens after a crash during a
+ * truncation, or if the marker's newer slot is corrupt.
  */
 async function requireMarked(
   marker: Marker,

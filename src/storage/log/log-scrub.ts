@@ -72,7 +72,7 @@ export class LogScrub {
     });
   }
 
-  /** Footers are not kept in memory, so a corrupt one is repaired by rebuilding the segment from its records. */
+  /** Footers are not kept in memory, so a corrupt footer is repaired by rebuilding the segment from its records. */
   private checkFooter(segment: Segment): Promise<void> {
     return this.log.withRepair(async () => {
       if (!segment.isSealed || !this.isCurrent(segment)) return;
@@ -89,7 +89,10 @@ export class LogScrub {
     await pace(segment.bytes);
   }
 
-  /** Opening a database verifies its files. One that is already open may have cached or mapped them before a fault. */
+  /**
+   * Opening a database verifies its files. A database that is already open may have cached or mapped them before they
+   * became corrupt.
+   */
   private async checkSealed(segment: Segment, pace: Pace): Promise<void> {
     if (segment.database.isOpen && this.log.settings.disk.checkDatabase !== undefined)
       await this.checkOpen(segment, pace);
@@ -112,7 +115,8 @@ export class LogScrub {
     const { group, directory, database } = segment;
     const damage = new CorruptSegmentError(segment, `group ${group}: ${fault.problem}`);
     if (fault.isInTable) await database.close();
-    // An empty segment cannot be sealed. If a write cannot open it, the replica is quarantined then.
+    // A repair must seal the segment, which is impossible if it is empty. The replica is quarantined later if a write
+    // cannot open the segment.
     if (segment.tail.index === segment.before.index)
       this.log.settings.healing.observer.damaged(group, directory, damage);
     else await this.log.repairs.repairNow(damage);

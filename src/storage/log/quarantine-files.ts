@@ -9,14 +9,20 @@ import { tombstoneName } from './tombstones.js';
 
 const SUFFIX = '.quarantined';
 
-/** Safety depends only on the existence of a note, so a corrupt one still counts. */
+/**
+ * Stands in for a corrupt quarantine note. Safety depends only on the existence of the note, so a corrupt note still
+ * counts.
+ */
 const UNREADABLE: QuarantineNote = { reason: 'the quarantine note is corrupt', path: '', atMs: 0 };
 
 export function quarantineNotePath(groupsPath: string, group: GroupId): string {
   return join(groupsPath, `${group}${SUFFIX}`);
 }
 
-/** Reads the quarantine markers. While one exists, its group's directory is missing or is an incomplete replacement. */
+/**
+ * Reads the quarantine notes (`<id>.quarantined`). While a note exists, the directory of its Raft group is missing or
+ * is an incomplete replacement.
+ */
 export async function readQuarantineNotes(
   disk: Disk,
   groupsPath: string,

@@ -12,7 +12,7 @@ const SET_ASIDE = /^(damaged|replaced)-\d+$/;
 export interface ErasedReplica {
   readonly group: GroupId;
   readonly incarnation: string;
-  /** The erasure record. */
+  /** The index of the erasure record. */
   readonly through: LogIndex;
   /** Whether the live replica votes, and therefore has every event that a copy of it had acknowledged. */
   readonly isVoter: boolean;
@@ -51,7 +51,10 @@ async function deleteCopyIn(disk: Disk, folder: string, replica: ErasedReplica):
   return entries.length > 0;
 }
 
-/** Keeps the readable records of the other Raft groups. Stale frames and corrupt bytes may belong to any of them. */
+/**
+ * Rewrites a copy of the journal without the records of the Raft group `erased`. Keeps only the readable records of the
+ * other Raft groups, because stale frames and corrupt bytes may belong to any Raft group.
+ */
 async function dropFromJournal(disk: Disk, folder: string, erased: GroupId): Promise<void> {
   const { frames, isComplete } = await salvageJournal(disk, folder);
   const kept = new Map<GroupId, LogRecord[]>();

@@ -52,7 +52,8 @@ export class Scrubber {
       try {
         await step((bytes) => this.pace(bytes));
       } catch (error) {
-        // Corruption has been reported, and a file that cannot be used now can wait for the next round.
+        // Expected errors are ignored: corruption has already been reported, and a file that cannot be used now is
+        // checked in the next round.
         if (!(error instanceof FlotillaError) && systemCodeOf(error) === undefined) throw error;
       }
     }

@@ -36,7 +36,7 @@ const SEAL_POLL_MS = 20;
 const rebuildingPath = (segmentsPath: string): string => join(dirname(segmentsPath), 'segments-rebuilding');
 const rebuiltPath = (segmentsPath: string): string => join(dirname(segmentsPath), 'segments-rebuilt');
 
-/** Turns a rebuild into a purge. */
+/** Changes the records while a segment is rebuilt. A purge uses this to remove erased data. */
 export interface Rewriting {
   /** Returns the records to store in place of these. A rejection abandons the rebuild. */
   rewrite(records: readonly LogRecord[]): Promise<readonly LogRecord[]>;
@@ -53,7 +53,9 @@ export class SegmentRepairs {
   private readonly failedRepairs = new Set<string>();
   private readonly queue = new SerialQueue();
   private closed = false;
-  /** The replica's last erasure record. Peers that have not applied it may still hold its events. */
+  /**
+   * The index of the replica's last erasure record. Peers that have not applied it may still hold the erased events.
+   */
   erasureIndex = logIndex(0);
 
   constructor(parts: LogParts) {
@@ -178,7 +180,9 @@ export class SegmentRepairs {
     }
   }
 
-  /** Performs steps 1 to 5. `fetched` is the number of records that came from peers. */
+  /**
+   * Rebuilds a segment (steps 1 to 5 at the top of this file). `fetched` is the number of records that came from peers.
+   */
   private async rebuild(
     damaged: Segment,
     rewriting?: Rewriting,
@@ -266,7 +270,8 @@ function contiguousPrefix(before: LogTail, records: readonly LogRecord[]): LogRe
 }
 
 /**
- * Finishes step 1 and performs steps 2 to 5. The old segment must be closed, and no other removal may run concurrently.
+ * Moves the rebuilt segment into place (the end of step 1, and steps 2 to 5, at the top of this file). The old segment
+ * must be closed, and no other removal may run concurrently.
  */
 async function replaceSegment(segmentsPath: string, name: string, disk: Disk): Promise<void> {
   for (const pathIn of [headerPath, checkpointPath]) {

@@ -33,7 +33,7 @@ interface StagedLog {
   readonly records?: readonly LogRecord[];
 }
 
-/** Performs step 1. */
+/** Creates the new log in `segments-staged/` (step 1 at the top of this file). */
 export async function stageSegments(
   segmentsPath: string,
   { group, machine }: Pick<SegmentHeader, 'group' | 'machine'>,
@@ -57,7 +57,7 @@ export async function stageSegments(
   return segment.header;
 }
 
-/** Performs step 3. The old segments must be closed. */
+/** Replaces the old segments with the staged log (step 3 at the top of this file). The old segments must be closed. */
 export async function swapSegments(segmentsPath: string, disk: Disk): Promise<void> {
   const parent = dirname(segmentsPath);
   const names = await disk.list(parent);

@@ -230,7 +230,8 @@ export class SegmentedLog {
     this.prepared = undefined;
     this.segments.push(next);
     full.awaitsSeal = false;
-    // A flush could make LevelDB read corrupt blocks, or drop the only intact copy from its memory.
+    // Do not flush a segment that was sealed early because of corruption. A flush could make LevelDB read corrupt
+    // blocks, or drop the only intact copy from its memory.
     if (isEarly) return;
     this.flushing = full.settle().catch((error: unknown) => {
       // Ignore the failure if the segment was removed or replaced in the meantime.

@@ -36,8 +36,8 @@ export class Tombstones {
   }
 
   /**
-   * Reads the tombstones among `names`. Adds a corrupt or outdated one to `corrupt`, or throws DATA_LOSS if that is not
-   * given.
+   * Reads the tombstones among `names`. Adds a corrupt or outdated tombstone to `corrupt`, or throws DATA_LOSS if
+   * `corrupt` is not given.
    */
   async load(names: readonly string[], corrupt?: Map<GroupId, FlotillaError>): Promise<void> {
     const stems = names.filter((name) => name.endsWith(SUFFIX)).map((name) => name.slice(0, -SUFFIX.length));
@@ -72,8 +72,8 @@ export class Tombstones {
   }
 
   /**
-   * Durably writes a tombstone. If the replica had not caught up with the previous tombstone, that one's last entry is
-   * kept.
+   * Durably writes a tombstone. If the replica had not caught up with the previous tombstone, the last entry of the
+   * previous tombstone is kept.
    */
   async write(group: GroupId, tombstone: Tombstone): Promise<void> {
     const { lastEntry } = this.of(group, tombstone.incarnation) ?? tombstone;

@@ -56,7 +56,7 @@ export interface GroupWrite {
 
 /**
  * Merges the requests into one write per Raft group, with the same effect as running them in order. Records that a
- * later request truncates are never written, and only the last hard state is.
+ * later request truncates are never written, and only the last hard state is written.
  */
 export function mergeByGroup(calls: readonly Pick<PendingWrite, 'requests'>[]): Map<GroupId, GroupWrite> {
   const merged = new Map<GroupId, GroupWrite>();

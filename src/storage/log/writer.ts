@@ -67,7 +67,7 @@ export class Writer {
       if (!journal.isDraining) journal.drain();
       await this.persist([]);
     }
-    // The write that deletes the file acknowledges its callers first.
+    // The write that deletes the file resolves its callers before the deletion, so wait for one more write.
     await this.persist([]);
   }
 

@@ -172,7 +172,8 @@ export class SegmentDatabase implements Buffering {
     openDatabases.forget(this);
     openDatabases.writeBuffers.forget(this);
     try {
-      // Otherwise the next write would wait for the recovery of a large write-ahead log.
+      // Flush an idle database before closing it. Otherwise the next write would wait for the recovery of a large
+      // write-ahead log.
       if (isIdle && bytes >= BUFFERED_BYTES_MIN && healing.disk.hasSpaceFor(bytesToOpen(bytes)))
         await database.settle();
     } finally {
@@ -222,7 +223,7 @@ export class SegmentDatabase implements Buffering {
       return await disk.openDatabase(this.path, { required: this.required, mayMerge, ...options });
     } catch (error) {
       const code = error instanceof FlotillaError ? error.code : 'INTERNAL';
-      // No record is affected, so a read can simply fail. A write reports its own failure.
+      // These errors affect no record, so a read can simply fail. A write reports its own failure.
       if (code === 'DATA_LOSS' || code === 'DISK_NEARLY_FULL' || code === 'LIMIT_REACHED') throw error;
       const failure = new FlotillaError(code, `${this.path} can't be opened: ${messageOf(error)}`, { cause: error });
       if (!this.exists) throw failure;

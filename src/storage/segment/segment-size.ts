@@ -2,7 +2,7 @@ import type { GroupId } from '../../base/index.js';
 
 /** The number of distinct segment sizes, which consecutive Raft groups cycle through. */
 const SIZES = 64;
-/** The approximate fraction by which the smallest size is below the maximum. */
+/** The approximate fraction by which the smallest segment size is below the maximum. */
 const SPREAD = 0.25;
 
 /**

@@ -43,7 +43,7 @@ export function stopAtCorruption(records: readonly LogRecord[], error: unknown):
   throw error;
 }
 
-/** The part of a sealed segment's summary that stays in memory. The footer's other lists would use too much. */
+/** The part of a sealed segment's summary that stays in memory. The footer's other lists would use too much memory. */
 type Sealed = Pick<ContentsSummary, 'tail' | 'bytes' | 'eventBytes' | 'termStarts'>;
 
 /**
@@ -226,9 +226,9 @@ export class Segment {
   }
 
   /**
-   * Finds the first record that satisfies `isSought`. It lies between the first landmark that satisfies `isBehind` and
-   * the previous one, and the segment's first record is always a landmark. `isSought` also receives the total size of
-   * the event records before the record.
+   * Finds the first record that satisfies `isSought`, using the landmarks (the segment's sparse index). The record lies
+   * between the first landmark that satisfies `isBehind` and the previous landmark. The segment's first record is
+   * always a landmark. `isSought` also receives the total size of the event records before the record.
    */
   private async search(
     isBehind: (landmark: Landmark) => boolean,
@@ -364,8 +364,8 @@ export class Segment {
     if (record.index !== index) throw this.corruptionError(index, `found record ${record.index} instead`);
     if (before !== undefined && !follows(before, record))
       throw this.corruptionError(index, 'it does not continue the record before it');
-    // A copy of the database from before a truncation holds a valid chain of other records, which only their terms
-    // reveal.
+    // A copy of the database from before a truncation holds different records with a valid checksum chain. Only their
+    // terms reveal that they are outdated.
     if (this.isSealed && record.term !== termAt(index, this.before, this.termStarts))
       throw this.corruptionError(
         index,
