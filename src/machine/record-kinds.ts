@@ -8,9 +8,12 @@ export interface RecordKindTraits {
   readonly since: number;
   /** Whether commands that arrive together share one record. By default, each command gets a separate record. */
   readonly isShared?: true;
-  /** Set if the record is stamped with its append time. Only a `needed` kind waits until the time is known. */
+  /**
+   * Set if the record is stamped with its append time. With `needed`, the append waits until the time is known. With
+   * `where known`, it does not wait.
+   */
   readonly time?: 'needed' | 'where known';
-  /** Whether it is accepted when disks are full, because it frees space or uses very little. */
+  /** Whether the record is accepted when disks are full, because it frees space or uses very little. */
   readonly isTakenUnderPressure?: true;
 }
 

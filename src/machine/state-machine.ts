@@ -24,7 +24,7 @@ export interface Command {
   readonly eventCount: number;
   /** Whether the command is appended regardless of the state, without any lookup. */
   readonly isUnconditional?: boolean;
-  /** Whether the command is accepted on a nearly full disk, although its kind is not. */
+  /** Whether this command is accepted on a nearly full disk, even though other commands of its kind are rejected. */
   readonly isTakenUnderPressure?: boolean;
   /** Overrides the record's log time, in UTC milliseconds. Defaults to the time of the append. */
   readonly appendedMs?: number;

@@ -22,7 +22,9 @@ export interface ApiKey extends AccountState {
 }
 
 export interface NewSecret extends Pick<ApiKey, 'name' | 'hash'> {
-  /** When previous secrets expire. 0 expires them immediately, regardless of any node's clock. */
+  /**
+   * When the previous secrets expire, in UTC milliseconds. 0 expires them immediately, regardless of any node's clock.
+   */
   readonly previousUntilMs: number;
 }
 

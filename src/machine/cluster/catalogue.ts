@@ -6,7 +6,7 @@ export interface CatalogueEntry {
   readonly name: string;
   /** Never reused for another stream. */
   readonly group: GroupId;
-  /** 32 hexadecimal digits. */
+  /** Identifies this stream's history, as 32 hexadecimal digits. A recreated stream has a different incarnation. */
   readonly incarnation: string;
   /** Absent if every member has a replica. */
   readonly placement?: Placement;
@@ -18,20 +18,20 @@ export interface CatalogueEntry {
 
 /** The desired placement of a stream's replicas. */
 export interface Placement {
-  /** The requested number of replicas. A cluster with fewer members has fewer. */
+  /** The requested number of replicas. If the cluster has fewer members than this, the stream has fewer replicas. */
   readonly wanted: number;
   /** The members that have a replica or are assigned one. */
   readonly replicas: readonly ActorId[];
   /** The preferred leader, one of `replicas`. */
   readonly leader: ActorId;
   /**
-   * The Raft configuration before the first record, which the founders' replicas start with. Empty for a restored
-   * stream.
+   * The members that the stream was created on. Their replicas start with this list as the Raft configuration before
+   * the first record. Empty for a restored stream.
    */
   readonly founders: readonly NodeInstance[];
   /**
-   * Replicas that were added later and start without that configuration. This includes a founder that lost its replica
-   * and was assigned a new one.
+   * Members whose replicas were added later and start without the `founders` configuration. This includes a founder
+   * that lost its replica and was assigned a new one.
    */
   readonly later: readonly ActorId[];
   /** Members that previously had a replica. Absent if the stream has never moved. */

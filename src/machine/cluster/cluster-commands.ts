@@ -17,7 +17,7 @@ export interface ClusterMember extends Member {
 /** Key fingerprints by instance id, for members created by release a8c31cb. Their ids are not fingerprints. */
 export type KeyPins = Readonly<Record<string, string>>;
 
-/** In {@link KeyPins}: the member has not presented a key yet. */
+/** The value in {@link KeyPins} for a member that has not presented a key yet. */
 export const UNPINNED = '';
 
 /** The result of applying the committed records of group 0. */
@@ -28,11 +28,11 @@ export interface ClusterState extends Accounts {
   readonly activeVersion: number;
   /** Present if the cluster was founded by release a8c31cb and has been migrated. */
   readonly isMigrated?: true;
-  /** Lists every member that such a cluster had when it was migrated. */
+  /** The pinned keys of a migrated cluster. It lists every member that the cluster had at the time of the migration. */
   readonly migratedKeys?: KeyPins;
   /** Sorted by actor id. */
   readonly members: readonly ClusterMember[];
-  /** The vouchers of the most recently added members, sorted by index. */
+  /** Signed proofs of membership for the most recently added members, sorted by index. */
   readonly vouchers: readonly Voucher[];
   /** The stream catalogue, in creation order. */
   readonly streams: readonly CatalogueEntry[];

@@ -90,7 +90,7 @@ function rejectionOfStream({ name }: NewStream, state: ClusterState): FlotillaEr
 function rejectionOfRestore({ group, isWhole }: RestoredStream, state: ClusterState): FlotillaError | undefined {
   const restoredBy = streamOf(state, group)?.restoredBy;
   if (restoredBy === undefined) return new FlotillaError('NOT_FOUND', 'the stream is no longer being restored');
-  // The restoring node has the only copy, and may already have been told to stop if it is leaving.
+  // The restoring node has the only copy of the stream. If that node is leaving, it may already have been told to stop.
   if (!isWhole || availabilityOf(state.members).staying.includes(restoredBy)) return undefined;
   return new FlotillaError('NOT_READY', `actor ${restoredBy} is being removed: restore the stream at another node`);
 }

@@ -37,7 +37,7 @@ function balancedWithout(state: ClusterState, unreachable: readonly ActorId[]): 
   const [standing, reachable] = [availabilityOf(state.members), availabilityOf(state.members, unreachable)];
   const { replicas: load } = loadsIn(state);
   const complete = replaced(state, load, (placement) => completed(placement, standing, reachable, load));
-  // A removal does not move replicas off unreachable members either, because they may have the only copy.
+  // The removal of a member does not move replicas off unreachable members either, because they may have the only copy.
   const shares = sharesOf(state.members.some(({ isLeaving }) => isLeaving) ? reachable.fit : standing.fit, load);
   for (const [actor, share] of shares)
     if (unreachable.includes(actor)) shares.set(actor, Math.min(share, load.of(actor)));
@@ -108,9 +108,9 @@ export function movesBetween(before: ClusterState, after: ClusterState): StreamM
 export interface Availability {
   /** Members that can lead. */
   readonly fit: readonly ActorId[];
-  /** Also includes drained members. */
+  /** Members that are reachable, including drained ones. */
   readonly there: readonly ActorId[];
-  /** Also includes absent and unreachable members, but not leaving ones. */
+  /** Members that are not leaving, including absent and unreachable ones. */
   readonly staying: readonly ActorId[];
 }
 
@@ -173,13 +173,13 @@ function levelled({ replicas }: Placement, shares: ReadonlyMap<ActorId, number>,
 }
 
 /**
- * The target number of replicas for each member. One pass over the streams reaches it: while one member is above its
- * share and another below, some stream has a replica on the first but not on the second.
+ * The target number of replicas for each member (its share). One pass over the streams reaches these targets: while one
+ * member is above its share and another is below, some stream has a replica on the first but not on the second.
  */
 function sharesOf(actors: readonly ActorId[], load: Load): Map<ActorId, number> {
   const total = actors.reduce((sum, actor) => sum + load.of(actor), 0);
   const least = Math.floor(total / actors.length);
-  // The members with the most replicas keep the remainder.
+  // If the total does not divide evenly, the members that have the most replicas keep one extra each.
   const withMore = total - least * actors.length;
   const ascending = load.least(actors, actors.length);
   return new Map(ascending.map((actor, at) => [actor, at < actors.length - withMore ? least : least + 1]));

@@ -10,16 +10,22 @@ import {
 } from '../../base/index.js';
 import type { EventId } from '../../event/index.js';
 
-/** The content of a snapshot record. It is found through the event index and is not part of the state. */
+/**
+ * The content of a snapshot record, which caches the state of an aggregate. Snapshots are found through the event index
+ * and are not part of the stream's state machine.
+ */
 export interface AggregateSnapshot {
-  /** A hash of everything that determines the state, except for the events. */
+  /** A hash of everything that determines the aggregate's state, except for the events. */
   readonly key: Uint8Array;
-  /** The first and the last event in the state, and the record that holds the last. */
+  /**
+   * `firstCounter` and `lastId` identify the first and the last event that the state includes. `lastIndex` is the log
+   * index of the record that holds the last event.
+   */
   readonly firstCounter: number;
   readonly lastId: EventId;
   readonly lastIndex: LogIndex;
   readonly state: Uint8Array;
-  /** The account that saved it. Only an `attributed-snapshot` record has one. */
+  /** The account that saved the snapshot. Only `attributed-snapshot` records have this field. */
   readonly account?: string | undefined;
 }
 
@@ -47,7 +53,7 @@ export function decodeAggregateSnapshot(payload: Uint8Array): AggregateSnapshot 
   };
 }
 
-/** Whether a purge has zeroed the payload. A key is never empty. */
+/** Whether a purge has zeroed the payload. This is unambiguous, because a real snapshot never has an empty key. */
 export function isPurgedSnapshot(payload: Uint8Array): boolean {
   return payload[0] === 0;
 }

@@ -30,7 +30,7 @@ export interface Channel {
 
 /** The content of a `channel` record. */
 export type ChannelChange =
-  /** Ignored if the name is taken. */
+  /** Creates a channel. Ignored if the name is taken. */
   | { readonly action: 'create'; readonly name: string; readonly filter: StoredFilter }
   | { readonly action: 'delete'; readonly name: string };
 

@@ -131,7 +131,7 @@ interface SettingsContent extends StreamSettings {
 }
 
 export interface LogBeginContent extends LogBegin {
-  /** The number of pending scheduled events that it removes. Only 0.2.0 writes this. */
+  /** The number of pending scheduled events that this record removes. Only release 0.2.0 writes this field. */
   readonly scheduled?: number;
 }
 
@@ -190,7 +190,10 @@ export interface AppendCommand extends Command {
   readonly kind: 'events';
   readonly body: BatchBody;
   readonly stamp: ProducerStamp;
-  /** The batch's last event for each namespace and type. Undefined if the stream is not using conditions. */
+  /**
+   * The batch's last event for each namespace and type, which later append conditions are checked against. Undefined if
+   * the stream is not using conditions.
+   */
   readonly lastEvents: readonly LastEvent[] | UnplacedEvents | undefined;
   readonly guard: Guard | undefined;
   readonly claim: KeyClaim | undefined;
@@ -198,7 +201,7 @@ export interface AppendCommand extends Command {
   readonly check: BatchCheck | undefined;
   /** Consumer group progress, which takes effect atomically with the batch. */
   readonly progress: Progress | undefined;
-  /** Takes effect atomically with the batch. */
+  /** An update of the schedule, which takes effect atomically with the batch. */
   readonly schedule: EncodedScheduleUpdate | undefined;
   /** Whether the stream itself generated the events, rather than a producer. */
   readonly isOwn: boolean;
@@ -228,7 +231,7 @@ export interface ChangeSettingsCommand extends Command {
   readonly payload: Uint8Array;
 }
 
-/** Any other change to the stream state. */
+/** A command that changes the stream state and has no more specific command type. */
 export interface StateCommand extends Command {
   readonly kind: 'log-begin' | 'log-time' | 'channel' | 'projection' | 'snapshot-discard';
   readonly payload: Uint8Array;
@@ -236,9 +239,11 @@ export interface StateCommand extends Command {
 
 export interface SnapshotCommand extends Command {
   readonly kind: 'aggregate-snapshot' | 'attributed-snapshot';
-  /** The ledger's `validFrom` when the state was loaded, or 0 if the client does not report it. */
+  /**
+   * The `SnapshotLedger.validFrom` at the time when the aggregate was loaded, or 0 if the client does not report it.
+   */
   readonly generation: number;
-  /** The record of the last event in the state. */
+  /** The log index of the last event that the aggregate's state includes. */
   readonly lastIndex: LogIndex;
   readonly payload: Uint8Array;
 }

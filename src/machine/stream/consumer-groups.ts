@@ -12,11 +12,14 @@ import {
   withoutResponse,
 } from './webhooks.js';
 
-/** `GROUP_SETTINGS` defines the numeric settings. */
+/** The settings of a consumer group. The numeric settings are defined in `GROUP_SETTINGS`. */
 export interface GroupSettings extends Readonly<Record<GroupSettingName, number>> {
   readonly filter: StoredFilter;
   readonly order: GroupOrder;
-  /** With the order `namespace`: rules for ordering keys other than the namespace. Never empty. Requires version 5. */
+  /**
+   * Rules that derive an ordering key other than the namespace. Only used if `order` is `namespace`, and never empty.
+   * Requires cluster version 5.
+   */
   readonly orderBy?: readonly OrderRule[];
   /** Set if a client derived `orderBy` from its event definitions, so that new definitions may add to it. */
   readonly derivedOrder?: true;
@@ -27,8 +30,8 @@ export type CounterRange = readonly [first: number, last: number];
 
 /**
  * An event with failed attempts. `retryMs` is the earliest time of the next attempt, in UTC milliseconds by the clock
- * of the leader that recorded it, and `pauseMs` is the backoff delay. If the event was lost with its consumer,
- * `retryMs` is 0, and the last field limits the number of events that its next consumer may hold.
+ * of the leader that recorded it, and `pauseMs` is the backoff delay. If the event's consumer was lost while holding
+ * it, `retryMs` is 0, and `pauseMs` instead limits the number of events that its next consumer may hold.
  */
 export type FailedEvent = readonly [counter: number, attempts: number, retryMs: number, pauseMs: number];
 
@@ -38,13 +41,13 @@ export interface ConsumerGroup extends FilterOrigin, WebhookState {
   readonly settings: GroupSettings;
   /** Increases when the consumer group is reset or recreated, which invalidates earlier deliveries. */
   readonly generation: number;
-  /** Every event up to this counter is settled or does not match the filter. */
+  /** Every event up to this counter is settled (needs no further delivery) or does not match the filter. */
   readonly position: number;
   /** Settled ranges after `position`, sorted and disjoint. */
   readonly settled: readonly CounterRange[];
-  /** Ordering keys with unsettled events before `position`, each with its own cursor. Requires version 4. */
+  /** Ordering keys with unsettled events before `position`, each with its own cursor. Requires cluster version 4. */
   readonly deferred?: readonly NamespaceCursor[];
-  /** Nothing is delivered, but consumers keep their leases. Requires version 4. */
+  /** While set, nothing is delivered, but consumers keep their leases. Requires cluster version 4. */
   readonly isPaused?: boolean;
   readonly failed: readonly FailedEvent[];
   readonly acknowledged: number;
@@ -92,7 +95,10 @@ export interface GroupProgress {
   readonly skipped: number;
   /** The counters of the parked copies whose replayed events are now settled. */
   readonly replayed?: readonly CounterRange[];
-  /** Applied in order: each adds or advances a cursor, or deletes it if its counter is 0. */
+  /**
+   * Changes to the cursors of deferred ordering keys, applied in order. Each entry adds or advances a cursor, or
+   * deletes the cursor if its counter is 0.
+   */
   readonly deferred?: readonly NamespaceCursor[];
   readonly unparking?: Unparking;
   readonly reports?: readonly AttemptReport[];
@@ -100,7 +106,7 @@ export interface GroupProgress {
 
 /** The content of a `group` record. */
 export type GroupChange =
-  /** Ignored if the name is taken. */
+  /** Creates a consumer group. Ignored if the name is taken. */
   | {
       readonly action: 'create';
       readonly name: string;
@@ -109,12 +115,15 @@ export type GroupChange =
       readonly webhook?: Webhook;
       readonly limitedTo?: readonly string[];
     }
-  /** Omitted fields are unchanged. */
+  /** Updates a consumer group. Omitted fields are unchanged. */
   | {
       readonly action: 'set';
       readonly name: string;
       readonly settings?: GroupSettings;
-      /** Applies only with `settings`. If they are set and this is absent, the stored value is removed. */
+      /**
+       * Only applied together with `settings`. If `settings` is given and this field is absent, the stored value is
+       * removed.
+       */
       readonly limitedTo?: readonly string[];
       readonly webhook?: Partial<Webhook>;
       readonly isPaused?: boolean;
@@ -221,7 +230,7 @@ export class ConsumerGroups {
         ...(limitedTo && { limitedTo }),
       });
     } else if (group === undefined) {
-      // Another client deleted it in the meantime.
+      // Another client deleted the consumer group in the meantime.
     } else if (change.action === 'set') {
       this.groups.set(key, { ...withPause(withOrigin(group, change), change.isPaused), ...changed(group, change) });
     } else if (change.action === 'reset') {
@@ -303,7 +312,10 @@ function changed(
   return { settings, webhook: { ...group.webhook, ...webhook }, ...(webhook.pausedFor === '' && { failed: [] }) };
 }
 
-/** A webhook's target may have quoted an event in its response. */
+/**
+ * Removes the fields that can reveal event content. For example, a webhook's target may have quoted an event in its
+ * response.
+ */
 function withoutEventContent(group: ConsumerGroup): ConsumerGroup {
   const { attempts = [], deferred = [] } = group;
   const hashed = hasNames(deferred) ? { ...group, deferred: hashedCursors(deferred) } : group;
@@ -338,7 +350,10 @@ function parkedAfter(
 
 const NO_UNPARKING: Unparking = { copies: [], count: 0, lost: 0, isReplay: false };
 
-/** The retained events from the first unsettled one on, matching or not, plus replays. */
+/**
+ * Returns the consumer group's lag: the number of retained events from the first unsettled event on, whether or not
+ * they match the filter, plus the events being replayed.
+ */
 export function lagOf(
   { position, deferred = [], replaying }: ConsumerGroup,
   nextCounter: Counter,
@@ -377,7 +392,7 @@ export function without(ranges: readonly CounterRange[], others: readonly Counte
     for (let other = others[at]; other !== undefined && other[0] <= last; other = others[++at]) {
       if (other[0] > next) left.push([next, other[0] - 1]);
       next = other[1] + 1;
-      // It may also overlap the next range.
+      // The subtracted range may also overlap the next range.
       if (other[1] > last) break;
     }
     if (next <= last) left.push([next, last]);

@@ -3,21 +3,23 @@ import type { ScheduleKey } from '../../event/index.js';
 import { decodeContent, encodeContent, unknownContent } from '../content.js';
 import type { Command, Decision } from '../state-machine.js';
 
-/** The content of an `erasure` record. It must never hold the selector, which is often personal. */
+/** The content of an `erasure` record. It must never hold the selector, which often contains personal data. */
 export interface ErasurePart {
   /** The index of the stream's previous erasure record, or 0. */
   readonly previous: LogIndex;
-  /** The index of this erasure's first record, which is its id. Absent in that record. */
+  /** The erasure's id, which is the log index of its first record. Absent in the first record itself. */
   readonly id?: LogIndex | undefined;
   readonly counters: CounterSet;
-  /** The number of selected events, and of their parked and due copies. */
+  /**
+   * `events` counts the selected events. `copies` counts their parked copies and their copies for scheduled delivery.
+   */
   readonly events: number;
   readonly copies: number;
-  /** The first retained event. All earlier ones are purged too. */
+  /** The counter of the first retained event. All earlier events are purged too. */
   readonly firstCounter: number;
   /** The erased events that were pending on the schedule. */
   readonly cancelled: readonly ScheduleKey[];
-  /** Empty on a cluster without access control. */
+  /** The account that requested the erasure. Empty on a cluster without access control. */
   readonly account: string;
   readonly reason: string;
   /** Whether this record completes the erasure. */
@@ -67,9 +69,11 @@ export function erasureCommand(actor: ActorId, part: ErasurePart, through: LogIn
   };
 }
 
-/** What a replica must remove from its records. */
+/** The erased data that a replica must remove from its records. */
 export interface Erased {
-  /** The last erasure record. Earlier records also lose their derived data, such as aggregate snapshots. */
+  /**
+   * The index of the last erasure record. Earlier records also lose their derived data, such as aggregate snapshots.
+   */
   readonly through: LogIndex;
   readonly counters: CounterSet;
 }
@@ -82,7 +86,10 @@ export class ErasureAdmission {
     return logIndex(Math.max(this.appendedIndex, appliedErasure));
   }
 
-  /** A record that skipped its predecessor would keep replicas from finding that one. */
+  /**
+   * Accepts an erasure record only if it links to the latest one in the log. Replicas find erasure records by following
+   * these links, and would miss a record that was skipped.
+   */
   decide({ previous }: ErasureCommand, appliedErasure: LogIndex | undefined): Decision {
     if (previous === this.last(appliedErasure)) return { kind: 'append' };
     const error = new FlotillaError('NOT_READY', 'another erasure is in progress; try again');

@@ -4,7 +4,10 @@ import type { Decision } from '../state-machine.js';
 import type { AppendCommand, Guard } from './commands.js';
 import { type BatchPosition, later, type NewestEvent, RecentEvents } from './recent-events.js';
 
-/** The leader no longer tracks all records appended since a condition or a key was looked up. Look it up again. */
+/**
+ * Reports that the leader no longer tracks all records appended since a condition or a key was looked up. The caller
+ * must repeat the lookup.
+ */
 export class OutdatedGuard extends FlotillaError {
   constructor() {
     super('NOT_READY', 'the log advanced while the conditions were being checked; nothing was appended: try again');
@@ -17,7 +20,10 @@ export class OutdatedGuard extends FlotillaError {
  * valid, because an entry commits only together with all earlier ones. Only an applied event can cause a rejection.
  */
 export class GuardAdmission {
-  /** Uses small parts, because the earlier check has already covered most of them and they can be skipped. */
+  /**
+   * Events are grouped into small parts, so that the many parts that a command's own lookup has already covered can be
+   * skipped.
+   */
   private readonly recent = new RecentEvents({ partNames: 512, keptNames: 16 * 1024 });
   /** `recent` holds all events after this record. Undefined until the first append or decision of this term. */
   private begin: LogIndex | undefined;
@@ -50,13 +56,16 @@ export class GuardAdmission {
     this.recent.add(lastEvents, place);
   }
 
-  /** Invalidates all checks that do not cover this record. */
+  /** Invalidates all condition checks that do not cover the record at `index`. */
   restartAt(index: LogIndex): void {
     this.recent.clear();
     this.begin = index;
   }
 
-  /** Drops only whole parts and never the last one, because a command that was checked earlier may be in flight. */
+  /**
+   * Forgets applied events. Drops only whole parts of `recent` and never the last part, because a command that was
+   * checked earlier may still be in flight.
+   */
   applied(index: LogIndex): void {
     this.begin = this.recent.forget(index) ?? this.begin;
   }

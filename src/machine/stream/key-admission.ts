@@ -14,8 +14,8 @@ export type KeyState = Pick<StreamMachine, 'producers'> & Partial<Pick<StreamMac
  * Enforces idempotency keys on the leader. A key is in one of three places: in this term's unapplied records, in the
  * state's recent keys, or in an older record, which the command's lookup has searched.
  *
- * Until cluster version 5 is active, an HTTP key is a producer with one batch. Nodes learn of the activation at
- * different times, so a key that was stored in either form is recognized in the other.
+ * Until cluster version 5 is active, the key of an HTTP request is stored as a producer with one batch. Nodes learn of
+ * the activation at different times, so a key that was stored in either form is recognized in the other.
  */
 export class KeyAdmission {
   /** The unapplied records that hold a key or a producer's first batch, by producer id and in log order. */
@@ -39,7 +39,10 @@ export class KeyAdmission {
     return { kind: 'refuse', error: new FlotillaError('PRODUCER_EXPIRED', message), isCertain: false };
   }
 
-  /** Returns undefined unless the stamp stands for a key that was stored as a key. */
+  /**
+   * Handles a retry that carries its idempotency key in the old form, as a producer stamp. Returns undefined unless
+   * that key is already stored or pending.
+   */
   decideStamp(stamp: ProducerStamp, sent: BatchBody, { keys }: KeyState): Decision | undefined {
     if (!isFirstOfUnnamed(stamp)) return undefined;
     const use = keys?.withId(stamp.producer);
@@ -61,7 +64,7 @@ export class KeyAdmission {
   }
 }
 
-/** Whether a key that was stored after this record can be missing from both the state and the log. */
+/** Whether a key that was stored after the record at `index` can be missing from both the state and the log. */
 function mayHaveForgotten({ keys, producers, begin }: KeyState, index: LogIndex): boolean {
   const asKey = Math.min(keys?.forgottenIndex ?? 0, begin?.index ?? 0);
   const asProducer = Math.min(producers.forgottenIndex, keys?.firstIndex ?? Number.POSITIVE_INFINITY);

@@ -7,10 +7,13 @@ import { encodeContent } from '../content.js';
  * therefore identify the same cursor.
  */
 
-/** An ordering key's events from this counter on are unsettled, whatever the group's position and settled ranges. */
+/**
+ * The cursor of one ordering key. The key's events from counter `next` on are unsettled, regardless of the consumer
+ * group's position and settled ranges.
+ */
 export type NamespaceCursor = readonly [nameOrHash: string, next: number];
 
-/** No event can have such a namespace. */
+/** Marks a hashed name. No event's namespace can start with this prefix. */
 const HASH_PREFIX = '/$hashed/';
 const HASH_DIGITS = 32;
 
@@ -34,7 +37,7 @@ export function hashedCursors(cursors: readonly NamespaceCursor[]): NamespaceCur
   return cursors.map(([name, next]) => [hashedName(name), next]);
 }
 
-/** Applies moves in order: each adds or advances a cursor, or deletes it if its counter is 0. */
+/** Applies cursor changes in order. Each one adds or advances a cursor, or deletes the cursor if its counter is 0. */
 export function movedCursors(before: readonly NamespaceCursor[], moves: readonly NamespaceCursor[]): NamespaceCursor[] {
   const usesHashes = hasHashes(before) || hasHashes(moves);
   const cursors = new Map(usesHashes ? hashedCursors(before) : before);

@@ -22,9 +22,9 @@ export interface ProducerState {
   readonly epoch: number;
   /** The id proposed by the last command that opened this producer, or 0 if it is unnamed. */
   readonly openedAs: number;
-  /** The log time at which it last appended a batch or was opened. */
+  /** The log time at which the producer last appended a batch or was opened. */
   readonly usedMs: number;
-  /** The sequence of its last batch, or 0 if there is none. */
+  /** The sequence number of the producer's last batch, or 0 if there is none. */
   readonly sequence: number;
 }
 

@@ -9,15 +9,18 @@ export interface Projection extends FilterOrigin, Tracking {
   readonly filter: StoredFilter;
   /** The stream's incarnation when the generation began. */
   readonly incarnation: string;
-  /** The record that created or last reset it. */
+  /** The log index of the record that created or last reset the projection. */
   readonly generation: number;
-  /** How the generation began. Empty after its first commit. */
+  /** The action that started the current generation. Empty after the generation's first commit. */
   readonly pending: 'create' | 'rebuild' | 'seek' | '';
   /** An event id, or empty for the start of the stream. */
   readonly checkpoint: string;
-  /** The record that last changed the generation, instance or selection. Changes for another epoch have no effect. */
+  /**
+   * The log index of the record that last changed the generation, the instance or the selected events. Changes that
+   * name another epoch have no effect.
+   */
   readonly epoch: number;
-  /** The holder of the lease, or empty. */
+  /** The instance that holds the lease, or empty if none does. */
   readonly instance: string;
   readonly leaseMs: number;
   /** The account that holds the lease. Absent in an unsecured cluster. Requires cluster version 5. */
@@ -26,28 +29,34 @@ export interface Projection extends FilterOrigin, Tracking {
 
 /** The fields that require cluster version 5. */
 interface Tracking {
-  /** The record that created the projection. It distinguishes a recreated projection from its predecessor. */
+  /**
+   * The log index of the record that created the projection. It distinguishes a recreated projection from its
+   * predecessor.
+   */
   readonly created?: number;
   /** The generation of the last rebuild, if a seek has followed it. */
   readonly base?: number;
   /** The last rebuild covers the counters after `from`, up to `to`. */
   readonly build?: { readonly from: number; readonly to: number; readonly isComplete: boolean };
-  /** The read model needs no event in this range of counters, so retention may remove them all. */
+  /** The read model needs no event in this range of counters, so retention may remove the whole range. */
   readonly idle?: { readonly after: number; readonly through: number };
-  /** The ids of events that instances leave out, sorted. */
+  /** The ids of the events that the projection's instances must skip, sorted. */
   readonly skipped?: readonly string[];
-  /** The first event that the filter came to match after the checkpoint had passed it. */
+  /** The id of the first event that the checkpoint had already passed when the filter was changed to match it. */
   readonly missed?: string;
   readonly failure?: ProjectionFailure;
   /** The embedded store in whose process the instance runs. `run` differs each time that the store is opened. */
   readonly host?: { readonly actor: number; readonly run: string };
 }
 
-/** The error's message is not stored, because it can quote event data that retention or an erasure removes. */
+/**
+ * A batch that a projection failed to process. The error's message is not stored, because it can quote event data that
+ * retention or an erasure removes.
+ */
 export interface ProjectionFailure {
-  /** Empty unless the failed batch had only one event. */
+  /** The id of the failed event. Empty unless the failed batch had only one event. */
   readonly eventId: string;
-  /** A commit that reaches this checkpoint ends the failure. */
+  /** A commit that reaches this checkpoint clears the failure. */
   readonly through: string;
   readonly isMismatch: boolean;
   readonly sinceMs: number;
@@ -64,11 +73,11 @@ export type ProjectionChange = Pick<Projection, 'name' | 'epoch'> &
     | { readonly action: 'commit'; readonly expected: string; readonly checkpoint: string }
     | { readonly action: 'delete' }
     // The remaining actions require cluster version 5.
-    /** Adds the owner to a lease that has none, within its epoch. */
+    /** Records the owner of a lease that has none, without starting a new epoch. */
     | { readonly action: 'claim'; readonly owner: string }
-    /** Sets fields within the epoch. */
+    /** Sets status fields without starting a new epoch. */
     | ({ readonly action: 'note' } & Pick<Projection, 'idle' | 'missed' | 'failure'>)
-    /** Changes which events the instances handle. It starts an epoch, so that they learn of it. */
+    /** Changes which events the instances handle. It starts a new epoch, so that the instances notice the change. */
     | ({ readonly action: 'select' } & Pick<Projection, 'filter' | 'limitedTo' | 'skipped' | 'idle'>)
   );
 
@@ -107,7 +116,9 @@ export function acceptsGap({ pending, build }: Projection): boolean {
   return pending === 'create' || (pending === 'rebuild' && build?.isComplete !== true);
 }
 
-/** The lowest position that lacks none of the events that retention has removed. */
+/**
+ * Returns the lowest counter after which the projection can resume without missing an event that retention has removed.
+ */
 export function resumableCounter({ idle }: Projection, firstCounter: number): number {
   const lastRemoved = firstCounter - 1;
   return idle !== undefined && idle.through >= lastRemoved ? Math.min(idle.after, lastRemoved) : lastRemoved;
@@ -176,10 +187,10 @@ function begun(
   index: LogIndex,
 ): Projection {
   const { filter, incarnation, pending, checkpoint, limitedTo, base, build, skipped } = change;
-  // The instance keeps its lease, so that its running batch cannot overlap with a rebuild by another one.
+  // The instance keeps its lease, so that its running batch cannot overlap with a rebuild by another instance.
   const { name = change.name, instance = '', leaseMs = 0, owner, host } = found ?? {};
   const lease = { epoch: index, instance, leaseMs, ...(owner && { owner }) };
-  // Under cluster version 5, every change has `build` or `base`.
+  // Store `created` only under cluster version 5, in which every such change has `build` or `base`.
   const created = found === undefined && (build ?? base) !== undefined ? index : found?.created;
   const optional = Object.entries({ limitedTo, created, base, build, skipped, host });
   const given = Object.fromEntries(optional.filter(([, value]) => value !== undefined));
@@ -189,7 +200,8 @@ function begun(
 function committed(found: Projection, checkpoint: string): Projection {
   const { failure, ...rest } = found;
   const isFailing = failure !== undefined && checkpoint < failure.through;
-  // The first commit is where reading began. A read model that is emptied later may begin there again.
+  // The first commit marks where reading began. Record the earlier events as not needed, so that a read model that is
+  // emptied later may start from there again.
   const isLateStart = found.build !== undefined && acceptsGap(found) && checkpoint !== '';
   const gap = isLateStart && { idle: { after: 0, through: checkpointCounter(checkpoint) } };
   return { ...rest, pending: '', checkpoint, ...gap, ...(isFailing && { failure }) };

@@ -38,7 +38,10 @@ export function later(left: NewestEvent | undefined, right: NewestEvent | undefi
 const STEPS_PER_YIELD = 128 * 1024;
 
 export interface RecentEventsOptions {
-  /** The number of namespaces and tags after which a new part starts. Parts are skipped and dropped as a whole. */
+  /**
+   * The number of namespaces and tags after which a new part (a run of consecutive records) starts. Parts are skipped
+   * and dropped as a whole.
+   */
   readonly partNames: number;
   /** The newest parts are kept until they cover this number of namespaces. The last part is always kept. */
   readonly keptNames: number;
@@ -126,7 +129,10 @@ interface SoughtNames {
   readonly paths: readonly string[];
 }
 
-/** The root of a subtree counts as a name. As a prefix, it would have the path of all its siblings. */
+/**
+ * Splits a filter into exact names and paths to look up. The root of a subtree is treated as an exact name, because as
+ * a prefix it would select the parent path, and with it all its siblings.
+ */
 function soughtNamesOf(filter: NamespaceFilter): SoughtNames {
   const prefixes = filter.names === undefined ? filter.prefixes : [];
   const names = filter.names ?? prefixes.filter((each) => each.endsWith(NAME_END)).map((each) => each.slice(0, -1));
@@ -170,7 +176,7 @@ class ItemSearch {
     const { condition, item } = this;
     const events = part.withRarestOf(item.tags);
     let found: NewestEvent | undefined;
-    // Later events tend to come last. Once one matches, the earlier ones need no test.
+    // Search backwards, because later events tend to come last. Once an event matches, earlier events need no test.
     for (let at = events.length - 1; at >= 0; at--) {
       const event = events[at];
       if (event === undefined || !this.isNew(event) || event.counter < (found?.counter ?? 0)) continue;

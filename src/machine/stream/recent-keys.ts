@@ -20,7 +20,7 @@ export interface KeyUse extends KeyedBatch {
   readonly term: Term;
 }
 
-// The columns of a row. Those from FIRST_COUNTER on never decrease from one key to the next.
+// The columns of a row. The columns from FIRST_COUNTER on never decrease from one key to the next.
 const ID = 0;
 /** Another 48 bits of the hash. */
 const CHECK = 1;
@@ -39,11 +39,11 @@ const ROWS_PER_STEP = 4096;
  * can check them without I/O. Older keys are found through the index for as long as the log retains them.
  */
 export class RecentKeys {
-  /** A ring, in log order. */
+  /** A ring buffer with one row per key, in log order. */
   private readonly cells = new NumberRows();
   private readonly rows = new ProducerRows();
   private oldest = 0;
-  /** The record of the stream's first key. */
+  /** The log index of the record that holds the stream's first key. */
   readonly firstIndex: LogIndex;
   private lastForgotten = logIndex(0);
 
@@ -88,7 +88,9 @@ export class RecentKeys {
     this.cells.set(row, USED_MS, timeMs);
   }
 
-  /** `timeMs` is on the clock that ages producers. */
+  /**
+   * Forgets the keys that are too old. `timeMs` is on the clock that is used to expire idle producers (`producersMs`).
+   */
   expire(timeMs: number): void {
     while (this.size > 0 && timeMs - this.cells.get(this.oldest, USED_MS) > LIMITS.producerIdleMs) this.forgetOldest();
   }

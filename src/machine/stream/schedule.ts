@@ -12,21 +12,27 @@ export interface ScheduleState {
   readonly pending: number;
   /** The number of events that retention removed while they were pending. Only 0.2.0 did that. */
   readonly removed: number;
-  /** No pending event has a lower key. */
+  /** No pending event has a lower schedule key (delivery time and counter) than this. */
   readonly next: ScheduleKey;
-  /** The earliest time that was added since the last release, and the last record that added any. */
+  /**
+   * `addedMs` is the earliest delivery time among the events scheduled since due events were last released.
+   * `addedIndex` is the last record that scheduled an event.
+   */
   readonly addedMs: number;
   readonly addedIndex: number;
-  /** The last record that took events off the schedule. */
+  /** The index of the last record that took events off the schedule. */
   readonly updatedIndex: number;
 }
 
-/** Takes events off the schedule. A release has `next` and shares its record with the copies of the due events. */
+/**
+ * Takes events off the schedule, because they are released (due for delivery) or cancelled. A release has `next`, and
+ * is stored in the same record as the copies of the due events.
+ */
 export interface ScheduleUpdate {
   /** The log index at which the leader read the schedule. */
   readonly through: LogIndex;
   readonly keys: readonly ScheduleKey[];
-  /** No other event that was pending at `through` has a lower key. A cancellation omits it. */
+  /** No other event that was pending at `through` has a lower key. A cancellation omits this field. */
   readonly next?: ScheduleKey;
 }
 

@@ -2,7 +2,10 @@ import { FlotillaError, LIMITS, type LogIndex } from '../../base/index.js';
 import type { Decision } from '../state-machine.js';
 import type { SnapshotCommand, StreamSettings } from './commands.js';
 
-/** The size of the snapshots after the previous range, up to and including a record. */
+/**
+ * The total size of the snapshots in a range of the log. The range starts after the previous one and ends at
+ * `lastIndex`, inclusive.
+ */
 type Range = readonly [lastIndex: number, bytes: number];
 
 /** Tracks the validity and size of a stream's aggregate snapshots. Its own size does not depend on their number. */
@@ -32,17 +35,23 @@ export function ledgerAfterSave(ledger: SnapshotLedger, index: LogIndex, payload
   return { validFrom: ledger.validFrom, ranges };
 }
 
-/** Discarded snapshots stay in the log, so they still count. */
+/** Invalidates the snapshots up to `index`. Discarded snapshots stay in the log, so their size still counts. */
 export function ledgerAfterDiscard({ ranges }: SnapshotLedger, index: LogIndex): SnapshotLedger {
   return { validFrom: index + 1, ranges };
 }
 
-/** A range counts until retention has removed all of it, so the total is never too low. */
+/**
+ * Drops the ranges that retention has removed completely. A partly removed range counts in full, so the total is never
+ * too low.
+ */
 export function ledgerAfterRetention({ validFrom, ranges }: SnapshotLedger, removedThrough: LogIndex): SnapshotLedger {
   return { validFrom, ranges: ranges.filter(([lastIndex]) => lastIndex > removedThrough) };
 }
 
-/** The smallest pair holds at most 1/32 of the total, which limits how late its space is released. */
+/**
+ * Merges the two adjacent ranges with the smallest combined size. They hold at most 1/32 of the total, which limits the
+ * space that is released late because of the merge.
+ */
 function mergeSmallestPair(ranges: Range[]): void {
   const pairs = ranges.slice(1).map(([lastIndex, bytes], at): Range => [lastIndex, bytes + (ranges[at]?.[1] ?? 0)]);
   const smallest = pairs.reduce((least, pair) => (pair[1] < least[1] ? pair : least));
@@ -73,13 +82,16 @@ export class SnapshotAdmission {
   ): Decision {
     const { kind, generation, lastIndex, payloadBytes } = command;
     const validFrom = Math.max(this.validFrom, ledger.validFrom);
-    // Without a generation, only an event after the discard proves that the load did not start from a discarded state.
+    // If the client reported no generation, only an event after the discard proves that the aggregate was not loaded
+    // from a discarded snapshot.
     if (generation === 0 ? lastIndex < validFrom : generation !== validFrom) return skip('outdated');
-    // An older client may have added that event to a state that it loaded before an erasure.
+    // That proof does not hold after an erasure: an older client may have applied the event to a state that it loaded
+    // before the erasure.
     if (generation === 0 && hasErasures) return skip('outdated');
     const budget = snapshotBudget(settings);
     if (budget === Infinity) return { kind: 'append' };
-    // Release 0.2.0 applies this kind too, so the ledger cannot count it.
+    // Release 0.2.0 also applies this record kind, without updating the ledger. Such snapshots therefore cannot be
+    // counted against the budget.
     if (kind === 'aggregate-snapshot') return skip('outdated');
     const used = sizeOf(ledger.ranges) + sizeOf(this.pending);
     return used + snapshotCost(payloadBytes) <= budget ? { kind: 'append' } : skip('over-limit');

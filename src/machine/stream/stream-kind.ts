@@ -192,7 +192,8 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
 const APPEND: Decision = { kind: 'append' };
 
 /**
- * Handles an unknown producer with unapplied batches. Either its first batch is among them, or it was just forgotten.
+ * Handles an unknown producer with unapplied batches. Either its first batch is among them, or the producer was just
+ * forgotten.
  */
 function decideBeforeFirst(
   stamp: ProducerStamp,

@@ -56,7 +56,9 @@ interface State {
   index: LogIndex;
   nextCounter: Counter;
   timeMs: number;
-  /** The clock that ages producers. It follows log time, but a large jump counts as one limited step. */
+  /**
+   * The clock that is used to expire idle producers. It follows log time, but a large jump counts as one limited step.
+   */
   producersMs: number;
   /** The points at which log time was reset, sorted by both index and time. */
   corrections: readonly LogTimeCorrection[];
@@ -68,10 +70,10 @@ interface State {
   /** Sorted by name. Each change replaces the array. */
   channels: readonly Channel[];
   schedule: ScheduleState | undefined;
-  /** Undefined if the stream never had one. */
+  /** Undefined if the stream never had a projection. */
   projections: readonly Projection[] | undefined;
   snapshotLedger: SnapshotLedger | undefined;
-  /** The last `erasure` record. Undefined if there never was one. */
+  /** The index of the last `erasure` record. Undefined if the stream never had an erasure. */
   erasureIndex: LogIndex | undefined;
 }
 
@@ -80,7 +82,7 @@ type EncodedLine = Omit<State, 'producersMs' | 'corrections' | 'validation' | 'c
   Partial<Pick<State, 'producersMs' | 'corrections' | 'validation' | 'channels'>> & {
     readonly groups?: ReturnType<ConsumerGroups['encoded']>;
     readonly producers?: ReturnType<LegacyProducers['encoded']>;
-    /** Whether the idempotency keys precede the producers. */
+    /** Whether the encoded state contains idempotency keys. They are stored before the producers. */
     readonly hasKeys?: true;
   };
 
@@ -122,7 +124,7 @@ export class StreamMachine implements StateMachine {
   private readonly state: State;
   private table: ProducerTable;
   private recentKeys: RecentKeys | undefined;
-  /** Used instead of the table, which stays empty, while records of release a8c31cb are applied. */
+  /** Replaces the producer table, which stays empty, while records of release a8c31cb are applied. */
   private legacy: LegacyProducers | undefined;
   readonly groups: ConsumerGroups;
 
@@ -337,7 +339,7 @@ export class StreamMachine implements StateMachine {
     this.recentKeys?.expire(producersMs);
   }
 
-  /** Limits how much one record ages producers, so that a single wrong timestamp cannot expire them all. */
+  /** Limits how far one record advances `producersMs`, so that a single wrong timestamp cannot expire all producers. */
   private producersMsAfter(timeMs: number): number {
     const { timeMs: beforeMs, producersMs } = this.state;
     if (this.table.size === 0 && (this.recentKeys?.size ?? 0) === 0) return timeMs;

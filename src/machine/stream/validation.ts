@@ -67,7 +67,10 @@ export interface BatchCheck {
   readonly sent?: BatchBody | undefined;
 }
 
-/** The validation settings changed after the batch was validated. Validate it again and retry. */
+/**
+ * Reports that the validation settings changed after a batch was validated. The caller must validate it again and
+ * retry.
+ */
 export class OutdatedCheck extends FlotillaError {
   constructor() {
     super('NOT_READY', "the stream's validation settings changed; nothing was appended: try again");

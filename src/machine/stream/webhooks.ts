@@ -31,9 +31,9 @@ export interface Webhook {
   readonly headers?: Readonly<Record<string, string>>;
   /** Whether `webhook-id` includes the stream's incarnation. Requires cluster version 4. */
   readonly uniqueIds?: boolean;
-  /** The account that created it. Requires cluster version 5. */
+  /** The account that created the webhook. Requires cluster version 5. */
   readonly createdBy?: string;
-  /** The account that changed its URL last. Requires cluster version 5. */
+  /** The account that last changed the webhook's URL. Requires cluster version 5. */
   readonly urlChangedBy?: string;
   /** The reason why the webhook is paused, or empty if it is active. */
   readonly pausedFor: string;

@@ -78,7 +78,10 @@ export class LegacyProducers {
     }
   }
 
-  /** The same producers in a current table. An unnamed producer without batches registers with its first batch. */
+  /**
+   * Converts the producers to the current table format. An unnamed producer without batches is left out, and registers
+   * again with its first batch.
+   */
   converted(): ProducerTable {
     const named = this.all.filter(({ name }) => name !== '');
     const unnamed = this.all.filter(({ name, sequence }) => name === '' && sequence > 0);

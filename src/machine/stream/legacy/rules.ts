@@ -13,7 +13,7 @@ import type { CommittedRecord } from '../../state-machine.js';
 /** Payload of a no-op that replaces a legacy configuration, in a log restored into a running cluster. */
 export const LEGACY_RULES_START: Uint8Array = Uint8Array.of(1);
 
-/** Payload of a no-op that ends the range. It has no effect outside the range. */
+/** Payload of a no-op that ends the range of legacy rules. It has no effect outside that range. */
 export const LEGACY_RULES_END: Uint8Array = Uint8Array.of(2);
 
 /** The producer rules that a record selects, or undefined if it leaves them unchanged. */
@@ -24,13 +24,13 @@ export function rulesAfter(record: Pick<CommittedRecord, 'kind' | 'payload'>): '
   return payload[0] === LEGACY_RULES_START[0] ? 'legacy' : 'current';
 }
 
-/** Whether a record shows that its log has such a range. */
+/** Whether a record shows that its log has a range with legacy rules. */
 export function marksLegacyRange(record: Pick<CommittedRecord, 'kind' | 'payload'>): boolean {
   const rules = rulesAfter(record);
   return record.kind === 'no-op' ? rules !== undefined : rules === 'legacy';
 }
 
-/** Whether an encoded stream state lies inside the range. Every other state contains a line end. */
+/** Whether an encoded stream state lies inside the range of legacy rules. Only such states contain no newline. */
 export function isLegacyState(state: Uint8Array): boolean {
   return !state.includes(0x0a);
 }
