@@ -107,7 +107,9 @@ export class RaftCore {
     return this.leading?.noopIndex;
   }
 
-  /** Whether this actor id in the configurations refers to a predecessor. See `ServerState.mayCampaign`. */
+  /**
+   * Whether the configurations list this actor id for an earlier instance of this node. See `ServerState.mayCampaign`.
+   */
   set hasStaleIdentity(hasStaleIdentity: boolean) {
     this.server.hasStaleIdentity = hasStaleIdentity;
   }
@@ -153,7 +155,7 @@ export class RaftCore {
     return isQuiesced(this.server);
   }
 
-  /** The peers that need node heartbeats while Raft heartbeats are sparse or stopped. */
+  /** The peers that need node-level heartbeats while this Raft group sends its own heartbeats rarely or not at all. */
   get watchedPeers(): ActorId[] {
     return watchedPeers(this.server);
   }
@@ -171,7 +173,10 @@ export class RaftCore {
     return role.name !== 'follower' && this.mayWin;
   }
 
-  /** Advances time for heartbeats, elections and timeouts. A high `awakeGroups` makes heartbeats sparse. */
+  /**
+   * Advances time for heartbeats, elections and timeouts. If `awakeGroups` is high, heartbeats are sent less often
+   * (sparse-heartbeats.ts).
+   */
   tick(nowMs: number, awakeGroups = 0): void {
     this.observe(nowMs);
     this.server.awakeGroups = awakeGroups;
@@ -309,7 +314,10 @@ export class RaftCore {
     return this.server.role.name === 'leader' ? fillAppend(this.server, this.server.role, plan, entries) : undefined;
   }
 
-  /** Returns the snapshot that a follower needs and marks it as in flight. Undefined if it needs none or has one. */
+  /**
+   * Returns the snapshot that a follower needs and marks it as in flight. Returns undefined if the follower needs no
+   * snapshot or is already receiving one.
+   */
   takeSnapshotPlan(to: ActorId): SnapshotPlan | undefined {
     const { log, term, nowMs } = this.server;
     const progress = this.leading?.progress.get(to);

@@ -8,7 +8,7 @@ import type { ServerState } from './server-state.js';
  */
 export function contradictedIndex({ term, log, commitIndex }: ServerState, message: Message): LogIndex | undefined {
   if (message.term < term) return undefined;
-  // Terms never decrease along a log, which also bounds those of the entries that were compacted.
+  // A compacted entry's term is unknown, but terms never decrease, so it is at most the term at the start of the log.
   const contradicts = (index: LogIndex, entryTerm: Term): boolean =>
     index <= commitIndex &&
     (index < log.beginIndex ? entryTerm > log.termOrZero(log.beginIndex) : !log.matches(index, entryTerm));

@@ -61,7 +61,7 @@ export function handleVoteRequest(server: ServerState, from: ActorId, request: V
   if (request.preVote) {
     const granted = upToDate && request.term > server.term && !server.hasRecentLeader();
     server.send(from, { type: 'vote-response', term: granted ? request.term : server.term, granted, preVote: true });
-    // If two servers pre-vote at once, the lower id yields, to avoid a split vote.
+    // If two servers pre-vote at once, the one with the lower id yields, to avoid a split vote.
     if (granted && server.role.name === 'pre-candidate' && from > server.self) backDown(server);
     if (!upToDate && blocksElection(server)) startPreVote(server);
     return;

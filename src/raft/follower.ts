@@ -103,7 +103,7 @@ export function handleHeartbeat(server: ServerState, from: ActorId, message: Hea
   const wasQuiesced = isQuiesced(server);
   followLeader(server, from);
   if (message.round > 0) noteHeartbeatMode(server, message.sparse === true);
-  // A delayed heartbeat may refer to the log that this server has deleted.
+  // A delayed heartbeat may refer to the log that this server deleted when it last left the Raft group.
   const commitIndex = server.isBehindDeletedLog(server.log)
     ? logIndex(Math.min(message.commitIndex, server.matchedIndex))
     : message.commitIndex;
@@ -139,8 +139,8 @@ export function acknowledgeDurable(server: ServerState): void {
 }
 
 /**
- * Acknowledges only entries that are durable and match the leader's log. If `asked` is set, the leader expects a
- * response even without progress, unless a write in progress will produce one.
+ * Acknowledges only entries that are durable and match the leader's log. If `asked` is set, this responds even without
+ * progress, unless a write in progress will trigger a response.
  */
 export function acknowledge(server: ServerState, leader: ActorId, asked: boolean): void {
   const index = logIndex(Math.min(server.durability.durableIndex, server.matchedIndex));

@@ -151,7 +151,7 @@ function isReadyToVote(server: ServerState, progress: Progress | undefined): boo
  */
 function stepDownAfterRemoval(server: ServerState, role: LeaderRole): void {
   sendCommitNotices(server, role);
-  // Tell the followers to stop relying on this node's liveness.
+  // Send a regular heartbeat, so that the followers stop treating this node's liveness as a sign of a live leader.
   if (wasSparse(server, role)) startHeartbeatRound(server, role);
   if (!startTransfer(server, role, undefined)) server.becomeFollower(server.term, undefined);
 }

@@ -137,7 +137,10 @@ export interface SnapshotResult {
   readonly receivedBytes: number;
 }
 
-/** The sender has replaced its replica, and waits to be admitted. It takes no part in consensus until then. */
+/**
+ * Announces that the sender has replaced its replica and waits to be added to the Raft group again. It takes no part in
+ * consensus until then.
+ */
 export interface ReplicaNotice {
   readonly type: 'replica-notice';
   /** Always 0: the notice belongs to no term. */

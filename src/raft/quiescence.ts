@@ -112,7 +112,8 @@ function isIdle(server: ServerState, role: LeaderRole): boolean {
   if (server.diskPressure !== 'ok') return false;
   if (commitIndex < role.noopIndex || commitIndex !== log.lastIndex || durability.durableIndex !== log.lastIndex)
     return false;
-  // A learner is waiting for promotion, and a leader that is not a voter is about to leave.
+  // Stay awake during a membership change: a learner is waiting for promotion, and a leader that is not a voter is
+  // about to leave.
   if (isJoint(configuration) || configuration.learners.length > 0 || !isVoter(configuration, server.self)) return false;
   if (role.progress.size !== membersOf(configuration).length - 1) return false;
   const present = new Set([server.self]);

@@ -4,7 +4,7 @@ import type { Configuration } from './configuration.js';
 /** The result of an election, given the votes so far. */
 export type VoteOutcome = 'won' | 'lost' | 'pending';
 
-/** Members needed for a majority of `size`. */
+/** Returns the number of members that form a majority of `size` members. */
 export function majorityOf(size: number): number {
   return Math.floor(size / 2) + 1;
 }

@@ -9,11 +9,14 @@ export interface Settings {
   /** A follower campaigns after this long without a leader, plus up to 25% jitter. */
   readonly electionTimeoutMs: number;
   readonly heartbeatIntervalMs: number;
-  /** Per follower. */
+  /** The limit on unacknowledged entries, which applies to each follower separately. */
   readonly replicationWindow: ReplicationWindow;
   /** Whether an idle Raft group quiesces. If so, the driver must report silent nodes. Default: false. */
   readonly quiescence?: boolean;
-  /** Heartbeats are sparse on a node with more awake Raft groups than this. Default: `LIMITS.awakeGroups`. */
+  /**
+   * A node with more awake Raft groups than this sends heartbeats less often (sparse-heartbeats.ts). Default:
+   * `LIMITS.awakeGroups`.
+   */
   readonly sparseAbove?: number;
 }
 
@@ -129,7 +132,7 @@ export class ServerState {
   readonly settings: Settings;
   readonly random: Random;
   readonly log: TermIndex;
-  /** A server uses the latest one in its log, committed or not (dissertation, section 4.1). */
+  /** The configurations in the log. A server uses the latest one, committed or not (dissertation, section 4.1). */
   readonly configurations: IndexedHistory<IndexedConfiguration>;
   readonly durability: Durability;
   /** Peers with an open link. A new leader initializes its progress from this. */
@@ -156,7 +159,7 @@ export class ServerState {
   /** The number of awake Raft groups on this node, as of the last tick. */
   awakeGroups = 0;
   output = new Output();
-  /** Whether this server's actor id in the configurations refers to a predecessor with the same id. */
+  /** Whether the configurations list this server's actor id for a predecessor, an earlier instance with the same id. */
   hasStaleIdentity = false;
   private hardState: HardState;
   private readonly deletedLog: LastEntry | undefined;
@@ -198,8 +201,8 @@ export class ServerState {
 
   /**
    * True for a voter, including one whose removal is not known to be committed, because it may be the only server whose
-   * log can win (section 4.2.2, figure 4.6). False while it is replaying its predecessor's history, since two such
-   * servers could form a majority that has lost all data.
+   * log can win (section 4.2.2, figure 4.6). False while this server is replaying the history of its predecessor (an
+   * earlier instance with the same actor id), since two such servers could form a majority that has lost all data.
    */
   get mayCampaign(): boolean {
     if (this.hasLostEntries) return false;
@@ -223,8 +226,9 @@ export class ServerState {
   }
 
   /**
-   * A server that has deleted its log votes, also for itself, as if it still had it. It acknowledged those entries, and
-   * a majority of an old configuration may depend on that (section 3.6.1; Kudu's "tombstoned voting").
+   * Whether `log` is less up to date than the log that this server deleted when it left the Raft group. The server
+   * votes as if it still had the deleted log, even when voting for itself. It acknowledged those entries, and a
+   * majority of an old configuration may depend on that (section 3.6.1; Kudu's "tombstoned voting").
    */
   isBehindDeletedLog(log: LastEntry): boolean {
     return this.deletedLog !== undefined && isBehind(log, this.deletedLog);
@@ -282,14 +286,16 @@ export class ServerState {
     this.deadlineDrawnMs = this.nowMs;
   }
 
-  /** The election deadline. It is suspended until the term and vote are durable, since no message is sent before. */
+  /**
+   * The election deadline. It is suspended until the term and vote are durable, since no message is sent until then.
+   */
   get campaignDueMs(): number {
     return this.durability.hardStateIsDurable ? this.electionDeadlineMs : Number.POSITIVE_INFINITY;
   }
 
   /**
    * Called when the term and vote become durable. Messages are sent only now, so the timer starts here. A candidate
-   * also allows the voters as much time for their writes as its own took.
+   * also allows the voters as much time for their writes as its own write took.
    */
   restartElectionTimer(): void {
     const waitedMs = this.nowMs - this.deadlineDrawnMs;
@@ -302,7 +308,7 @@ export class ServerState {
   becomeFollower(newTerm: Term, leader: ActorId | undefined): void {
     if (newTerm > this.term) this.setHardState({ term: newTerm, vote: undefined });
     if (this.role.name === 'leader') {
-      // Fail the local reads, which can no longer be confirmed. Other servers retry theirs.
+      // Fail the local reads, which can no longer be confirmed. Other servers retry their own reads.
       const own = this.role.reads.filter(({ from }) => from === this.self);
       this.output.reads.push(...own.map(({ requestId }) => ({ requestId, index: logIndex(0) })));
     }

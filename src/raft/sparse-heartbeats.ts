@@ -40,7 +40,10 @@ export function suspectFollower(server: ServerState, role: LeaderRole, follower:
   progress.isDoubted = true;
 }
 
-/** Whether a quorum is neither silent nor suspected. If not, the leader checks its quorum at the normal interval. */
+/**
+ * Whether the followers that are neither silent nor suspected of missing heartbeats form a quorum with this leader. If
+ * not, the leader checks its quorum at the normal interval.
+ */
 export function trustsQuorum(server: ServerState, role: LeaderRole): boolean {
   return isQuorum(server.configuration, (actor) => actor === server.self || isTrusted(server, role, actor));
 }

@@ -90,7 +90,8 @@ function dispatch(server: ServerState, from: ActorId, message: Exclude<Message, 
       break;
     case 'heartbeat-result':
       if (role.name === 'leader') handleHeartbeatResult(server, role, from, message);
-      // The leader has stepped down. A late response from when this server led looks the same, and costs one pre-vote.
+      // The leader has stepped down. A late response from the time when this server was the leader looks the same, and
+      // costs one unnecessary pre-vote.
       else if (server.leader === from) leaderIsGone(server);
       break;
     case 'timeout-now':
