@@ -42,6 +42,7 @@ ${definitions.join('\n')}
 });
 const store = new FlotillaClient().typed(shop);
 ${entities.join('\n')}
-void store.projection('all').run((events) => events.map((event) => event.template === ${templateOf(0)} && event.data.field0));
+void store.projection('all').run((events) =>
+  events.map((event) => event.template === ${templateOf(0)} && event.data.field0));
 `;
 }

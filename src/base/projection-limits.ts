@@ -39,7 +39,9 @@ export const PROJECTION_LIMITS = {
   projectionFinalReadMs: 2000,
   /** How long a batch may continue after its signal is aborted. */
   projectionGraceMs: 5000,
-  /** How long the leader waits for the batch of a reset or deleted projection. It exceeds a poll plus the grace time. */
+  /**
+   * How long the leader waits for the batch of a reset or deleted projection. It exceeds a poll plus the grace time.
+   */
   projectionSupersededMs: 10_000,
   /** An instance warns about a batch that runs for this long. */
   projectionSlowBatchMs: 60_000,

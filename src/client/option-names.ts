@@ -89,10 +89,10 @@ export function intendedOption(key: string, names: readonly string[]): string | 
 }
 
 const RESTRICTIONS = new Set(
-  `glob namespace exclude type tag anyOf subtree where filter channel stream group limit last since until start startAfter startAt
-  after endBefore endAt expectNone expectLast ifNone condition expectedVersion idempotencyKey dryRun permissions deny
-  readOnly rateLimits lifetime expiresIn expiresAt ttl maxEvents maxBytes maxAge replicas settings secret metadata
-  parentId contentType durable nonDurable deliverAt delay`
+  `glob namespace exclude type tag anyOf subtree where filter channel stream group limit last since until start
+  startAfter startAt after endBefore endAt expectNone expectLast ifNone condition expectedVersion idempotencyKey
+  dryRun permissions deny readOnly rateLimits lifetime expiresIn expiresAt ttl maxEvents maxBytes maxAge replicas
+  settings secret metadata parentId contentType durable nonDurable deliverAt delay`
     .split(/\s+/)
     .map(stemOf),
 );

@@ -1,6 +1,6 @@
 /**
- * The first byte of a batch body is a MessagePack array header. Tags add two columns to the usual ten and delivery times
- * add one, so this byte shows which of them a body has.
+ * The first byte of a batch body is a MessagePack array header. Tags add two columns to the usual ten and delivery
+ * times add one, so this byte shows which of them a body has.
  */
 export const BODY_HEADERS = { plain: 0x9a, scheduled: 0x9b, tagged: 0x9c, taggedAndScheduled: 0x9d } as const;
 

@@ -5,7 +5,9 @@ import { excerpt, utf8Length } from './text.js';
 export interface OrderRule {
   /** A template such as `/orders/{id}`. The rule applies to its namespaces and everything below them. */
   readonly namespace?: string | undefined;
-  /** The key is the event's tag with this prefix. If absent, it is the part of the namespace that the template matches. */
+  /**
+   * The key is the event's tag with this prefix. If absent, it is the part of the namespace that the template matches.
+   */
   readonly tag?: string | undefined;
 }
 
@@ -144,7 +146,9 @@ export function areSameRules(one: readonly OrderRule[] = [], other: readonly Ord
   return one === other || identities(one) === identities(other);
 }
 
-/** Adds the rules for templates that have none yet. Existing rules never change, so old callers cannot undo new ones. */
+/**
+ * Adds the rules for templates that have none yet. Existing rules never change, so old callers cannot undo new ones.
+ */
 export function grownRules(stored: readonly OrderRule[], wanted: readonly OrderRule[]): readonly OrderRule[] {
   const shapes = new Set(stored.map(shapeOf));
   const added = wanted.filter((rule) => !shapes.has(shapeOf(rule)));

@@ -14,7 +14,7 @@ const BATCHES = Array.from({ length: 40 }, () => ({
   joins: false,
 }));
 
-test('a small read is answered with the stored rows, or the same events in the form that the reader accepts', async () => {
+test('a small read returns the stored rows, or the same events in the form that the reader accepts', async () => {
   const { cluster, stream, events } = await streamOf(BATCHES);
   await until('the index has caught up', () =>
     stream.load(compileQuery(FILTER), { through: stream.group.commitIndex }),

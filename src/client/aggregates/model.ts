@@ -15,7 +15,9 @@ export interface AggregateOptions<State = unknown> {
    * uses the retained events. By default, the retained events are used and the process emits one warning.
    */
   readonly history?: 'complete' | 'partial' | undefined;
-  /** Copies the initial state for each replay. The default copies plain data deeply, and warns about class instances. */
+  /**
+   * Copies the initial state for each replay. The default copies plain data deeply, and warns about class instances.
+   */
   readonly clone?: ((initial: State) => State) | undefined;
   /** Stores snapshots of the state in the stream, so that a load reads only the events since the last one. */
   readonly snapshot?: SnapshotOptions<State> | undefined;

@@ -20,7 +20,9 @@ const BLOCKED_MS = 1000;
 /** The part of the leader's grace period that may be used up before a handler starts, and after it times out. */
 const SLACK_MS = LIMITS.leaseGraceMs / 2;
 
-/** A worker's waiting and running jobs, across connections. A handler keeps its slot and ordering key until it returns. */
+/**
+ * A worker's waiting and running jobs, across connections. A handler keeps its slot and ordering key until it returns.
+ */
 export class JobQueue {
   private readonly options: JobQueueOptions;
   private membership: ConsumerSession | undefined;

@@ -42,9 +42,10 @@ export interface AppendConditions {
 
 export interface AppendOptions extends AppendConditions, CallOptions {
   /**
-   * 1 to 255 characters that identify this append, such as a request id. Of all appends with one key, by one account and
-   * from any process, at most one is stored. The others resolve with its receipt, whether or not their conditions still
-   * hold, or reject with SEQUENCE_REUSED if their events differ. A key lasts as long as the stream retains its events.
+   * 1 to 255 characters that identify this append, such as a request id. Of all appends with one key, by one account
+   * and from any process, at most one is stored. The others resolve with its receipt, whether or not their conditions
+   * still hold, or reject with SEQUENCE_REUSED if their events differ. A key lasts as long as the stream retains its
+   * events.
    *
    * @example
    * await client.append(events, { idempotencyKey: request.id });

@@ -25,8 +25,8 @@ export interface EventInput {
   /** A name for the kind of event. */
   readonly type?: string | undefined;
   /**
-   * The entities that the event concerns, such as `course:c1`, for queries and conditions. A set of up to 32 tags, each 1
-   * to 256 bytes without control characters.
+   * The entities that the event concerns, such as `course:c1`, for queries and conditions. A set of up to 32 tags, each
+   * 1 to 256 bytes without control characters.
    */
   readonly tags?: readonly string[] | undefined;
   /** The MIME type that {@link Event.value} uses to decode the data. `application/msgpack` also sets the encoding. */

@@ -53,7 +53,9 @@ export class Receipt {
     Object.defineProperty(this, 'entry', { value: entry });
   }
 
-  /** Whether the call stored nothing because its idempotency key had been used. This is then the first call's receipt. */
+  /**
+   * Whether the call stored nothing because its idempotency key had been used. This is then the first call's receipt.
+   */
   get isDuplicate(): boolean {
     return this.entry.isDuplicate === true;
   }

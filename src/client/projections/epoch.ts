@@ -41,7 +41,9 @@ export function isUnknownEvent(error: unknown): boolean {
 
 /** The work of an instance while it holds one lease. */
 export class Epoch<Out, Transaction> {
-  /** The events that the application has received, but that are not committed. After a failure, one of them caused it. */
+  /**
+   * The events that the application has received, but that are not committed. After a failure, one of them caused it.
+   */
   uncommitted: readonly Event[] = [];
   private readonly run: Run<Out, Transaction>;
   private readonly lease: Lease;

@@ -158,8 +158,8 @@ export class Instance<Out, Transaction> {
     this.status = status;
     if (status.details?.missedEvent)
       warnOnce(
-        `the filter of projection "${name}" grew after its checkpoint had passed event ${status.details.missedEvent}, ` +
-          'which it now matches; rebuild the projection to include such events',
+        `the filter of projection "${name}" grew after its checkpoint had passed event ` +
+          `${status.details.missedEvent}, which it now matches; rebuild the projection to include such events`,
       );
     return status.instance === this.id ? new Lease(context, status, this.leaseMs) : undefined;
   }

@@ -165,7 +165,8 @@ class Wait {
     const loading = (async () => ({ value: await store.load() }))().catch((error: unknown) => ({ error }));
     const loaded = await withTimeout(limitMs, abortable(loading, this.options.signal, 'CANCELLED'));
     if (loaded === undefined || 'error' in loaded) {
-      this.storeProblem = `checkpoint.load ${loaded ? `failed: ${oneLine(messageOf(loaded.error))}` : 'did not return'}`;
+      const outcome = loaded ? `failed: ${oneLine(messageOf(loaded.error))}` : 'did not return';
+      this.storeProblem = `checkpoint.load ${outcome}`;
       return undefined;
     }
     const stored = parseStored(loaded.value);
@@ -178,7 +179,9 @@ class Wait {
     return localInstancesOf(this.context, this.status);
   }
 
-  /** Throws if waiting is pointless. An instance may still get past a gap or mismatch, and ends its run if it cannot. */
+  /**
+   * Throws if waiting is pointless. An instance may still get past a gap or mismatch, and ends its run if it cannot.
+   */
   private requireProspect(position: string): void {
     const { name, instance, details } = this.status;
     if (instance === '' && this.instances.length === 0) {

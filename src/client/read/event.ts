@@ -142,7 +142,9 @@ export class Event {
     }
   }
 
-  /** The event's JSON form: id, parentId, namespace, timestamp, type, tags, contentType, metadata, data or dataBase64. */
+  /**
+   * The event's JSON form: id, parentId, namespace, timestamp, type, tags, contentType, metadata, data or dataBase64.
+   */
   toJSON(): EventJson | NonDurableEventJson {
     const { source, position, timestampMs } = this;
     if (this.durable) return eventToJson(source.eventAt(position, this.eventId, timestampMs));

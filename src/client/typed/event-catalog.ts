@@ -19,7 +19,9 @@ export class EventCatalog implements EventForm<TypedEvent, EventInput> {
   readonly signature: string;
   /** The names of all parameters. */
   readonly parameters: ReadonlySet<string>;
-  /** Whether an undefined namespace belongs to a newer deployment. With bare schemas only, it is invalid, as in 0.2.0. */
+  /**
+   * Whether an undefined namespace belongs to a newer deployment. With bare schemas only, it is invalid, as in 0.2.0.
+   */
   readonly isStrict: boolean;
   /** The kinds by the last component of their glob, so that a lookup tests only a few. */
   private readonly byEnding = new Map<string, EventKind[]>();
@@ -80,7 +82,8 @@ export class EventCatalog implements EventForm<TypedEvent, EventInput> {
       throw unexpected(event, `namespace: ${this.undefinedMessage(event.namespace)}`, { reason });
     }
     if (kind.versions.isTooNew(event.metadata)) {
-      const problem = `it has version ${versionOf(event.metadata)}, and this program reads up to ${kind.versions.current}`;
+      const { current } = kind.versions;
+      const problem = `it has version ${versionOf(event.metadata)}, and this program reads up to ${current}`;
       throw unexpected(event, problem, { reason: 'UNKNOWN_DEFINITION' });
     }
     try {

@@ -128,7 +128,10 @@ export type StateOf<Definition> = Definition extends AggregateDefinition<string,
  *
  * @example
  * const shop = defineEvents({
- *   '/orders/{id}/placed': { data: z.object({ customer: z.string() }), tags: ({ data }) => ({ customer: data.customer }) },
+ *   '/orders/{id}/placed': {
+ *     data: z.object({ customer: z.string() }),
+ *     tags: ({ data }) => ({ customer: data.customer }),
+ *   },
  *   '/orders/{id}/shipped': {},
  * });
  * await client.typed(shop).produce(shop.event('/orders/{id}/placed', { id: 7 }, { customer: 'ann' }));

@@ -152,7 +152,9 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
     return this.events.decode(await this.client.get(id, options));
   }
 
-  /** Lists the defined events that are not yet due, or those that match a glob. See {@link FlotillaClient.scheduled}. */
+  /**
+   * Lists the defined events that are not yet due, or those that match a glob. See {@link FlotillaClient.scheduled}.
+   */
   async *scheduled<const Glob extends string = string>(
     options?: TypedFilter<ScheduledOptions, Schemas, IsStrict, Glob>,
   ): AsyncGenerator<EventAt<Schemas, Glob>, void, undefined> {
@@ -177,9 +179,9 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
   /**
    * Returns a consumer group for the defined events, or those that match a glob. See {@link FlotillaClient.group}.
    *
-   * A new group delivers the events of each entity in order. If `glob` is omitted or lists templates, the group's filter
-   * grows with each deployment. An event that this program does not know waits for a consumer that does. If an event has
-   * invalid data, the delivery's `event` throws UNEXPECTED_EVENT, so it is redelivered and eventually parked.
+   * A new group delivers the events of each entity in order. If `glob` is omitted or lists templates, the group's
+   * filter grows with each deployment. An event that this program does not know waits for a consumer that does. If an
+   * event has invalid data, the delivery's `event` throws UNEXPECTED_EVENT, so it is redelivered and eventually parked.
    */
   group<const Glob extends string = string>(
     name: string,

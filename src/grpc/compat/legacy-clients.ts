@@ -21,7 +21,9 @@ const LIMIT_FIELDS = [
   ['maxAgeMs', 3],
 ] as const;
 
-/** Wraps gRPC handlers to translate the requests and responses of earlier releases' clients. Other calls are unchanged. */
+/**
+ * Wraps gRPC handlers to translate the requests and responses of earlier releases' clients. Other calls are unchanged.
+ */
 export class LegacyClients {
   private readonly foundedByA8c31cb: () => boolean;
 

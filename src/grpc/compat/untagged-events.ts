@@ -56,7 +56,9 @@ export function untaggedDeliveries(message: proto.ConsumeResponse): proto.Consum
   return { ...message, response: { $case: 'packed', value: { ...value, gathered: untaggedGathered(value.gathered) } } };
 }
 
-/** A projection's instance reads with the stored filter, and a 0.2.0 client would drop the terms that it does not know. */
+/**
+ * A projection's instance reads with the stored filter, and a 0.2.0 client would drop the terms that it does not know.
+ */
 export function refusingQueries(handlers: ProjectionHandlers): ProjectionHandlers {
   return {
     ...handlers,

@@ -48,8 +48,8 @@ export interface RecentEventsOptions {
 }
 
 /**
- * Tracks the newest event of each namespace and type at the end of the log, and all events with tags, so that conditions
- * can be checked without rereading batches.
+ * Tracks the newest event of each namespace and type at the end of the log, and all events with tags, so that
+ * conditions can be checked without rereading batches.
  */
 export class RecentEvents {
   private readonly options: RecentEventsOptions;

@@ -105,7 +105,8 @@ function* checkIndexes({ replication: { cluster, streams } }: ClusterMember): Ge
   for (const { name, group } of cluster.state.streams) {
     const index = streams.get(group)?.index;
     if (index?.isFarBehind !== true) continue;
-    const evidence = `the index of stream "${name}" lacks ${index.lagEvents} events, so queries and conditions scan the log`;
+    const lag = `the index of stream "${name}" lacks ${index.lagEvents} events`;
+    const evidence = `${lag}, so queries and conditions scan the log`;
     yield { check: 'index', severity: 'warning', stream: name, evidence, command: 'flotilla doctor' };
   }
 }
@@ -127,7 +128,8 @@ function checkPurge(name: string, stream: Stream | undefined): Finding[] {
   const { pendingMs, problem } = stream.purge.progress;
   const isOverdue = pendingMs > LIMITS.purgeOverdueMs;
   if (!isOverdue && problem === '') return [];
-  const evidence = `erased events have waited ${Math.round(pendingMs / 1000)} s for their purge${problem && `: ${problem}`}`;
+  const seconds = Math.round(pendingMs / 1000);
+  const evidence = `erased events have waited ${seconds} s for their purge${problem && `: ${problem}`}`;
   const command = shellCommand`flotilla erasures list --stream ${name}`;
   return [
     {

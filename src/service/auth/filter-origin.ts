@@ -23,8 +23,9 @@ export function requireAdoptable(
   if (limitedTo === undefined || isWithin(scope, scopeOf(limitedTo))) return;
   throw new FlotillaError(
     'ALREADY_EXISTS',
-    `${what} already exists with a filter for ${filter.globs.join(', ') || 'some namespaces'}, which a caller with access to fewer ` +
-      `namespaces chose; specify that filter to accept it, ${remedy}, or choose another name`,
+    `${what} already exists with a filter for ${filter.globs.join(', ') || 'some namespaces'}, ` +
+      'which a caller with access to fewer namespaces chose; ' +
+      `specify that filter to accept it, ${remedy}, or choose another name`,
   );
 }
 

@@ -233,8 +233,8 @@ async function withDefaultOrder(
 }
 
 /**
- * Adds the caller's new definitions to the stored settings, unless the request conflicts with them otherwise. Returns the
- * id of an event of a new kind that the consumer group has already passed, if it finds one.
+ * Adds the caller's new definitions to the stored settings, unless the request conflicts with them otherwise. Returns
+ * the id of an event of a new kind that the consumer group has already passed, if it finds one.
  */
 async function grow({ stream, scope, view }: StreamContext, request: NewGroup): Promise<string | undefined> {
   const { name, settings } = groupOf(stream, request.name);

@@ -81,7 +81,8 @@ export class TaggedCommands {
       if (given === expected) return;
       throw new Violation(
         'a query returns every match once and in order',
-        `node ${actor} returned [${given}] for ${JSON.stringify(anyOf)} up to record ${through}, expected [${expected}]`,
+        `node ${actor} returned [${given}] for ${JSON.stringify(anyOf)} up to record ${through}, ` +
+          `expected [${expected}]`,
       );
     });
     return rows.lastId;

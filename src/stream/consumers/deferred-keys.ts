@@ -29,8 +29,8 @@ export interface FeedPosition {
 }
 
 /**
- * Ordering keys whose backlog stays in the log, so that it cannot fill their consumer group's memory. The feed skips them.
- * Each has its own cursor and is reloaded through the index, a few events at a time, until it has caught up.
+ * Ordering keys whose backlog stays in the log, so that it cannot fill their consumer group's memory. The feed skips
+ * them. Each has its own cursor and is reloaded through the index, a few events at a time, until it has caught up.
  */
 export class DeferredKeys {
   private readonly log: ScannedLog;

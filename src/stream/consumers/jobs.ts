@@ -12,7 +12,9 @@ export interface Job {
   readonly state: JobState;
   /** The number of the running attempt, or of the next one. */
   readonly attempt: number;
-  /** Errors are not replicated, because they can contain personal data. A new leader has none until the next attempt. */
+  /**
+   * Errors are not replicated, because they can contain personal data. A new leader has none until the next attempt.
+   */
   readonly lastError: string;
   /** The end of the backoff in Unix milliseconds, or 0. */
   readonly nextTryMs: number;

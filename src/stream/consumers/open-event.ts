@@ -49,7 +49,9 @@ export class OpenEvent {
   copies: CounterRange | undefined = undefined;
   /** The deferred ordering key for which the event was reloaded. Settling the event advances that key's cursor. */
   reloadedFor: string | undefined = undefined;
-  /** Whether the event was in flight when the filter or the order changed. The new feed reads it again as a duplicate. */
+  /**
+   * Whether the event was in flight when the filter or the order changed. The new feed reads it again as a duplicate.
+   */
   isCarried = false;
   /** Undefined until a delivery ends without an acknowledgement. */
   history: DeliveryHistory | undefined = undefined;

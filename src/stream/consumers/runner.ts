@@ -122,8 +122,9 @@ export class Runner {
   }
 
   /**
-   * Prepares a change of the filter or the order. Events in flight are *carried*: they keep their leases, and all others
-   * leave memory. Resolves when all progress of the old settings is committed. Call {@link resume} or `stop` afterwards.
+   * Prepares a change of the filter or the order. Events in flight are *carried*: they keep their leases, and all
+   * others leave memory. Resolves when all progress of the old settings is committed. Call {@link resume} or `stop`
+   * afterwards.
    */
   async suspend(): Promise<void> {
     const { reading, dispatcher, options } = this;

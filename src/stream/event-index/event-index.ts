@@ -164,8 +164,8 @@ export class EventIndex implements BudgetUser {
   }
 
   /**
-   * Removes every trace of erased events, by rewriting the runs that cover them. Queries continue meanwhile. Reads of the
-   * log must no longer return the erased data. After a crash or a rejection with NOT_READY, call it again.
+   * Removes every trace of erased events, by rewriting the runs that cover them. Queries continue meanwhile. Reads of
+   * the log must no longer return the erased data. After a crash or a rejection with NOT_READY, call it again.
    */
   async purge(purge: Purge): Promise<void> {
     // A running update may have read its records before they were purged.
@@ -372,7 +372,9 @@ export class EventIndex implements BudgetUser {
     }
   }
 
-  /** Merges runs until no merge is due. A large merge becomes a separate task, so that small ones continue beside it. */
+  /**
+   * Merges runs until no merge is due. A large merge becomes a separate task, so that small ones continue beside it.
+   */
   private async compact(tree: IndexTree): Promise<void> {
     const { tasks, log } = this;
     this.due.compact = false;

@@ -221,7 +221,9 @@ function endOfCopies(postings: readonly Posting[], start: number, end: number): 
   return end;
 }
 
-/** The record of the first posting, and those that follow it within `gap` records and must also be read from the log. */
+/**
+ * The record of the first posting, and those that follow it within `gap` records and must also be read from the log.
+ */
 function nearbyRecords(postings: readonly Posting[], start: number, end: number, gap: number): LogRead {
   const { index: first } = present(postings[start], 'posting position out of range');
   let last = first;

@@ -46,8 +46,8 @@ import { readTags, type TagsColumn, tagsAt } from './tags-column.js';
  *     8  content types    like element 7
  *     9  metadata         array, per event nil or [key, value, key, value …]; nil if no event has any
  *
- * If any event has tags, two more columns follow (see tags-column.ts). If any has a delivery time, a last column follows
- * (see src/event/schedule.ts). A compressed body differs only in elements 0 and 5 (see compressed-body.ts).
+ * If any event has tags, two more columns follow (see tags-column.ts). If any has a delivery time, a last column
+ * follows (see src/event/schedule.ts). A compressed body differs only in elements 0 and 5 (see compressed-body.ts).
  *
  * Numbers inside a bin are little-endian. Metadata is sorted by key, comparing UTF-16 code units. Every MessagePack
  * value uses its shortest form, and nothing follows the array. The encoding is therefore canonical, and a digest of the

@@ -1,7 +1,7 @@
 /*
  * Tags take two columns of a batch body. The first lists the distinct tags in order of first appearance. The second is
- * a bin with each event's number of tags (u8), followed by the positions of all events' tags in the first column: u8 for
- * up to 256 distinct tags, u16 for up to 65,536, otherwise u32. An event's tags are sorted by UTF-16 code units.
+ * a bin with each event's number of tags (u8), followed by the positions of all events' tags in the first column: u8
+ * for up to 256 distinct tags, u16 for up to 65,536, otherwise u32. An event's tags are sorted by UTF-16 code units.
  */
 import { invalidArgument, LIMITS, type Work } from '../../base/index.js';
 import { canonicalTags, type NewEvent, NO_TAGS, tagProblem } from '../../event/index.js';

@@ -14,7 +14,7 @@ describe('projections in the console', () => {
     return client;
   };
 
-  it('finds a failing projection, shows its event and error, skips the event, and shows the lag drain', async (context) => {
+  it('finds a failing projection, shows its error, skips the event, and shows the lag drain', async (context) => {
     const client = await newStream('shop');
     await using tab = await open('#/streams/shop/events');
     await tab.link('Projections').click();

@@ -91,7 +91,7 @@ test('an event that an old worker does not know waits for a new one, in order', 
   assert.deepEqual([newer[0], failures, redelivered, parked], ['/orders/1/refunded', [], 0, 0]);
 });
 
-test('concurrent deployments all add their definitions, and only an explicit call narrows the filter', async (context) => {
+test('concurrent deployments all add definitions, and only an explicit call narrows the filter', async (context) => {
   const client = await newClient(context);
   await deployed(client, OLD).create();
   await Promise.all(NEW.map((kind) => deployed(client, [kind]).create()));

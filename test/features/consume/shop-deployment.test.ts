@@ -52,12 +52,15 @@ const NEXT_VERSION: readonly Edit[] = [
   [
     'events.ts',
     'data: Line,',
-    "data: Line.extend({ via: z.string() }), version: 2, compatibleSince: 1, upcast: [(old) => ({ ...old, via: 'web' })],",
+    'data: Line.extend({ via: z.string() }), version: 2, compatibleSince: 1, ' +
+      "upcast: [(old) => ({ ...old, via: 'web' })],",
   ],
   ['carts.ts', '{ sku, quantity, cents }', "{ sku, quantity, cents, via: 'app' }"],
 ];
 
-/** Each version gets its own copy of the client's classes, as it does if it imports both entry points of the package. */
+/**
+ * Each version gets its own copy of the client's classes, as it does if it imports both entry points of the package.
+ */
 async function versionWith(context: TestContext, edits: readonly Edit[]): Promise<Version> {
   const editing: Plugin = {
     name: 'edits',

@@ -1,4 +1,7 @@
-/** Runs under Wine in an empty directory, from a checkout that is not built: `npm start`, a backup, the offline tools and an embedded store. */
+/**
+ * Runs under Wine in an empty directory, from a checkout that is not built: `npm start`, a backup, the offline tools
+ * and an embedded store.
+ */
 import assert from 'node:assert/strict';
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';

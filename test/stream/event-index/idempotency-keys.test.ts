@@ -9,7 +9,7 @@ import { deposit, filled } from './filled-stream.js';
 
 const hashOf = (key: number) => createHash('sha256').update(`${key}`).digest().subarray(0, KEY_HASH_BYTES);
 
-test('an old idempotency key costs one log read and an unused one none, also after its events are purged', async (t) => {
+test('an old idempotency key costs one log read and an unused one none, also after a purge', async (t) => {
   const { recentKeys } = LIMITS;
   t.after(() => Object.assign(LIMITS, { recentKeys }));
   Object.assign(LIMITS, { recentKeys: 16 });
