@@ -1,7 +1,7 @@
 /** The initial active version of every cluster. */
 export const FIRST_VERSION = 1;
 
-/** The cluster version of release 0.2.0. Versions 2 and 3 belong to release a8c31cb and never become active. */
+/** The cluster version of release 0.2.0. Versions 2 and 3 belong to release 0.1.0a and never become active. */
 export const VERSION_4 = 4;
 
 /** The cluster version of release 0.3.0. */

@@ -25,7 +25,7 @@ export interface ClusterBootstrapOptions {
 }
 
 /**
- * The part of the migration from a8c31cb that needs a majority: creating the cluster state in group 0.
+ * The part of the migration from 0.1.0a that needs a majority: creating the cluster state in group 0.
  *
  * That release kept the members in the log of the default stream, and those logs may differ from node to node. So the
  * stream first elects a leader as usual. Once that leader has committed an entry, the last legacy configuration is

@@ -12,7 +12,7 @@ import type { StoredHardState } from '../storage/log/index.js';
 import { DEFAULT_GROUP } from '../stream/index.js';
 
 /**
- * Release ad8c9e0 mistook the data of a8c31cb for corruption, quarantined it and waited to rejoin its cluster. This
+ * Release 0.1.0b mistook the data of 0.1.0a for corruption, quarantined it and waited to rejoin its cluster. This
  * restores the data and returns the restored identity. Returns undefined if the directory is not in that state.
  *
  * This is safe because the two releases cannot communicate, so the node has not voted or acknowledged anything since.
@@ -23,7 +23,7 @@ export async function undoFalseQuarantine(
   { actor, clusterId, predecessor }: NodeIdentity,
 ): Promise<NodeIdentity | undefined> {
   if (clusterId !== undefined || predecessor === undefined || predecessor.secret !== undefined) return undefined;
-  // Release ad8c9e0 stored this exact text, so do not reword it.
+  // Release 0.1.0b stored this exact text, so do not reword it.
   if (!predecessor.reason.endsWith('hard-state is damaged: neither of its two slots is valid')) return undefined;
   const known = await unlessDataLoss(readKnownMembers(disk, path));
   if (known?.self.instance !== predecessor.instance) return undefined;

@@ -2,7 +2,7 @@ import type { Member, NodeInstance } from '../base/index.js';
 import type { Membership } from '../wire/index.js';
 
 /**
- * Returns the members in a configuration of release a8c31cb, which included addresses. Returns an empty array for a
+ * Returns the members in a configuration of release 0.1.0a, which included addresses. Returns an empty array for a
  * later configuration.
  */
 export function legacyMembersOf({ members }: Membership): Member[] {

@@ -23,7 +23,7 @@ import { legacyMembersOf } from './legacy-members.js';
 import type { LegacyCluster } from './running-peers.js';
 
 /*
- * Migrates a node directory from release a8c31cb. No record, segment header or checkpoint is rewritten.
+ * Migrates a node directory from release 0.1.0a. No record, segment header or checkpoint is rewritten.
  *
  * 1. Do a dry run on a mirror of the Raft groups, and reopen the result. The original is only read.
  * 2. Replace the identity. This is the commit point, because both earlier releases reject its format.
@@ -49,9 +49,9 @@ interface MemberFolder {
   readonly identity: NodeIdentity & { readonly clusterId: string };
 }
 
-/** Whether the identity was written by a8c31cb, which had no keys, or by a migration that was interrupted. */
+/** Whether the identity was written by 0.1.0a, which had no keys, or by a migration that was interrupted. */
 export function needsMigration({ secret, migration, clusterId, predecessor }: Partial<NodeIdentity>): boolean {
-  // Only a8c31cb keeps `predecessor` when it joins a cluster: it was started on an identity that ad8c9e0 had replaced.
+  // Only 0.1.0a keeps `predecessor` when it joins a cluster: it was started on an identity that 0.1.0b had replaced.
   const wasRolledBack = clusterId !== undefined && predecessor !== undefined;
   return secret === undefined || wasRolledBack || migration === 'started';
 }
@@ -62,7 +62,7 @@ export async function migrateDirectory(options: MigrationOptions): Promise<void>
   const stored = await unlessDataLoss(readIdentity(path, disk));
   if (stored?.actor !== actor) return;
   const restored = await undoFalseQuarantine(disk, path, stored);
-  if (restored !== undefined) logger?.info({ path }, 'migration: restored data that ad8c9e0 quarantined by mistake');
+  if (restored !== undefined) logger?.info({ path }, 'migration: restored data that 0.1.0b quarantined by mistake');
   else if (!needsMigration(stored)) return;
   const { predecessor: _, ...found } = restored ?? stored;
   const { clusterId } = found;
@@ -74,7 +74,7 @@ export async function migrateDirectory(options: MigrationOptions): Promise<void>
   let identity: MemberFolder['identity'] = { ...found, clusterId };
   const known = await KnownMembers.open(disk, path);
   if (found.migration === undefined) {
-    logger?.info({ path }, 'migration: found data of release a8c31cb; verifying it');
+    logger?.info({ path }, 'migration: found data of release 0.1.0a; verifying it');
     const log = await dryRun({ path, disk, identity });
     await beforeCommit?.(clusterOf(identity, known, log), log);
     identity = {
@@ -116,8 +116,8 @@ async function dryRun(folder: MemberFolder): Promise<RecoveredGroup> {
   } catch (cause) {
     throw new FlotillaError(
       cause instanceof FlotillaError ? cause.code : 'INTERNAL',
-      `cannot migrate ${folder.path} from release a8c31cb: ${messageOf(cause)}. No data was changed; see ` +
-        'docs/operations/upgrading.md',
+      `cannot migrate ${folder.path} from release 0.1.0a: ${messageOf(cause)}. No data was changed; see ` +
+        'docs/operations/upgrading-first-release.md',
       { cause },
     );
   } finally {

@@ -8,7 +8,7 @@ export interface LegacyCluster {
 }
 
 /**
- * Rejects with UPGRADE_NEEDED if another member still runs a8c31cb, so that the operator can restart this node with
+ * Rejects with UPGRADE_NEEDED if another member still runs 0.1.0a, so that the operator can restart this node with
  * that release. Safety does not depend on this check: to Raft, members on different protocols are merely partitioned.
  */
 export async function requireLegacyPeersStopped(cluster: LegacyCluster, peers: readonly string[]): Promise<void> {
@@ -28,7 +28,7 @@ export async function requireLegacyPeersStopped(cluster: LegacyCluster, peers: r
   if (running.length === 0) return;
   throw new FlotillaError(
     'UPGRADE_NEEDED',
-    `release a8c31cb is still running on ${[...new Set(running)].join(', ')}. All nodes must be stopped for this ` +
+    `release 0.1.0a is still running on ${[...new Set(running)].join(', ')}. All nodes must be stopped for this ` +
       'upgrade: stop them, then start each with the new version. No data was changed',
   );
 }

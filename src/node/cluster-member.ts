@@ -150,7 +150,7 @@ export class ClusterMember {
     return present(this.replication.streams.get(DEFAULT_GROUP), 'this node has no default stream');
   }
 
-  /** The node was migrated from release a8c31cb, and group 0 has yet to elect its first leader. */
+  /** The node was migrated from release 0.1.0a, and group 0 has yet to elect its first leader. */
   get isMigrating(): boolean {
     const { leader, tail } = this.replication.cluster.group;
     return this.options.data.directory.identity.migration !== undefined && leader === undefined && tail.index <= 1;

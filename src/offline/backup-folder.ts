@@ -132,7 +132,7 @@ export class BackupFolder {
   async requiredVersion(): Promise<number> {
     const manifest = this.requireManifest();
     const start = Buffer.from((await this.readWhole(manifest.checkpoint)).subarray(0, 32)).toString();
-    // Release a8c31cb wrote manifests of format 1.
+    // Release 0.1.0a wrote manifests of format 1.
     const isLegacy = start.startsWith(`{"format":${CHECKPOINT_FORMATS.legacy},`);
     return Math.max(guardedVersionOf(manifest), isLegacy ? VERSION_4 : FIRST_VERSION);
   }

@@ -18,7 +18,7 @@ const LIST = '@streams';
 const LOCK = '@lock';
 const STREAM_FOLDER = /^[\w.-]+@[0-9a-f]{8}$/;
 
-/** The index of a cluster backup. Release ad8c9e0 reads and writes only `folder` and `replicas` of `streams`. */
+/** The index of a cluster backup. Release 0.1.0b reads and writes only `folder` and `replicas` of `streams`. */
 export interface BackupList {
   readonly streams: readonly ListedStream[];
   /** Streams that existed, but have no backup. */
@@ -66,7 +66,7 @@ export function readBackupList(directory: string): Promise<BackupList | undefine
 
 export function writeBackupList(directory: string, list: BackupList): Promise<void> {
   const version = list.accounts === undefined ? FIRST_VERSION : versionRequiredByAccounts(list.accounts as Accounts);
-  // Release 0.2.0 reads only format 1 of this file, which is safe for version 4 because ad8c9e0 restores no accounts.
+  // Release 0.2.0 reads only format 1 of this file, which is safe for version 4 because 0.1.0b restores no accounts.
   const format = guardFormatOf(version > VERSION_4 ? version : FIRST_VERSION);
   return replaceCheckedFile(nodeDisk, join(directory, LIST), { ...list, format });
 }

@@ -95,7 +95,7 @@ export async function recoverSurvivor(
     const begun = await readPlan(disk, path);
     if (begun !== undefined) {
       if (needsMigration(identity))
-        throw unchangedError(`release a8c31cb began the recovery of ${path}: finish it with that release`);
+        throw unchangedError(`release 0.1.0a began the recovery of ${path}: finish it with that release`);
       await completePlan(found, begun);
       return await verifyRecovered(options);
     }

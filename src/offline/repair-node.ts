@@ -55,7 +55,7 @@ async function repair(node: StoppedFolder, { from, dryRun = false }: RepairOptio
   const { path: directory, disk, identity } = node;
   if (needsMigration(identity))
     throw unchangedError(
-      `${directory} has the format of release a8c31cb: run "flotilla salvage --backup" and restore that`,
+      `${directory} has the format of release 0.1.0a: run "flotilla salvage --backup" and restore that`,
     );
   const begun = await readPlan(disk, directory);
   if (begun !== undefined) {

@@ -85,7 +85,7 @@ export async function verifyNode(
         remedy: 'replace',
       });
     else if (identity !== undefined && needsMigration(identity))
-      notes.push(`${path} was written by release a8c31cb; the next start migrates it`);
+      notes.push(`${path} was written by release 0.1.0a; the next start migrates it`);
     else if (identity?.clusterId !== undefined)
       for (const group of missingGroups(groupIdsAmong(names)))
         damages.push({

@@ -47,7 +47,7 @@ const MESSAGE_BYTES = 64;
 
 /**
  * Manages the links to all other members. A node sends on the connections that it opened and receives on those that its
- * peers opened, so each direction fails and reconnects independently. See docs/internals/links.md.
+ * peers opened, so each direction fails and reconnects independently. See docs/internals/peer-protocol.md.
  */
 export class PeerLinks implements GroupsTransport, RecordSource {
   private readonly options: PeerLinksOptions;

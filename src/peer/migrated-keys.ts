@@ -4,7 +4,7 @@ import { instanceOf } from '../wire/index.js';
 
 export interface MigratedKeysOptions {
   readonly pins: KeyPins;
-  /** Kept although the cluster state does not list them: this node's own key, and members removed by a8c31cb. */
+  /** Kept although the cluster state does not list them: this node's own key, and members removed by 0.1.0a. */
   readonly local?: KeyPins;
   /** This node's instance id, if it was migrated. See {@link MigratedKeys.isBootstrapping}. */
   readonly self?: string | undefined;
@@ -12,7 +12,7 @@ export interface MigratedKeysOptions {
 }
 
 /**
- * The keys of members that were created by release a8c31cb. Their instance ids are random instead of key fingerprints,
+ * The keys of members that were created by release 0.1.0a. Their instance ids are random instead of key fingerprints,
  * so the first key that such a member presents is pinned (trust on first use). The leader of group 0 replicates its
  * pins, and those take precedence.
  */
@@ -29,7 +29,7 @@ export class MigratedKeys {
 
   /**
    * Whether this node was migrated and has not caught up to the record that pins its own key. It may have missed
-   * members whose vouchers do not exist or cannot be checked yet. Like a8c31cb, it admits any caller that knows the
+   * members whose vouchers do not exist or cannot be checked yet. Like 0.1.0a, it admits any caller that knows the
    * cluster id.
    */
   get isBootstrapping(): boolean {

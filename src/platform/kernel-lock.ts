@@ -11,7 +11,7 @@ export type Unlock = () => void;
 /**
  * Locks that belong to an open file instead of a process. Closing another descriptor of the file does not release
  * them, and they conflict within one process too. Node.js opens files close-on-exec, so child processes do not inherit
- * them. Each method returns undefined if a conflicting lock is held. See ADR 41.
+ * them. Each method returns undefined if a conflicting lock is held. See ADR 35.
  */
 export interface KernelLocks {
   /** Also conflicts with POSIX record locks. An exclusive lock creates the file; a shared one only reads it. */

@@ -1,5 +1,5 @@
 /**
- * The rules by which release ad8c9e0 accepts a schema. A leader of that release rejects every append to a stream whose
+ * The rules by which release 0.1.0b accepts a schema. A leader of that release rejects every append to a stream whose
  * schema it cannot load, so any other schema requires cluster version 4.
  */
 import type * as Ajv from 'ajv/dist/2020.js';

@@ -13,7 +13,6 @@ for (const guide of [
   'getting-started',
   'guides/event-sourcing',
   'guides/jobs',
-  'guides/unique',
   'guides/projections',
   'guides/snapshots',
 ])

@@ -52,7 +52,7 @@ const NO_FAILURES: Failures = new Map();
 
 /** One session of a consumer with the leader of its stream. */
 export class ConsumerSession {
-  /** False if the session involves a node of release ad8c9e0, which has no `hold`, `release` or `cancelCredit`. */
+  /** False if the session involves a node of release 0.1.0b, which has no `hold`, `release` or `cancelCredit`. */
   tracksLeases = false;
   /** False if the session involves a node older than 0.3.0, which has no `decline`. */
   followsChanges = false;

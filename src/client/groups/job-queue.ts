@@ -191,7 +191,7 @@ export class JobQueue {
   private keepsWaiting(job: Job, nowMs: number): boolean {
     const { membership, delivered } = job;
     if (nowMs >= job.dueMs) {
-      // A node of release ad8c9e0 counts a released event as an attempt, so keep the event unless a handler hangs.
+      // A node of release 0.1.0b counts a released event as an attempt, so keep the event unless a handler hangs.
       if (membership.tracksLeases || [...this.running].some(({ lost }) => lost !== undefined)) return false;
       void membership.answer('hold', delivered.id);
       job.dueMs = nowMs + membership.ackTimeoutMs / 2;

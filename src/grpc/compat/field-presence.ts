@@ -1,5 +1,5 @@
 /**
- * Release a8c31cb declared some fields `optional` and gave an explicit 0 a meaning. The .proto files now avoid that
+ * Release 0.1.0a declared some fields `optional` and gave an explicit 0 a meaning. The .proto files now avoid that
  * keyword, which older versions of protoc reject, so the generated decoders cannot tell 0 from an absent field.
  */
 import { present } from '../../base/index.js';

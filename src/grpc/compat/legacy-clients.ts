@@ -31,7 +31,7 @@ export class LegacyClients {
     this.foundedByA8c31cb = foundedByA8c31cb;
   }
 
-  /** In a8c31cb, an explicit `until_ms` of 0 selects no events. */
+  /** In 0.1.0a, an explicit `until_ms` of 0 selects no events. */
   events(handlers: Handlers<Events>): Adapted<Events> {
     const read: Handlers<Events>['read'] = (request, stream, call) => {
       const isEpoch = request.untilMs === 0 && this.isExplicit(request, UNTIL_MS, call);
@@ -42,7 +42,7 @@ export class LegacyClients {
     return [trackingPresence(proto.EventServiceDefinition, 'read'), { ...handlers, read }];
   }
 
-  /** In a8c31cb, "no limit" is an explicit 0 in a request and an absent field in a response. */
+  /** In 0.1.0a, "no limit" is an explicit 0 in a request and an absent field in a response. */
   streams(handlers: Handlers<Streams>): Adapted<Streams> {
     const getStream: Handlers<Streams>['getStream'] = async (request, call) => {
       const response = await handlers.getStream(request, call);
@@ -60,7 +60,7 @@ export class LegacyClients {
     return [service, { ...handlers, getStream, setStream }];
   }
 
-  /** A client of a8c31cb only accepts a checkpoint with its own format number. */
+  /** A client of 0.1.0a only accepts a checkpoint with its own format number. */
   backups(handlers: Handlers<Backups>): Adapted<Backups> {
     const readLog: Handlers<Backups>['readLog'] = (request, stream, call) =>
       handlers.readLog(request, this.releaseOf(call) === 'a8c31cb' ? withLegacyCheckpoint(stream) : stream, call);

@@ -6,7 +6,7 @@ import type { Schema } from './schema.js';
 const ABOUT =
   'Append, read and follow events, and administer the cluster. Any node accepts any request. A secured ' +
   'cluster requires an API key or a token. See docs/guides/websockets.md for /v1/streams/{stream}/socket, ' +
-  'and docs/guides/http.md for binary-mode CloudEvents. See also the [gRPC reference](protocol).';
+  'and docs/guides/http-appending.md for binary-mode CloudEvents. See also the [gRPC reference](protocol).';
 
 /** Example values for path parameters. */
 const EXAMPLES: Readonly<Record<string, string>> = { stream: 'default', id: '1.1' };

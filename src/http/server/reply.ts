@@ -90,7 +90,7 @@ export class Reply {
       response.socket?.destroySoon();
       return;
     }
-    // Release a8c31cb, which had no /v1 API, reported failures under `error`.
+    // Release 0.1.0a, which had no /v1 API, reported failures under `error`.
     const deprecated = this.request.url?.startsWith('/v1/') ? {} : { error: rest.detail };
     const problem = { type: 'about:blank', title: STATUS_CODES[status] ?? code, status, code, ...rest, ...deprecated };
     const text = `${JSON.stringify(problem)}\n`;

@@ -14,7 +14,7 @@ export interface ClusterMember extends Member {
   readonly isDrained?: true;
 }
 
-/** Key fingerprints by instance id, for members created by release a8c31cb. Their ids are not fingerprints. */
+/** Key fingerprints by instance id, for members created by release 0.1.0a. Their ids are not fingerprints. */
 export type KeyPins = Readonly<Record<string, string>>;
 
 /** The value in {@link KeyPins} for a member that has not presented a key yet. */
@@ -26,7 +26,7 @@ export interface ClusterState extends Accounts {
   readonly clusterId: string;
   /** The version that all members support, which determines the record kinds that may be proposed. Never decreases. */
   readonly activeVersion: number;
-  /** Present if the cluster was founded by release a8c31cb and has been migrated. */
+  /** Present if the cluster was founded by release 0.1.0a and has been migrated. */
   readonly isMigrated?: true;
   /** The pinned keys of a migrated cluster. It lists every member that the cluster had at the time of the migration. */
   readonly migratedKeys?: KeyPins;

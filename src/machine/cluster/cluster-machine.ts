@@ -48,7 +48,7 @@ export class ClusterMachine implements StateMachine {
     return new ClusterMachine({ clusterId: '', activeVersion: FIRST_VERSION, ...nothing }, logIndex(0));
   }
 
-  /** The state at index 1 of a cluster migrated from release a8c31cb. */
+  /** The state at index 1 of a cluster migrated from release 0.1.0a. */
   static migrated(founding: Founding, migratedKeys: KeyPins): ClusterMachine {
     const state = founded(ClusterMachine.initial().state, founding);
     return new ClusterMachine({ ...state, activeVersion: VERSION_4, isMigrated: true, migratedKeys }, logIndex(1));

@@ -107,7 +107,7 @@ export function settingsAreEqual(one: StreamSettings, other: StreamSettings): bo
 /** Applies changes to the settings. `before` is undefined if the stream has none yet. */
 export function changedSettings(before: StreamSettings | undefined, changes: SettingsChanges): StreamSettings {
   const merged = { ...before, ...plainSettings(changes) };
-  // Release a8c31cb stored 0 instead of NO_BOUND.
+  // Release 0.1.0a stored 0 instead of NO_BOUND.
   const bounded = SETTING_NAMES.filter((name) => (merged[name] ?? NO_BOUND) > 0);
   return Object.fromEntries(bounded.map((name) => [name, merged[name]]));
 }

@@ -124,7 +124,7 @@ export class StreamMachine implements StateMachine {
   private readonly state: State;
   private table: ProducerTable;
   private recentKeys: RecentKeys | undefined;
-  /** Replaces the producer table, which stays empty, while records of release a8c31cb are applied. */
+  /** Replaces the producer table, which stays empty, while records of release 0.1.0a are applied. */
   private legacy: LegacyProducers | undefined;
   readonly groups: ConsumerGroups;
 
@@ -307,7 +307,7 @@ export class StreamMachine implements StateMachine {
     return this.erasureIndex + 1;
   }
 
-  /** Whether the producer rules of release a8c31cb are in force. */
+  /** Whether the producer rules of release 0.1.0a are in force. */
   get isLegacy(): boolean {
     return this.legacy !== undefined;
   }

@@ -1,6 +1,6 @@
 import { LIMITS } from '../../base/index.js';
 
-/** The payload formats of a webhook: the JSON form in docs/guides/http.md, or a CloudEvent. */
+/** The payload formats of a webhook: the JSON form of the HTTP API, or a CloudEvent. */
 export const WEBHOOK_FORMATS = ['json', 'cloudevents'] as const;
 export type WebhookFormat = (typeof WEBHOOK_FORMATS)[number];
 

@@ -1,4 +1,4 @@
-/** The tools that release a8c31cb exported from the package root. They are now in `flotilla/offline`. */
+/** The tools that release 0.1.0a exported from the package root. They are now in `flotilla/offline`. */
 import * as offline from '../../offline/index.js';
 
 /** @deprecated Import `backUp` from `flotilla/offline`. */

@@ -24,7 +24,7 @@ const GROUP_MEMBERS = [
 ] as const;
 const STREAM_MEMBERS = ['submit', 'proposeFor', 'byNamespace'] as const;
 
-/** A live view of a stream and its Raft group, which were one object in a8c31cb. */
+/** A live view of a stream and its Raft group, which were one object in 0.1.0a. */
 export type Replica = Pick<Stream['group'], (typeof GROUP_MEMBERS)[number]> &
   Pick<Stream, (typeof STREAM_MEMBERS)[number]> & {
     readonly group: GroupId;

@@ -1,4 +1,4 @@
-/** Result fields of release a8c31cb, which had one stream and kept the cluster's state in its log. */
+/** Result fields of release 0.1.0a, which had one stream and kept the cluster's state in its log. */
 import { type Member, present } from '../../base/index.js';
 import { DEFAULT_STREAM } from '../../event/index.js';
 import type { ClusterState } from '../../machine/cluster/index.js';

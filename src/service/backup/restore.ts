@@ -37,7 +37,7 @@ interface Restoring {
 
 /**
  * Restores streams from backups. The receiving node stores the whole log as the only replica. A single metadata record
- * then makes the stream visible, and the other replicas are added as in a move. See docs/adr/0018.
+ * then makes the stream visible, and the other replicas are added as in a move. See ADR 18.
  */
 export class RestoreUseCases {
   private readonly options: RestoreOptions;

@@ -3,7 +3,7 @@ import { UNNAMED_EPOCH } from '../../machine/stream/index.js';
 import type { OpenedProducer } from '../../stream/index.js';
 
 /**
- * Handles `OpenProducer` without a name, which clients of release a8c31cb send. Nothing is written to the log, because
+ * Handles `OpenProducer` without a name, which clients of release 0.1.0a send. Nothing is written to the log, because
  * an unnamed producer is registered by its first batch.
  */
 export function unnamedProducer(): OpenedProducer {

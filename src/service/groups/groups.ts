@@ -79,7 +79,7 @@ export interface GroupUseCasesOptions {
 }
 
 interface SettleRequest extends GroupName, Omit<Settlement, 'batch'> {
-  /** Return the expired ids, which a relayed error would lose. Nodes of release ad8c9e0 expect the error. */
+  /** Return the expired ids, which a relayed error would lose. Nodes of release 0.1.0b expect the error. */
   readonly returnsExpired?: boolean;
 }
 

@@ -30,7 +30,7 @@ export interface KnownCluster {
   readonly others: readonly KnownMember[];
   /** Signed statements that prove this node's membership to peers whose member list is out of date. */
   readonly vouchers: readonly Voucher[];
-  /** Key fingerprints of members migrated from release a8c31cb, by instance id. */
+  /** Key fingerprints of members migrated from release 0.1.0a, by instance id. */
   readonly migratedKeys?: Readonly<Record<string, string>>;
 }
 

@@ -29,7 +29,7 @@ export interface Predecessor {
 export interface NodeIdentity {
   /** The format number, which keeps older releases from opening the directory. See `guardFormatOf`. Default: 1. */
   readonly format?: number;
-  /** Present if release a8c31cb created the directory. Its `instance` is then random instead of a fingerprint. */
+  /** Present if release 0.1.0a created the directory. Its `instance` is then random instead of a fingerprint. */
   readonly migration?: 'started' | 'finished';
   readonly actor: ActorId;
   /** The fingerprint of the key that was generated with the directory, as 32 hexadecimal digits. */

@@ -12,7 +12,7 @@ interface LegacySlot<Content> {
 }
 
 /**
- * Decodes a binary slot of release a8c31cb, or returns undefined if the bytes are not a valid slot. Such a file needs
+ * Decodes a binary slot of release 0.1.0a, or returns undefined if the bytes are not a valid slot. Such a file needs
  * no conversion, because ordinary writes replace its slots one at a time. See docs/internals/formats.md for the layout.
  */
 export function decodeLegacySlot<Content>(bytes: Uint8Array): LegacySlot<Content> | undefined {

@@ -36,7 +36,7 @@ export const ENTRY_HEADER_BYTES = 12;
 const RECORDS_NAME = 'journal';
 const MARKER_NAME = 'journal.marker';
 /**
- * An empty file that exists while the journal is in use. Release ad8c9e0 deletes `*.new` files at startup, so it does
+ * An empty file that exists while the journal is in use. Release 0.1.0b deletes `*.new` files at startup, so it does
  * not leave this file behind when it replays and removes a journal.
  */
 export const JOURNAL_WITNESS = 'uses-journal.new';

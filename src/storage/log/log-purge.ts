@@ -45,7 +45,7 @@ export interface NodePurge {
   deleteCopies(erasure: Pick<PurgedFile, 'incarnation' | 'through'>, isVoter: boolean): Promise<string[]>;
 }
 
-/** Removes erased data from one replica's log. ADR 55 lists the steps. */
+/** Removes erased data from one replica's log. ADR 40 lists the steps. */
 export class LogPurge implements StoredPurge {
   through = logIndex(0);
   private readonly log: SegmentedLog;

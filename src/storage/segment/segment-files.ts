@@ -63,7 +63,7 @@ export async function readHeader(
       `${directory} holds segment ${header.sequence} of group ${header.group}: it was copied or renamed`,
     );
   }
-  // Release a8c31cb had only streams and did not record the machine kind.
+  // Release 0.1.0a had only streams and did not record the machine kind.
   return header && { ...header, machine: header.machine ?? 'stream' };
 }
 

@@ -1,6 +1,6 @@
 import type { Instruments } from '../instruments.js';
 
-/** The gauges of release a8c31cb that have been renamed or replaced. */
+/** The gauges of release 0.1.0a that have been renamed or replaced. */
 export function deprecatedMetrics({ gauge, state }: Instruments) {
   return {
     /** @deprecated Use `streams` or `isLeader`. */

@@ -31,7 +31,7 @@ import { type LogRecord, partsOf, withPurgedPayload } from './record.js';
 
 /**
  * Removes erased events from a record, along with the derived data that may quote them. Returns the same object if it
- * holds none. Applying the result yields the same state as the original, once the erasure is applied too (ADR 55).
+ * holds none. Applying the result yields the same state as the original, once the erasure is applied too (ADR 40).
  */
 export function purgeRecord(record: LogRecord, erased: Erased): LogRecord {
   return finish(purgingRecord(record, erased));

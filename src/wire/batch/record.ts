@@ -43,7 +43,7 @@ import type { Configuration, EntryInfo, ReplicaInstance } from '../../raft/index
  * Event timestamps can decrease if a leader's clock is behind its predecessor's. Log time does not, so it can be used
  * to search for a record, and it is the same on every node regardless of where its log starts. Only a `log-time` record
  * resets it, after clocks were wrong. All earlier records were then appended by that time, regardless of their own log
- * time (docs/adr/0001-clocks.md).
+ * time (docs/adr/0001-use-the-majoritys-clocks.md).
  */
 export const RECORD_HEADER_BYTES = 52;
 const CHECKSUM_OFFSET = 48;
@@ -330,7 +330,7 @@ export interface Checkpoint extends LogOrigin {
 }
 
 /**
- * All formats have the same keys. Release a8c31cb reads only `legacy`, and ad8c9e0 only `plain`. The others precede the
+ * All formats have the same keys. Release 0.1.0a reads only `legacy`, and 0.1.0b only `plain`. The others precede the
  * records in a restore, so that a node without that cluster version rejects them instead of misreading them.
  */
 export const CHECKPOINT_FORMATS = { plain: 1, legacy: 2, version4: 3, version5: 4 } as const;

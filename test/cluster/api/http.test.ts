@@ -1,4 +1,4 @@
-/** Tests the HTTP API with curl, following docs/guides/http.md. */
+/** Tests the HTTP API with curl, following the HTTP guides. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
@@ -9,7 +9,7 @@ import { type Block, blocksOf } from '../../support/docs.js';
 import { Cluster, TURN_MAX_MS, withReadyCluster } from '../../support/processes/cluster.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
 
-/** The expected output of each shell block in the guide. */
+/** The expected output of each shell block in the guides. */
 const PRINTED: readonly (readonly RegExp[])[] = [
   [/"firstId":"0000000000000000000100001"/],
   [/"lastId":"0000000000000000000300001","count":2/],
@@ -18,15 +18,18 @@ const PRINTED: readonly (readonly RegExp[])[] = [
   [/^\{"line":1,"id":"0000000000000000000600001"\}$/m, /^\{"line":2,"status":400,"code":"INVALID_ARGUMENT"/m],
   [/"firstId":"0000000000000000000700001"/],
   [/^\{"nodes":0\}$/m],
+  [/"count":2/, /"namespace":"\/a"[\s\S]*"namespace":"\/b"/],
   [/"type":"placed"[\s\S]*"type":"paid"[\s\S]*"next":"\/v1\/streams\/default\/events\?[^"]*startAfter=0*200001&/],
   [/^\{"events":\[\{[^\n]*"total\\":42[^\n]*\}\],"incarnation":"\w{32}"\}$/m],
   [/^id: 0000000000000000000300001\ndata: \{[\s\S]*^id: 0000000000000000000600001$/m],
   [/"type":"placed"/, /"depth":0/, /"namespace":"\/orders\/8","count":1/],
-  [/"actorIds":\[1\]/, /"maxAgeMs":null,"schemas":\{"\/\*\*":\{"type":"object"\}\}/],
-  [/"secret":"flotilla-api-key-/, /"keys":\[\{"name":"shop"/, /"users":\[\{"name":"ann"/, /"role":"leader"/],
   [/"name":"paid"/, /^\{"events":\[[^\n]*"type":"paid"\}\],"inc/m, /"name":"billing"/, /"parked":\[\]\}/, /"count":0/],
   [/"deliveryId":\d+,"attempt":1,"event":\{"id":"[^\n]*\n\{\}/],
+  [/"actorIds":\[1\]/, /"maxAgeMs":null,"schemas":\{"\/\*\*":\{"type":"object"\}\}/],
+  [/"secret":"flotilla-api-key-/, /"keys":\[\{"name":"shop"/, /"users":\[\{"name":"ann"/, /"role":"leader"/],
   [/"namespace":"\/reminders\/7".*"deliverAt":.*"total":1/],
+  [/"projections":\[\]/],
+  [/"events":0/, /"erasures":\[\]/],
   [/^\{\}$/m],
   [
     /"secret":"whsec_/,
@@ -36,7 +39,6 @@ const PRINTED: readonly (readonly RegExp[])[] = [
     /"deliveries":\[\]\}/,
     /^\{\}$/m,
   ],
-  [/"count":2/, /"namespace":"\/a"[\s\S]*"namespace":"\/b"/],
 ];
 
 const httpAddress = ({ port }: ClusterNode): string => `127.0.0.1:${port + 1000}`;
@@ -58,10 +60,12 @@ test(
 );
 
 test(
-  'the commands in the HTTP guide print the expected output',
+  'the commands in the HTTP guides print the expected output',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const node = cluster.node(1);
-    const blocks = blocksOf('guides/http.md', node).filter(({ language }) => language === 'sh');
+    const blocks = ['appending', 'reading', 'administration']
+      .flatMap((page) => blocksOf(`guides/http-${page}.md`, node))
+      .filter(({ language }) => language === 'sh');
     assert.equal(blocks.length, PRINTED.length);
     for (const [at, block] of blocks.entries()) {
       const printed = await run(block);

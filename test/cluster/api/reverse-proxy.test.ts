@@ -84,7 +84,7 @@ test('large batches pass through the proxy, and next links stay under the prefix
 
 async function follow(prefix: string, namespace: string, firstLifetimeMs: number): Promise<void> {
   await page.goto(`http://${host}/`);
-  const example = blocksOf('guides/http.md', node).find(({ text }) => text.includes('function followSecured'));
+  const example = blocksOf('guides/http-reading.md', node).find(({ text }) => text.includes('function followSecured'));
   const content = `${example?.text}
     const heard = [];
     let tokens = 0;

@@ -28,6 +28,6 @@ test(
   }),
 );
 
-test('the startNode example starts a node, appends an event and exits', async () => {
-  assert.equal(await outputOf('reference/start-node.md', 'startNode(', { address: '' }), '0000000000000000000100001\n');
+test('the startNode example starts a node and exits', async () => {
+  assert.match(await outputOf('guides/embedding.md', 'startNode(', { address: '' }), /^127\.0\.0\.1:\d+\n$/);
 });

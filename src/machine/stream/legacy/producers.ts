@@ -3,7 +3,7 @@ import type { BatchHeader } from '../../../event/index.js';
 import type { KnownBatch } from '../known-batches.js';
 import { type OpenProducer, type ProducerState, ProducerTable } from '../producers.js';
 
-// These values are part of the stored format of a8c31cb and must not follow LIMITS.
+// These values are part of the stored format of 0.1.0a and must not follow LIMITS.
 const MAX_PRODUCERS = 512;
 const MAX_BATCHES = 16;
 const MAX_IDLE_MS = 7 * 24 * 60 * 60 * 1000;
@@ -33,7 +33,7 @@ interface Producer extends ProducerState {
 }
 
 /**
- * The producer table of release a8c31cb. Members hold that release's checkpoints at different indexes, so a replay must
+ * The producer table of release 0.1.0a. Members hold that release's checkpoints at different indexes, so a replay must
  * reproduce its results exactly, including evictions.
  */
 export class LegacyProducers {

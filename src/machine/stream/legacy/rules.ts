@@ -2,10 +2,10 @@ import { asciiText } from '../../../base/index.js';
 import type { CommittedRecord } from '../../state-machine.js';
 
 /*
- * Release a8c31cb wrote the same producer records as later releases, but applied them by other rules. Records cannot be
+ * Release 0.1.0a wrote the same producer records as later releases, but applied them by other rules. Records cannot be
  * rewritten, so the log itself marks the range that needs the legacy rules. Replicas and backups inherit the marks.
  *
- * The range starts at a configuration record with an `activeVersion`. Only a8c31cb wrote that key, and always before
+ * The range starts at a configuration record with an `activeVersion`. Only 0.1.0a wrote that key, and always before
  * its first producer or settings record. The range ends at the first record of a later release: either the no-op that
  * opens a migrated leader's term, or the configuration that an offline restore or recovery appends.
  */
