@@ -16,7 +16,7 @@ import { firstOf, retryIfOvertaken, type StreamOptions } from './stream-group.js
 export interface SnapshotSaveOptions {
   /** {@link AggregateSnapshots.generation} when the state was loaded, or 0 if that is unknown. */
   readonly generation?: number | undefined;
-  /** Whether loads would use a stored snapshot. An untrusted snapshot is always replaced. */
+  /** Whether loads would use a stored snapshot. A snapshot that they would not trust is always replaced. */
   readonly isTrusted?: (stored: AggregateSnapshot) => boolean;
 }
 
@@ -37,17 +37,17 @@ export class AggregateSnapshots {
     return this.options.activeVersion.current >= VERSION_4 && this.index.isUsable;
   }
 
-  /** Changes with each discard. It is 0 until cluster version 5 is active. */
+  /** A number that changes whenever the snapshots are discarded. It is 0 until cluster version 5 is active. */
   get generation(): number {
     const { group, activeVersion } = this.options;
-    // The stream's log can reveal the activation before this node's copy of the cluster state does.
+    // The stream's log can show that version 5 is active before this node's copy of the cluster state does.
     const ledger = group.state.machine.snapshotLedger;
     return ledger?.validFrom ?? (activeVersion.current >= VERSION_5 ? EMPTY_LEDGER.validFrom : 0);
   }
 
   /**
-   * Returns the newest snapshot up to a committed record. Returns undefined if it was discarded or retention removed
-   * one of its events.
+   * Returns the newest snapshot up to a committed record. Returns undefined if the snapshot was discarded or retention
+   * removed one of its events.
    */
   async find(key: Uint8Array, through: LogIndex, turns: TimeSlices = UNSLICED): Promise<AggregateSnapshot | undefined> {
     const { group } = this.options;
@@ -70,7 +70,7 @@ export class AggregateSnapshots {
     return snapshot?.account === undefined && this.generation !== 0 ? undefined : snapshot;
   }
 
-  /** Appends a snapshot on the leader. Until cluster version 5 is active, its account is left out. */
+  /** Appends a snapshot on the leader. Until cluster version 5 is active, the account that saved it is not stored. */
   async save(snapshot: AggregateSnapshot, { generation, isTrusted }: SnapshotSaveOptions = {}): Promise<SaveOutcome> {
     const { group, activeVersion } = this.options;
     const stored = await this.find(snapshot.key, group.commitIndex);

@@ -38,7 +38,10 @@ export interface ConditionLookupOptions {
   readonly turns: TimeSlicer;
 }
 
-/** Checks conditions against the applied records of a stream. `GuardAdmission` checks the later ones. */
+/**
+ * Checks conditions against the applied records of a stream. `GuardAdmission` checks the records that are not applied
+ * yet.
+ */
 export class ConditionLookup {
   private readonly options: ConditionLookupOptions;
   private readonly turns: TimeSlicer;
@@ -49,7 +52,10 @@ export class ConditionLookup {
     this.turns = options.turns;
   }
 
-  /** Whether a condition was checked recently. If so, unconditional appends must also report their last events. */
+  /**
+   * Whether a condition was checked recently. If so, unconditional appends must also report their last event of each
+   * namespace and type.
+   */
   private get areInUse(): boolean {
     return this.options.group.state.appliedIndex < this.lastUsedIndex + UNUSED_RECORDS;
   }
@@ -60,15 +66,15 @@ export class ConditionLookup {
   }
 
   /**
-   * Returns the last events of a small batch, which later conditions are checked against. Returns undefined if the
-   * batch is large or conditions are not in use.
+   * Returns a small batch's last event of each namespace and type, which later conditions are checked against. Returns
+   * undefined if the batch is large or conditions are not in use.
    */
   lastEventsSync(body: PackedBody): readonly LastEvent[] | undefined {
     if (!this.areInUse || !isSmall(body)) return undefined;
     return body.count === 0 ? [] : [...lastEventsOf(openBody(body.body))].flat();
   }
 
-  /** Collects the last events of a large batch, in time slices. */
+  /** Collects a large batch's last event of each namespace and type, in time slices. */
   async lastEventsSliced({ body }: PackedBody): Promise<UnplacedEvents> {
     return await runSliced(this.turns, collectLastEvents(body));
   }
@@ -103,7 +109,8 @@ export class ConditionLookup {
     for (const condition of conditions) brokenBy = later(await this.newestConflict(condition, seen, through), brokenBy);
     // Retention may have removed a conflicting event during the search. Searching again rejects that condition.
     if (conditions.some(({ terms }) => this.isRemoved(terms.after))) return await this.search(conditions, before);
-    // A removed event is not a conflict. It is the newest match, so all other matches have been removed too.
+    // An event that retention has removed is not a conflict. It is the newest match, so all other matches have been
+    // removed too.
     const isKept = brokenBy !== undefined && brokenBy.counter >= firstOf(this.options.group).firstCounter;
     return { conditions, through, brokenBy: isKept ? brokenBy : undefined };
   }
@@ -131,7 +138,7 @@ export class ConditionLookup {
     return undefined;
   }
 
-  /** Rejects an append whose decision may rest on events that are gone. */
+  /** Returns an error if the append may be based on a read of events that have since been erased or removed. */
   private staleBasis(conditions: readonly AppendCondition[]): FlotillaError | undefined {
     const { group } = this.options;
     for (const { terms } of conditions) {

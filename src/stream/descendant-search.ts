@@ -13,11 +13,15 @@ const PAGE_EVENTS = 1024;
 const PAGE_TEXT_LENGTH = 256 * 1024;
 
 /**
- * The state of a search for an event's descendants. Only the ids of events from earlier pages are kept. A child always
- * follows its parent, so once all descendants up to a counter are known, later finds cannot change that prefix.
+ * The state of a search for an event's descendants. For events of earlier pages, only the ids are kept. A child always
+ * comes after its parent in the log, so once all descendants up to a counter are known, events that are found later
+ * cannot change that part of the result.
  */
 export class DescendantSearch {
-  /** Children with counters from `begin` up to, but not including, `end` are wanted. Adding one may lower `end`. */
+  /**
+   * The search looks for children with counters from `begin` up to, but not including, `end`. Adding a child may lower
+   * `end`.
+   */
   begin: number;
   end = Number.POSITIVE_INFINITY;
   /** The number of events that were added so far. */
@@ -48,7 +52,7 @@ export class DescendantSearch {
     return this.parents[firstWhere(this.parents, (counter) => counter >= from)] ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Whether an event was among the first `additions` that were added. */
+  /** Whether an event was already known after the given number of additions. */
   wasKnown(counter: number, additions: number): boolean {
     return (this.known.get(counter)?.order ?? Number.POSITIVE_INFINITY) <= additions;
   }
@@ -115,7 +119,10 @@ export class DescendantSearch {
     return this.found.sort((left, right) => left.id.counter - right.id.counter);
   }
 
-  /** Discards the later half of the found events. The rest stays complete, because no event has a later parent. */
+  /**
+   * Discards the later half of the found events. The earlier half stays complete, because a parent never comes after
+   * its child.
+   */
   private dropLaterHalf(): void {
     const events = this.sorted();
     const later = events.splice(Math.max(1, events.length >>> 1));

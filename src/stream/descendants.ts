@@ -24,7 +24,7 @@ export interface Ancestor {
   readonly maxDepth: number;
   /** Events in other namespaces are excluded, along with their descendants. */
   readonly within?: NamespaceFilter | undefined;
-  /** Erased events that the index may still hold. They are excluded in the same way. */
+  /** Erased events that the index may still hold. They are excluded, along with their descendants. */
   readonly hidden?: CounterSet | undefined;
 }
 
@@ -63,12 +63,13 @@ async function addIndexed(
   { tree, log }: { readonly tree: IndexTree; readonly log: CommittedLog },
   turns: TimeSlices,
 ): Promise<number | undefined> {
-  // This may be the second attempt.
+  // An index query may run more than once, so discard the results of an earlier attempt.
   descent.rollBack();
   const part = tree.parts.find(({ tail }) => from <= tail.index);
   if (part === undefined) return undefined;
   const span = { from, to: Math.min(to, part.tail.index) };
-  // Reading a record finds the children of all parents known at that time.
+  // The value of `additions` when each record was read. Reading a record finds the children of all parents that are
+  // known at that time.
   const additionsWhenRead = new Map<number, number>();
   for await (const { parent, posting } of childPostings(part, descent, span)) {
     if (turns.isDue) await turns.next();

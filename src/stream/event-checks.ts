@@ -135,7 +135,7 @@ const NO_ID: EventId = { counter: counter(1), actor: actorId(1) };
 /** An event that violates a schema or has no namespace. */
 interface InvalidEvent {
   readonly position: number;
-  /** Such as `data at "/total" must be >= 0 (schema for "/orders/**")`. */
+  /** The violation, for example `data at "/total" must be >= 0 (schema for "/orders/**")`. */
   readonly reason: string;
 }
 

@@ -74,7 +74,8 @@ export class EventLookup {
   private async find(sought: Counter): Promise<LocatedEvent | undefined> {
     const { group, index } = this;
     const cached = this.cached(sought);
-    // A plain read locates its bounds too, and should neither open the index nor wait for it.
+    // Use the index only if it is already open. An unfiltered read calls this for its first and last event, and should
+    // neither open the index nor wait for it.
     const page = cached || !index.isOpen ? undefined : await index.query(0, (tree) => pageOf(tree, sought));
     if (page !== undefined && page.index <= group.commitIndex)
       return { id: { counter: sought, actor: actorId(page.firstActor) }, index: logIndex(page.index) };

@@ -12,7 +12,10 @@ export interface KeyLookupOptions {
   readonly turns: TimeSlicer;
 }
 
-/** Finds idempotency keys in the applied records of a stream. `KeyAdmission` checks the later ones. */
+/**
+ * Finds idempotency keys in the applied records of a stream. `KeyAdmission` checks the records that are not applied
+ * yet.
+ */
 export class KeyLookup {
   private readonly options: KeyLookupOptions;
 
@@ -44,7 +47,7 @@ export class KeyLookup {
       const from = logIndex(firstOf(group).index + 1);
       if (keys === undefined || recent !== undefined || from > keys.forgottenIndex) return recent;
       const to = keys.forgottenIndex;
-      // The scan starts at the record that the index has found, or else after those that it covers.
+      // The scan starts at the record that the index has found, or else after the last record that the index covers.
       const start = await index.query(
         to,
         async ({ parts, tail }) => (await recordWithKey(parts, hash, { from, to })) ?? tail.index + 1,

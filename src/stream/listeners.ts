@@ -101,7 +101,10 @@ export class Listener {
   }
 }
 
-/** The listeners of a stream on this node: tails that have caught up and also want non-durable events. */
+/**
+ * The listeners of a stream on this node. A listener is a tail read that has caught up and also wants non-durable
+ * events.
+ */
 export class Listeners {
   private readonly budget: Budget;
   private readonly listening = new Set<Listener>();

@@ -1,7 +1,10 @@
 import { LIMITS, type LogIndex, logIndex } from '../base/index.js';
 import { type Clock, systemClock } from '../raft-group/index.js';
 
-/** Returns the time on the clock that timestamps incoming calls. It stays real when a test cluster skips time. */
+/**
+ * Returns the time on the clock that timestamps incoming calls. It keeps following real time when a test cluster's
+ * clock skips ahead.
+ */
 export function arrivalMs(clock: Clock): number {
   return (clock.isExact === true ? systemClock : clock).nowMs();
 }

@@ -38,7 +38,7 @@ export class LogTimeCorrector {
     try {
       await group.execute(logTimeCommand(group.self, timeMs));
     } catch (error) {
-      // Another leader may have reset it. If not, the next check retries.
+      // Another leader may have reset log time. If not, the next check retries.
       if (!(error instanceof FlotillaError)) onFatal(error);
     }
     this.isProposing = false;

@@ -16,15 +16,18 @@ export interface ListedLog {
 
 export interface NamespaceListing {
   readonly namespaces: NamespaceFilter;
-  /** Start after this name. An empty string starts with the first. */
+  /** Start after this name. An empty string starts with the first name. */
   readonly after: string;
-  /** Count only these records, and in the last one only the events before a counter. Default: all committed ones. */
+  /**
+   * Count only the events in these records, and in the last record only the events before a counter. Default: all
+   * committed records.
+   */
   readonly range?: { readonly first: LogIndex; readonly last: LogIndex; readonly beforeCounter: number } | undefined;
 }
 
 /**
  * Lists the namespaces that have events, in byte order. The index counts only whole records, so partly included records
- * are scanned, as are unindexed ones.
+ * are scanned, as are unindexed records.
  */
 export async function* listNamespaces(
   { first, index, hidden }: ListedLog,

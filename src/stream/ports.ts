@@ -23,7 +23,7 @@ export interface StreamLog extends GroupLog {
 
 /** Removes erased data from a replica's files, apart from its index. Each call can be repeated after a failure. */
 export interface StoredPurge {
-  /** The last erasure record that is completely purged, or 0. */
+  /** The index of the last erasure record whose data is completely purged, or 0. */
   readonly through: LogIndex;
   /** Reports an applied erasure record, so that repairs do not fetch its events again. */
   noteErasure(index: LogIndex): void;
@@ -41,7 +41,7 @@ export interface StoredPurge {
 /** Limits the resources of a node's purges. */
 export interface PurgePacing {
   readonly turns: TimeSlices;
-  /** Runs the work on one segment. A node runs one at a time. */
+  /** Runs the work for one segment. A node runs only one such step at a time. */
   step(run: () => Promise<void>): Promise<void>;
   /** Waits in proportion to the bytes that were processed. Rejects with SHUTTING_DOWN if the replica has stopped. */
   pace(bytes: number): Promise<void>;

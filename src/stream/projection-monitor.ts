@@ -22,7 +22,7 @@ export interface RunningBatch {
 }
 
 export interface FailureInfo extends Pick<ProjectionFailure, 'eventId' | 'sinceMs'> {
-  /** Empty if it was reported to an earlier leader. */
+  /** The error message. Empty if the failure was reported to an earlier leader. */
   readonly message: string;
   readonly lastMs: number;
   readonly attempts: number;
@@ -47,7 +47,7 @@ interface Cleared {
   searching?: Promise<void> | undefined;
 }
 
-/** What only the leader knows about one generation of a projection. */
+/** The state of one generation of a projection that is not replicated, and that only the leader has. */
 interface Observed {
   readonly generation: number;
   cleared?: Cleared;
@@ -89,7 +89,7 @@ export class ProjectionMonitor {
     };
     if (this.isMismatched(projection)) return stuck('mismatched', end - firstCounter + 1);
     const isOvertaken = this.isOvertaken(projection);
-    // An active instance may have read the removed events already. If not, it releases its lease.
+    // An active instance may have read the removed events already. If it has not, it releases its lease.
     if (isOvertaken && !isLeased) return stuck('events-missing', end - checkpointCounter(projection.checkpoint));
     const { through, nextMs } = await this.search(projection);
     const position = isOvertaken ? checkpointCounter(projection.checkpoint) : Math.min(through, end);
@@ -114,7 +114,9 @@ export class ProjectionMonitor {
     return { eventId, sinceMs, message: '', lastMs: sinceMs, attempts: 0 };
   }
 
-  /** Records a failed attempt. Writes to the log only if another batch has failed than the last time. */
+  /**
+   * Records a failed attempt. Writes to the log only if the failed batch differs from the one that failed last time.
+   */
   async failed(projection: Projection, report: Omit<ProjectionFailure, 'sinceMs'>, message: string): Promise<void> {
     const { name, epoch, failure: known } = projection;
     const lastMs = Math.round(this.options.clock.utcMs());
@@ -137,8 +139,9 @@ export class ProjectionMonitor {
   }
 
   /**
-   * Called before retention removes the events before `firstKept`. For each projection that needs none of them, stores
-   * that fact, which cannot be determined afterwards. One record covers everything up to the next matching event.
+   * Called before retention removes the events before `firstKept`. For each projection that needs none of these events,
+   * records that fact in the log, because it cannot be determined afterwards. One record covers everything up to the
+   * next matching event.
    */
   async noteIdle(firstKept: number): Promise<void> {
     if (this.options.activeVersion.current < VERSION_5) return;

@@ -11,7 +11,7 @@ interface Renewal {
   readonly supersededMs: number | undefined;
 }
 
-/** The lease of a deleted projection, whose instance may still be in a batch. */
+/** The lease of a deleted projection, whose instance may still be processing a batch. */
 interface Remnant extends Pick<Projection, 'instance' | 'leaseMs'> {
   readonly owner: string | undefined;
   readonly deletedMs: number;
@@ -37,7 +37,10 @@ export class Projections {
     return projectionNamed(this.options.group.state.machine.projections, name);
   }
 
-  /** A new leader does not know the last renewal, so it times the lease from the first call of this method. */
+  /**
+   * Whether an instance holds an unexpired lease. A new leader does not know the last renewal, so it times the lease
+   * from the first call of this method.
+   */
   isLeased(projection: Projection, leaseMs: number): boolean {
     if (projection.instance === '') return false;
     const nowMs = this.options.clock.nowMs();
@@ -58,7 +61,8 @@ export class Projections {
 
   renew(projection: Projection, owner?: string): void {
     const { renewals } = this;
-    // Pruning at each insertion also covers projections that were deleted under another leader.
+    // Drop the renewals of deleted projections at each insertion, which also covers projections that were deleted under
+    // another leader.
     if (!renewals.has(projection.name))
       for (const name of renewals.keys()) if (this.get(name)?.name !== name) renewals.delete(name);
     const atMs = this.options.clock.nowMs();
@@ -66,7 +70,10 @@ export class Projections {
     renewals.set(projection.name, { holder: this.holderOf(projection), atMs, owner, supersededMs });
   }
 
-  /** Keeps the lease of a projection that is being deleted, so that its batch cannot overlap with a successor's. */
+  /**
+   * Keeps the lease of a projection that is being deleted, so that its running batch cannot overlap with a batch of a
+   * new projection with the same name.
+   */
   keepRemnant(projection: Projection): void {
     const { name, instance, leaseMs } = projection;
     const nowMs = this.options.clock.nowMs();
@@ -83,7 +90,7 @@ export class Projections {
     return this.options.clock.nowMs() < endMs;
   }
 
-  /** Renews or releases the lease of a deleted projection, if this instance of the account holds it. */
+  /** Renews or releases the lease of a deleted projection, if the given instance and account hold it. */
   updateRemnant(name: string, instance: string, account: string, release: boolean): void {
     const remnant = this.remnants.get(name.toLowerCase());
     if (remnant?.instance !== instance || (remnant.owner ?? account) !== account) return;

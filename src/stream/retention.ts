@@ -19,7 +19,8 @@ interface Removal {
 /**
  * Enforces a stream's retention settings. At most once per interval, the leader computes the new start of the log and
  * commits it in a record, so it takes effect at the same log position on every replica. This costs one lookup and one
- * record, however many events are removed. It waits for no follower: one that needs deleted records gets a snapshot.
+ * record, however many events are removed. The leader does not wait for followers. A follower that needs deleted
+ * records gets a snapshot.
  *
  * Without new appends there are no checks, so the Raft group can quiesce. Expiry by age has a separate deadline.
  */
@@ -109,7 +110,8 @@ export class Retention {
       if (index !== undefined) await this.removal.removeBefore({ firstCounter: counter(firstCounter), index });
     }
     const { maxAgeMs } = this.state.settings ?? {};
-    // A pending event ends its hold with a record, which causes the next check.
+    // No timer is needed if a pending scheduled event is holding back retention. Its release or cancellation appends a
+    // record, which triggers the next check.
     if (maxAgeMs !== undefined && firstCounter === wanted) await this.scheduleExpiry(maxAgeMs);
   }
 

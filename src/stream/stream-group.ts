@@ -54,13 +54,16 @@ export interface StreamsBudget {
   readonly webhookMemory: GroupMemory;
   /** Limits concurrent log reads for backlog counts. */
   readonly countingReads: Semaphore;
-  /** Lets one segment be purged at a time, which limits the node's rate and the space for copies. */
+  /**
+   * Lets only one segment be purged at a time, which limits the node's purge rate and the disk space for rewritten
+   * segments.
+   */
   readonly purges: Semaphore;
   readonly unheard: ListenerBuffer;
 }
 
 export interface StreamOptions {
-  /** Must not have been started yet. */
+  /** The stream's Raft group, which must not have been started yet. */
   readonly group: StreamGroup;
   readonly stored: StreamLog;
   readonly clock: Clock;

@@ -100,7 +100,7 @@ export interface LoadOptions {
 /** One node's replica of a stream: the event-specific behavior on top of a Raft group. */
 export class Stream {
   readonly group: StreamGroup;
-  /** Lets tails wait for new commits. */
+  /** Lets tail reads wait for new commits. */
   readonly arrivals: CommitWaiters;
   readonly index: EventIndex;
   readonly events: EventLookup;
@@ -189,7 +189,7 @@ export class Stream {
       },
       clocksCompared: () => logTime.check(),
       stopped: () => {
-        // Webhooks stop before their consumer groups, so that none is restarted.
+        // Webhooks stop before their consumer groups, so that no webhook is restarted.
         for (const part of parts.toReversed()) part.stop?.();
       },
     });
@@ -200,7 +200,10 @@ export class Stream {
     return this.group.state.machine;
   }
 
-  /** Take it before reading events. Undefined until cluster version 5 is active, because a leader might ignore it. */
+  /**
+   * A number that changes with each erasure. Read it before reading events. Undefined until cluster version 5 is
+   * active, because an older leader might ignore it.
+   */
   get erasureGeneration(): number | undefined {
     const { erasureIndex, erasureGeneration } = this.state;
     return erasureIndex > 0 || this.options.activeVersion.current >= VERSION_5 ? erasureGeneration : undefined;
@@ -322,7 +325,7 @@ export class Stream {
     return conditions.some(({ terms }) => conditionNeedsVersion5(terms)) ? QUERIES : undefined;
   }
 
-  /** Whether a batch must pass through the validation queue. Later batches wait for a slow one, to preserve order. */
+  /** Whether a batch must pass through the validation queue. Later batches wait for a slow batch, to preserve order. */
   private mustQueue(body: PackedBody): boolean {
     const mustWait = !this.validationQueue.isEmpty || this.isThrottled || hasSchedules(body.body);
     return body.count > 0 && (mustWait || this.checks.areNeededFor(body) || this.conditions.needsSlicing(body));
@@ -404,7 +407,7 @@ export class Stream {
     let rows = await this.index.query(through, (tree) => loadRows(tree, query, terms));
     if (hidden !== undefined || query.namespaces.matches(ERASED_NAMESPACE))
       rows = rows?.filter((row) => row.namespace !== ERASED_NAMESPACE && hidden?.has(row.counter) !== true);
-    // The index drops removed records silently.
+    // The index drops removed records silently, so discard the result if retention advanced during the load.
     return rows === undefined || this.first.firstCounter > firstCounter ? undefined : joinRows(rows);
   }
 

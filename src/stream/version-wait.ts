@@ -2,7 +2,10 @@ import { FlotillaError, LIMITS } from '../base/index.js';
 import type { StreamOptions } from './stream-group.js';
 
 const POLL_MS = 20;
-/** Shorter than the timeout after which a client abandons a node and treats the outcome as unknown. */
+/**
+ * The longest wait for the version to become active. It is shorter than the timeout after which a client abandons a
+ * node and treats the outcome as unknown.
+ */
 const WAIT_MS = 300;
 
 /** A feature that an append uses, and the cluster version that introduced it. */

@@ -17,7 +17,7 @@ export interface BacklogStats {
   readonly backlogCountedThrough: number;
 }
 
-/** The figures that depend on which events the stream retains. */
+/** The statistics that depend on which events the stream retains. */
 export interface CountedStats extends BacklogStats {
   /** Retained events after the group's position, matching or not, plus replays. */
   readonly lag: number;

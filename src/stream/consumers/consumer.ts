@@ -6,7 +6,7 @@ import type { SubmittedBatch } from '../ports.js';
 
 /** An event as a consumer receives it. */
 export interface Delivery {
-  /** Identifies this lease. Settling an earlier lease of the event has no effect. */
+  /** Identifies this delivery and its lease. Settling an earlier delivery of the same event has no effect. */
   readonly id: number;
   /** The attempt number, starting at 1. */
   readonly attempt: number;
@@ -20,8 +20,9 @@ export interface ConsumerPort {
   /** The name that the consumer gave itself, for display. */
   readonly name?: string | undefined;
   /**
-   * `tracking`: a process that reports when its handlers start and time out. `pool`: independent callers, where only
-   * events of the same batch fail together. Absent: a process whose deliveries count as started when they are sent.
+   * How the consumer runs its handlers. A `tracking` consumer is a process that reports when its handlers start and
+   * time out. A `pool` consists of independent callers, so only events of the same batch fail together. If absent, the
+   * consumer is a process whose deliveries count as started when they are sent.
    */
   readonly kind?: 'tracking' | 'pool' | undefined;
   /** Returns a promise for backpressure: the consumer gets nothing more until it resolves. Never rejects. */
@@ -30,7 +31,10 @@ export interface ConsumerPort {
   expired?(ids: readonly number[]): void;
   /** Called when the settings change. Leases remain valid. */
   changed?(ackTimeoutMs: number): void;
-  /** Called when the filter or the order changes. Unless it returns true, the session ends, and so do its leases. */
+  /**
+   * Called when the consumer group's filter or order changes. Unless it returns true, the consumer's session and its
+   * leases end.
+   */
   follows?(settings: GroupSettings): boolean;
   /** Called when the consumer's session ends. */
   ended(reason: FlotillaError): void;
@@ -45,9 +49,11 @@ export interface Nack {
   readonly parkedFor?: string | undefined;
   /** Why the attempt failed. */
   readonly error?: string | undefined;
-  /** The delivery does not count as an attempt. */
+  /** Whether the event is returned without counting the delivery as an attempt. */
   readonly isReleased?: boolean | undefined;
-  /** With `isReleased`: the consumer does not know the event, which must go to another one. */
+  /**
+   * Only used with `isReleased`. Set if the consumer does not recognize the event, which must go to another consumer.
+   */
   readonly isDeclined?: boolean | undefined;
 }
 
@@ -83,7 +89,7 @@ export class ExpiredDeliveries extends FlotillaError {
 
 /** A consumer's handle on its consumer group. */
 export interface ConsumerHandle {
-  /** Adds credit, or removes it if negative. */
+  /** Raises the number of events that the consumer may be sent, or lowers it if `credit` is negative. */
   grant(credit: number): void;
   /**
    * Resolves when the settlement is committed, with the position of its batch if it has one. Rejects with {@link
@@ -100,15 +106,21 @@ export interface ConsumerHandle {
 /** The leader's record of a consumer. */
 export class ConsumerState {
   readonly port: ConsumerPort;
-  /** Unique within a runner. */
+  /** Unique among the consumers of one `Runner`. */
   readonly id: number;
   /** The number of events that the consumer holds. */
   inFlight = 0;
   credit = 0;
-  /** The size of the batch that is being sent, and whether the connection has yet to accept it. */
+  /**
+   * `unsentBytes` is the size of the batch that is being sent. `isWaiting` is set until the connection has accepted
+   * that batch.
+   */
   unsentBytes = 0;
   isWaiting = false;
-  /** The number of isolated events that the consumer holds, and the limit that they put on `inFlight`. */
+  /**
+   * `isolated` counts the held events that are suspected of crashing a consumer (see `DeliveryHistory.batchLimit`).
+   * `limit` is the cap that they put on `inFlight`.
+   */
   isolated = 0;
   limit = Number.POSITIVE_INFINITY;
   /**
@@ -124,7 +136,9 @@ export class ConsumerState {
   }
 }
 
-/** Shared by the events of one batch until they are extended. */
+/**
+ * A consumer's temporary hold on an event. The events of one batch share this object until their leases are extended.
+ */
 export interface Lease {
   readonly member: ConsumerState;
   /** The expiry time on the monotonic clock. */

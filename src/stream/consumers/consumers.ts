@@ -32,7 +32,7 @@ import { type CountedLog, EventSet, scanToCount } from './tally.js';
 type ChooseParked = (group: ConsumerGroup) => Promise<Unparking | undefined>;
 
 interface Running {
-  /** The consumer group's state when the runner started. */
+  /** The consumer group's state when its `Runner` started. */
   readonly group: ConsumerGroup;
   readonly term: Term;
   readonly runner: Runner;
@@ -68,7 +68,9 @@ export class Consumers {
   private readonly counts = new Map<string, Counts>();
   private runs = 0;
   private readonly unparks = new SerialQueue();
-  /** The value of `erasures` when a runner stopped. It is not notified of later ones. */
+  /**
+   * The value of `erasures` at the time when each runner stopped. A stopped runner is not notified of later erasures.
+   */
   private readonly stoppedAfter = new WeakMap<Runner, number>();
   private erasures = 0;
   private readonly updates = new SerialQueue();
@@ -104,8 +106,8 @@ export class Consumers {
     for (const state of lagging())
       await this.countsOf(state).skips.prepare(state, firstKept, () => clock.nowMs() < untilMs);
     await remove();
-    // Start a runner to commit the count. With `maxBytes`, that write could remove more events, so wait until a
-    // consumer joins.
+    // Start a runner to commit the count of skipped events. If the stream has `maxBytes`, that write could make
+    // retention remove more events, so wait until a consumer joins instead.
     const mayWrite = group.isEstablishedLeader && group.state.machine.settings?.maxBytes === undefined;
     for (const state of lagging().filter(({ name }) => !this.running.has(name))) {
       this.countsOf(state).skips.whileIdle();
@@ -163,7 +165,8 @@ export class Consumers {
 
   /**
    * Stores the settings that `decide` returns, if any. Must be called on the leader. Calls are serialized, so `decide`
-   * sees every earlier change. Deliveries in flight keep their leases, and block their key under the new order.
+   * sees every earlier change. Deliveries in flight keep their leases. Under the new order, they block later events
+   * with the same ordering key.
    */
   update(name: string, decide: (state: ConsumerGroup) => SettingsChange | undefined): Promise<void> {
     return this.updates.run(async () => {
@@ -207,7 +210,10 @@ export class Consumers {
     }
   }
 
-  /** Searches briefly for an event that matches `added` but not `previous`, and that the consumer group has passed. */
+  /**
+   * Searches briefly for an event that matches `added` but not `previous`, and that the consumer group has already
+   * moved past.
+   */
   async findPassed(name: string, added: StoredFilter, previous: StoredFilter): Promise<string | undefined> {
     const { clock } = this.options;
     const state = this.stateOf(name);
@@ -335,8 +341,8 @@ export class Consumers {
   }
 
   /**
-   * Stops runners after a leadership change or an incompatible change to their consumer group, and updates the others.
-   * Called frequently.
+   * Stops the runners that are affected by a leadership change or by an incompatible change to their consumer group,
+   * and updates the remaining runners. Called frequently.
    */
   notice(): void {
     const { group } = this.options;
@@ -378,7 +384,8 @@ export class Consumers {
   private startRunner(state: ConsumerGroup): Running {
     const { group, clock, budget, activeVersion } = this.options;
     const { name, settings, webhook } = state;
-    // Otherwise, an event whose acknowledgement is in flight would be redelivered and acknowledged twice.
+    // Wait for the previous runner's progress writes. Otherwise an event whose acknowledgement is in flight would be
+    // redelivered and acknowledged twice.
     if (this.writing.has(name))
       throw new FlotillaError(
         'NOT_READY',
@@ -408,7 +415,10 @@ export class Consumers {
     return running;
   }
 
-  /** A stopped runner may still write its consumers' settlements until its successor starts. */
+  /**
+   * Appends a runner's progress. A stopped runner may still write its consumers' settlements until its successor
+   * starts.
+   */
   private async appendFor(
     runner: Runner,
     ...[progress, batch]: Parameters<AppendProgress>
@@ -438,10 +448,13 @@ function haveSameFilterAndOrder(one: GroupSettings, other: GroupSettings): boole
   return JSON.stringify(one.filter) === JSON.stringify(other.filter);
 }
 
-/** A cursor is valid only for the key under which its events were deferred. */
+/**
+ * Throws NOT_READY if the new settings could change the ordering key of deferred events. A cursor is valid only for the
+ * key under which its events were deferred.
+ */
 function requireStableCursors({ name, settings, deferred = [] }: ConsumerGroup, { orderBy }: GroupSettings): void {
   const keys = deferred.map(([key]) => key);
-  // A hash does not reveal which templates its key matches.
+  // A hashed key does not reveal which templates it matches, so any change to the rules could affect it.
   if (areSameRules(settings.orderBy, orderBy)) return;
   if (!hasHashes(deferred) && findRegroupedKey(keys, settings.orderBy, orderBy) === undefined) return;
   throw new FlotillaError(

@@ -9,8 +9,8 @@ export interface DeclinedQueue {
 }
 
 /**
- * Events that some consumers do not know, and that wait for another one. Events that the same consumers have declined
- * share a queue, so a dispatch looks at each set of consumers once.
+ * Holds events that some consumers have declined because they do not recognize them, until another consumer takes them.
+ * Events that the same consumers have declined share a queue, so a dispatch examines each set of consumers only once.
  */
 export class DeclinedEvents {
   private readonly queues = new Map<string, DeclinedQueue>();

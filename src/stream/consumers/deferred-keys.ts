@@ -13,24 +13,28 @@ import { EventCopier, type Lane, type OpenEvent, weightOf } from './open-event.j
 import { groupFilter, keyFilter } from './selected.js';
 
 export interface Deferred {
-  /** A hash until the first event of the key is read. */
+  /** The ordering key, or its hash until the first event with that key is read. */
   key: string;
-  /** The key's events from this counter on are only in the log. */
+  /** The cursor. The key's events from this counter on are not in memory, only in the log. */
   next: number;
   /** The number of reloaded events that are not settled. */
   loaded: number;
 }
 
-/** How far the feed has read. */
+/** How far the consumer group's `Feed` has read the log. */
 export interface FeedPosition {
   readonly through: number;
-  /** If true, later ranges are already settled. They can hide deferred events, so no cursor may be deleted yet. */
+  /**
+   * Whether some ranges after `through` are already settled. Such ranges can contain deferred events, so no cursor may
+   * be deleted yet.
+   */
   readonly isCatchingUp: boolean;
 }
 
 /**
- * Ordering keys whose backlog stays in the log, so that it cannot fill their consumer group's memory. The feed skips
- * them. Each has its own cursor and is reloaded through the index, a few events at a time, until it has caught up.
+ * Tracks deferred ordering keys. The backlog of such a key stays in the log, so that it cannot fill the consumer
+ * group's memory, and the consumer group's `Feed` skips its events. Each key has its own cursor and is reloaded through
+ * the index, a few events at a time, until it has caught up.
  */
 export class DeferredKeys {
   private readonly log: ScannedLog;
@@ -39,7 +43,7 @@ export class DeferredKeys {
   private readonly all = new Map<string, Deferred>();
   /** Deferred keys that may have run out of loaded events. */
   private readonly candidates = new Set<Deferred>();
-  /** Those that are still known only by their hashes. */
+  /** Deferred keys that are so far known only by their hashes. */
   private readonly unnamed = new Set<Deferred>();
 
   constructor(log: ScannedLog, lanes: Lanes, { settings, deferred = [] }: ConsumerGroup) {
@@ -62,7 +66,10 @@ export class DeferredKeys {
     return event.id.counter >= (this.nextOf(this.lanes.ordering.keyOf(event)) ?? Number.POSITIVE_INFINITY);
   }
 
-  /** Evicts about `bytes` from the longest lanes. The new cursors must be committed before the feed continues. */
+  /**
+   * Evicts about `bytes` of events from the longest lanes (per-key queues) and defers their keys. The new cursors must
+   * be committed before the feed continues.
+   */
   evict(bytes: number): { readonly events: OpenEvent[]; readonly cursors: NamespaceCursor[] } {
     const evicted: OpenEvent[][] = [];
     const cursors: NamespaceCursor[] = [];
@@ -138,7 +145,10 @@ export class DeferredKeys {
     return hashed;
   }
 
-  /** One scan names all keys that have events up to `through`. The cursors of the others move past it. */
+  /**
+   * Resolves hashed keys to their names by scanning the log up to `through`. If a key has no event in that range, its
+   * cursor moves past `through`.
+   */
   private async findNames(through: number): Promise<void> {
     const first = Math.min(...[...this.unnamed].map(({ next }) => next));
     for await (const { events } of scanLog(this.log, groupFilter(this.filter), [first, through])) {

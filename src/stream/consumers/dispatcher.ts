@@ -14,7 +14,10 @@ export interface DispatcherOptions {
   readonly plan: () => void;
 }
 
-/** Assigns ready events to consumers: first isolated and declined events, then other redeliveries, then new events. */
+/**
+ * Assigns ready events to consumers. Isolated events (suspected of crashing a consumer) and declined events go first,
+ * then other redeliveries, then new events.
+ */
 export class Dispatcher {
   readonly members = new Set<ConsumerState>();
   settings: GroupSettings;
@@ -23,12 +26,18 @@ export class Dispatcher {
   private readonly isolated = new BoundedQueue<OpenEvent>(Number.POSITIVE_INFINITY);
   private readonly returned = new BoundedQueue<OpenEvent>(Number.POSITIVE_INFINITY);
   private readonly declined = new DeclinedEvents();
-  /** The assignments of the current round, and how many more `maxInFlight` allows. */
+  /**
+   * `batches` holds the events assigned to each consumer in the current round. `left` is the number of further events
+   * that `maxInFlight` allows.
+   */
   private readonly batches = new Map<ConsumerState, OpenEvent[]>();
   private left = 0;
-  /** This consumer gets no other events, so that it can take an isolated one. */
+  /** A consumer that gets no more events until it holds few enough to take an isolated event. */
   private draining: ConsumerState | undefined;
-  /** Limits draining, because a long job would otherwise keep the rest of its consumer idle. */
+  /**
+   * Limits the time for which a consumer stays `draining`. One long job would otherwise keep that consumer's other
+   * handlers idle.
+   */
   private drainTimer: Timer | 'expired' | undefined;
 
   constructor(options: DispatcherOptions, settings: GroupSettings, lanes: Lanes) {
@@ -41,7 +50,7 @@ export class Dispatcher {
     return this.returned.length + this.lanes.readyCount;
   }
 
-  /** Whether a consumer could take an event, but none is ready. */
+  /** Whether a consumer could take an event, but no event is ready. */
   get isStarved(): boolean {
     return (
       this.readyCount === 0 && this.options.leases.size < this.settings.maxInFlight && this.leastLoaded() !== undefined

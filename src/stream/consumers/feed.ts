@@ -10,7 +10,10 @@ import { EventCopier, type OpenEvent } from './open-event.js';
 import { groupFilter, selectedAs } from './selected.js';
 
 export interface FeedOptions {
-  /** Returns the number of bytes to keep. Called after the read, since other consumer groups may have used memory. */
+  /**
+   * Returns how many bytes of events to keep from a read. Called after the read, since other consumer groups may have
+   * used memory meanwhile.
+   */
   quota(): number;
   isDeferred(event: Event): boolean;
   /** Called for matching events that were settled before this feed started. */

@@ -16,12 +16,13 @@ export class GroupMemory {
 }
 
 /**
- * Why a consumer group wants to read. `reserve`: to have its next few events. `ahead`: for throughput, or to find other
- * namespaces. `urgent`: consumers are idle, and it cannot make room by deferring namespaces.
+ * Why a consumer group wants to read events from the log. With `reserve`, it needs its next few events. With `ahead`,
+ * it reads ahead for throughput, or to find events of other namespaces. With `urgent`, its consumers are idle and it
+ * cannot free memory by deferring namespaces.
  */
 export type Demand = 'reserve' | 'ahead' | 'urgent';
 
-/** Multipliers for the consumer group's memory limit and the node's memory limit, per demand. */
+/** For each kind of demand, the multipliers for the consumer group's memory limit and for the node's memory limit. */
 const ALLOWANCES = { reserve: [0, 0], ahead: [1, 1], urgent: [2, 1.25] } as const;
 
 /** One consumer group's share of the memory budget. */
@@ -41,7 +42,8 @@ export class GroupShare {
 
   /**
    * Whether the consumer group may read. If it must wait for other consumer groups, `wake` is called when they free
-   * memory. Reserves come from a second budget, so stuck consumer groups cannot block the others.
+   * memory. Reads with the demand `reserve` use a separate budget, so stuck consumer groups cannot block other consumer
+   * groups.
    */
   allows(demand: Demand, wake: () => void): boolean {
     const [own, shared] = this.held < LIMITS.groupReserveBytes ? [1, 2] : ALLOWANCES[demand];

@@ -1,7 +1,10 @@
 import { type EventId, formatEventId } from '../../event/index.js';
 import type { OpenEvent } from './open-event.js';
 
-/** `retrying`: it failed, and waits for its backoff or for a consumer. `declined`: no connected consumer knows it. */
+/**
+ * A `retrying` job has failed, and waits for its backoff or for a consumer. A job is `declined` if no connected
+ * consumer recognizes it.
+ */
 export type JobState = 'running' | 'retrying' | 'declined';
 
 /** An event that a consumer group has delivered and not yet settled. */
@@ -13,7 +16,8 @@ export interface Job {
   /** The number of the running attempt, or of the next one. */
   readonly attempt: number;
   /**
-   * Errors are not replicated, because they can contain personal data. A new leader has none until the next attempt.
+   * The error of the last attempt. Errors are not replicated, because they can contain personal data, so a new leader
+   * has none until the next attempt.
    */
   readonly lastError: string;
   /** The end of the backoff in Unix milliseconds, or 0. */
@@ -22,7 +26,7 @@ export interface Job {
   readonly consumer: string;
 }
 
-/** Selects jobs by event id. If absent, all are selected. */
+/** Returns a predicate that selects jobs by event id. If `ids` is undefined, it selects all jobs. */
 export function selecting(ids: readonly EventId[] | undefined): (open: OpenEvent) => boolean {
   if (ids === undefined) return () => true;
   const wanted = new Set(ids.map(formatEventId));
@@ -37,7 +41,7 @@ export function jobOf(open: OpenEvent, state: JobState, nextTryMs = 0): Job {
   return { id: formatEventId(id), namespace, type, state, attempt, lastError, nextTryMs, consumer };
 }
 
-/** Sorts the events that need attention first, and otherwise in stream order. */
+/** Orders jobs so that those that need attention come first, and otherwise in stream order. */
 export function byUrgency(one: OpenEvent, other: OpenEvent): number {
   const isHealthy = ({ history, lease }: OpenEvent): number => Number(lease !== undefined && !history?.failures);
   return isHealthy(one) - isHealthy(other) || one.counter - other.counter;

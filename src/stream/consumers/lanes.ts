@@ -8,8 +8,9 @@ const LANES_PER_BUSY_LANE = 6;
 const SPARE_LANES = 64;
 
 /**
- * Decides which events are ready for their first delivery. The events of a lane become ready one at a time, each when
- * its predecessor is settled. Depending on the order, a lane is an ordering key or the whole stream.
+ * Decides which events are ready for their first delivery. A lane is a queue of events that become ready one at a time,
+ * each when its predecessor is settled. Depending on the consumer group's order, there is one lane per ordering key or
+ * one for the whole stream.
  *
  * The queues are limited by `ReadAhead`, which fills them.
  */
@@ -20,7 +21,7 @@ export class Lanes {
   /** The number of lanes with events. */
   private busy = 0;
   private readonly ready = new BoundedQueue<OpenEvent>(Number.POSITIVE_INFINITY);
-  /** The lanes that carried events hold, by event key. */
+  /** The lanes that are blocked by carried events (see `OpenEvent.isCarried`), by event key. */
   private readonly held = new Map<number, Lane>();
 
   constructor({ order, orderBy }: Pick<GroupSettings, 'order' | 'orderBy'>) {
@@ -28,7 +29,9 @@ export class Lanes {
     this.ordering = new Ordering(orderBy);
   }
 
-  /** Returns true if the event is first in its lane and was delivered before. The caller must then redeliver it. */
+  /**
+   * Adds an event. Returns true if it is first in its lane and was delivered before. The caller must then redeliver it.
+   */
   add(open: OpenEvent): boolean {
     const lane = (this.held.size === 0 ? undefined : this.held.get(open.key)) ?? this.laneOf(open);
     if (lane !== undefined) {
@@ -40,7 +43,10 @@ export class Lanes {
     return false;
   }
 
-  /** Blocks the lane of a carried event until {@link release}. Call it before any event is added. */
+  /**
+   * Blocks a lane until {@link release}, because one of its events was in flight when the settings changed. Call this
+   * before any event is added.
+   */
   hold(carried: OpenEvent): void {
     const lane = this.laneOf(carried) ?? newLane('');
     lane.holds++;
@@ -49,8 +55,8 @@ export class Lanes {
   }
 
   /**
-   * Ends a hold. If the carried event is settled, its `duplicate` leaves the lane. The caller must deliver `first`,
-   * which no longer waits for any hold.
+   * Undoes {@link hold} for a carried event. If the event is settled, its `duplicate`, which was read again under the
+   * new settings, is removed from the lane. If the lane is now unblocked, the caller must deliver `first`.
    */
   release({ key }: OpenEvent, isSettled: boolean): Record<'duplicate' | 'first', OpenEvent | undefined> {
     const lane = present(this.held.get(key), 'the carried event holds no lane');
@@ -63,7 +69,7 @@ export class Lanes {
     return this.lanes.get(key);
   }
 
-  /** Records that an event is settled although earlier ones with its key may still be waiting. */
+  /** Records that an event is settled although earlier events with the same key may still be waiting. */
   overtaken(key: string, counter: number): void {
     const lane = this.lanes.get(key);
     if (lane !== undefined) lane.lastSettled = Math.max(lane.lastSettled, counter);
@@ -93,7 +99,9 @@ export class Lanes {
     return takeFrom(this.ready, matches);
   }
 
-  /** Removes the matching events that wait after the first one of a lane, or for its holds. */
+  /**
+   * Removes the matching events that are waiting in a lane, either for an earlier event or because the lane is blocked.
+   */
   takeWaiting(lane: Lane, matches: (open: OpenEvent) => boolean): OpenEvent[] {
     const taken: OpenEvent[] = [];
     while (lane.holds > 0 && lane.first !== undefined && matches(lane.first)) {

@@ -2,7 +2,10 @@ import { present } from '../../base/index.js';
 import type { Lease } from './consumer.js';
 import type { OpenEvent } from './open-event.js';
 
-/** An entry in a large map costs more than the rest of a delivery, so consecutive deliveries share one. */
+/**
+ * The number of consecutive deliveries that share one map entry. An entry in a large map costs more than all other work
+ * for a delivery.
+ */
 const PAGE_EVENTS = 16;
 
 interface Page {

@@ -46,7 +46,10 @@ function processOf(lease: Lease): Lease | ConsumerState {
   return lease.member.port.kind === 'pool' ? lease : lease.member;
 }
 
-/** `hung`: the event failed while its consumer kept working. `fatal`: it took its consumer down. */
+/**
+ * The role of an event in the loss of its lease. It is `hung` if it failed while its consumer kept working, and `fatal`
+ * if it crashed or blocked its consumer.
+ */
 type Verdict = 'hung' | 'fatal' | 'interrupted' | 'unstarted';
 
 function verdictOn(open: OpenEvent, { member, isStarted }: Lease, suspects: number, cause: LossCause): Verdict {

@@ -5,7 +5,9 @@ import type { QueuedEvent } from '../schedule/due-copies.js';
 import type { Lease } from './consumer.js';
 import { DeliveryHistory } from './delivery-history.js';
 
-/** Approximate memory overhead of an event, excluding its strings and data, of each metadata pair and of each tag. */
+/**
+ * The approximate memory overhead of an event (excluding its strings and data), of each metadata pair and of each tag.
+ */
 const EVENT_OBJECT_BYTES = 512;
 const PAIR_BYTES = 80;
 const TAG_BYTES = 24;
@@ -17,19 +19,25 @@ const SLAB_BYTES = 2048;
 interface Shared extends Pick<Event, 'timestampMs' | 'type' | 'contentType'>, Pick<Event['id'], 'actor'> {
   /** The buffer that holds the event's data. */
   readonly slab: ArrayBuffer;
-  /** The values that consumers see for a scheduled event. A scheduled event does not share this object. */
+  /** The values that consumers see for a scheduled event. Each scheduled event has its own `Shared` object. */
   readonly scheduled?: Pick<Event, 'id' | 'timestampMs' | 'deliverAt'>;
 }
 
 /** A queue of events that are delivered one at a time, each after its predecessor is settled. */
 export interface Lane {
   readonly name: string;
-  /** Both are undefined if the lane is empty. */
+  /** `first` and `last` are both undefined if the lane is empty. */
   first: OpenEvent | undefined;
   last: OpenEvent | undefined;
-  /** The newest event that was settled or held before the feed started. It may have overtaken others. */
+  /**
+   * The counter of the newest event that was already settled or in flight when the feed started. Earlier events of the
+   * lane may still be unsettled.
+   */
   lastSettled: number;
-  /** The number of carried events with this lane's key. Until they are released, no event of the lane is ready. */
+  /**
+   * The number of carried events (see `OpenEvent.isCarried`) with this lane's key. Until they are released, no event of
+   * the lane is ready.
+   */
   holds: number;
 }
 
@@ -50,7 +58,8 @@ export class OpenEvent {
   /** The deferred ordering key for which the event was reloaded. Settling the event advances that key's cursor. */
   reloadedFor: string | undefined = undefined;
   /**
-   * Whether the event was in flight when the filter or the order changed. The new feed reads it again as a duplicate.
+   * Whether the event was in flight when the filter or the order changed. Such a carried event keeps its lease, and the
+   * new feed reads it again as a duplicate.
    */
   isCarried = false;
   /** Undefined until a delivery ends without an acknowledgement. */
@@ -58,11 +67,14 @@ export class OpenEvent {
   lane: Lane | undefined = undefined;
   /** The next event in the lane. */
   behind: OpenEvent | undefined = undefined;
-  /** While a consumer holds the event: the lease, the delivery number, and whether a settlement is being committed. */
+  /**
+   * These three fields apply while a consumer holds the event: its lease, its delivery number, and whether a settlement
+   * is being committed.
+   */
   lease: Lease | undefined = undefined;
   delivery = 0;
   isSettling = false;
-  /** An erased event is not delivered again, parked or quoted. */
+  /** An erased event is not redelivered or parked, and its content is not quoted anywhere. */
   isErased = false;
   private readonly shared: Shared;
   private readonly offset: number;
@@ -116,7 +128,7 @@ export class OpenEvent {
   }
 }
 
-/** Creates open events with copies of their data, because a view would keep the whole read buffer alive. */
+/** Creates `OpenEvent` objects with copies of their data, because a view would keep the whole read buffer alive. */
 export class EventCopier {
   private bytes = new Uint8Array(0);
   private slab = this.bytes.buffer;

@@ -36,7 +36,7 @@ export const NO_CHANGES: Changes = { settled: [], failed: [], acknowledged: 0, p
 interface Pass {
   /** Events that leave memory because they are deferred or skipped. */
   readonly events?: readonly OpenEvent[];
-  /** Ranges without events for the feed. */
+  /** Counter ranges that contain no event for the feed to deliver. */
   readonly gaps?: readonly CounterRange[];
   readonly cursors?: readonly NamespaceCursor[];
   /** Ranges of parked copies that will not be replayed. */
@@ -71,15 +71,17 @@ export class ProgressCommitter {
   private known: number;
   /** The last position that this instance committed. */
   private committed: number;
-  /** Includes skips that are not yet committed. */
+  /** The total number of skipped events, including skips that are not committed yet. */
   totalSkipped: number;
-  /** Not yet committed. Every entry with a position includes all of them. */
+  /** Progress from {@link pass} that is not committed yet. Every entry that has a position includes all of it. */
   private readonly passes: Passed[] = [];
   private waiting: Waiting[] = [];
   private isWriting = false;
   /** The in-flight entries that carry a batch. */
   private readonly batches = new Set<Promise<Proposed>>();
-  /** Set once the stream has an erasure. Cursors are then written under hashes. */
+  /**
+   * Set once the stream has an erasure. Cursors are then stored under the hashes of their keys instead of the names.
+   */
   hidesNames = false;
 
   constructor(group: ConsumerGroup, term: Term, append: AppendProgress) {
@@ -96,13 +98,19 @@ export class ProgressCommitter {
     return this.isWriting || this.batches.size > 0;
   }
 
-  /** Resolves when all earlier changes have ended, and rejects if the passes could not be committed. */
+  /**
+   * Resolves when all earlier changes have been committed or have failed. Rejects if the progress from {@link pass}
+   * could not be committed.
+   */
   async drain(): Promise<void> {
     await Promise.allSettled(this.batches);
     await this.flush();
   }
 
-  /** Forgets what the feed has read. Call it after {@link drain}, when all unsettled deliveries are carried. */
+  /**
+   * Forgets what the feed has read. Call this after {@link drain}, once all unsettled deliveries are marked as carried
+   * (see `OpenEvent.isCarried`).
+   */
   rewind(position: number): void {
     this.open = [];
     this.openCount = 0;
@@ -138,7 +146,7 @@ export class ProgressCommitter {
     return this.passes.length > 0;
   }
 
-  /** Commits the position and all passes. */
+  /** Commits the position and all progress that was added with {@link pass}. */
   flush(): Promise<void> {
     return this.commit(NO_CHANGES);
   }
@@ -212,7 +220,8 @@ export class ProgressCommitter {
         if (copies !== undefined) replayed.push(copies);
         else if (reloadedFor !== undefined) deferred.push([reloadedFor, counter + 1]);
       }
-      // The state keeps the failures of a deferred event only while the cursor points at it.
+      // The replicated state keeps the failed attempts of a deferred event only while its key's cursor points at the
+      // event.
       if (retried?.reloadedFor !== undefined) deferred.push([retried.reloadedFor, retried.counter]);
     }
     deferred.push(...passed.cursors);
@@ -254,8 +263,9 @@ function merged(passes: readonly Passed[]): Passed {
 }
 
 /**
- * `ranges` and `count` leave the open events, and `settled` is committed. They differ by the carried events, whose
- * duplicates stay open until the runner drops them.
+ * Summarizes the settled events of some changes. `settled` is the ranges to commit. `ranges` and `count` are what to
+ * remove from the unsettled events in memory. They exclude carried events, whose duplicates stay unsettled until the
+ * runner drops them.
  */
 function settlementOf(changes: readonly Changes[]): { ranges: CounterRange[]; count: number; settled: CounterRange[] } {
   const events = changes.flatMap(({ settled }) => settled);
@@ -265,7 +275,10 @@ function settlementOf(changes: readonly Changes[]): { ranges: CounterRange[]; co
   return { ranges: rangesOf(open), count: open.length, settled };
 }
 
-/** The ranges that these events settle, ascending and disjoint. Replayed and reloaded events settle none. */
+/**
+ * Returns the counter ranges that these events settle, ascending and disjoint. Replayed events and reloaded deferred
+ * events settle no range.
+ */
 function rangesOf(events: readonly OpenEvent[]): CounterRange[] {
   const ranges: [number, number][] = [];
   for (const { first, counter, copies, reloadedFor } of events) {

@@ -16,7 +16,7 @@ interface Pull {
 
 export interface PullConsumerOptions {
   readonly clock: Clock;
-  /** The minimum wait of the first pull. */
+  /** The minimum time for which the first pull waits for events. */
   readonly firstWaitMs: number;
   /** How long an event may be held without being settled. */
   readonly leaseMs: number;
@@ -72,7 +72,7 @@ export class PullConsumer {
           this.pulls.delete(pull);
           timer.cancel();
           signal?.removeEventListener('abort', giveUp);
-          // The leases start now.
+          // The leases of these deliveries start now, so the consumer must not leave before they have expired.
           if (deliveries.length > 0) this.resetIdleTimer(seat);
           if (error === undefined) resolve(deliveries);
           else reject(error);

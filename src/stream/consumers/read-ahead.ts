@@ -24,10 +24,10 @@ export interface ReadAheadOptions {
   readonly lanes: Lanes;
   readonly progress: ProgressCommitter;
   readonly dispatcher: Pick<Dispatcher, 'members' | 'readyCount' | 'isStarved'>;
-  /** The newest event that was in flight when reading started, or 0. */
+  /** The counter of the newest event that was in flight when reading started, or 0. */
   readonly carriedThrough: number;
   readonly signal: AbortSignal;
-  /** Must add the events to the lanes. */
+  /** Called with the events that were read. It must add them to the lanes (the per-key delivery queues). */
   readonly onRead: (events: readonly OpenEvent[]) => void;
   /** Called when retention has removed the events before `firstCounter`. */
   readonly onRemoved: (firstCounter: number) => void;
@@ -43,7 +43,7 @@ export class ReadAhead {
   private readonly feed: Feed;
   private readonly replays: Replays;
   private readonly deferred: DeferredKeys;
-  /** The counter after which the range of the next event starts. */
+  /** The next event's range (see `OpenEvent.first`) starts after this counter. */
   private covered: number;
   private firstCounter = 1;
   /** A timer that runs while consumers are idle because memory is full. */
@@ -166,7 +166,8 @@ export class ReadAhead {
         this.covered = event.counter;
       }
     else if (this.covered < feed.through) {
-      // The gaps contain deferred events. A gap must be settled before their cursor advances or is deleted.
+      // The gaps between these events contain deferred events. A gap must be settled before the cursors of its deferred
+      // events advance or are deleted.
       const own = mergeRanges(events.map(({ counter }) => [counter, counter]));
       progress.pass({ gaps: without([[this.covered + 1, feed.through]], own) });
       this.covered = feed.through;
@@ -200,7 +201,7 @@ export class ReadAhead {
   private makeRoom(): boolean {
     const { group, dispatcher, activeVersion, clock, memory, progress } = this.options;
     if (group.settings.order !== 'namespace' || activeVersion.current < VERSION_4) return false;
-    // Until the feed has caught up, it is unknown whether a key has settled events after its waiting ones.
+    // Until the feed has caught up, it is unknown whether a key has settled events after its waiting events.
     if (!dispatcher.isStarved || this.isCatchingUp) return false;
     this.starving ??= clock.after(LIMITS.groupDeferMs, () => {
       this.starving = 'expired';
@@ -238,7 +239,8 @@ export class ReadAhead {
     if (firstCounter === this.firstCounter) return;
     this.firstCounter = firstCounter;
     const skipped = skips.take(this.feed.through, (key) => this.deferred.nextOf(key));
-    // Settling the range together with its count keeps the next leader from counting it again.
+    // Settle the removed range in the same entry as its count of skipped events, so that the next leader does not count
+    // it again.
     if (this.feed.through < firstCounter - 1) {
       progress.pass({ gaps: [[this.covered + 1, firstCounter - 1]] });
       this.covered = firstCounter - 1;

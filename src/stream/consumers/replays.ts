@@ -16,7 +16,10 @@ export class Replays {
   /** The counter ranges that have been scanned. */
   private seen: readonly CounterRange[] = [];
   private walk: { readonly range: CounterRange; readonly pages: ReturnType<typeof parkedCopies> } | undefined;
-  /** The ends of ranges whose last copies were erased. No replayed event settles them. */
+  /**
+   * The ends of replay ranges whose last parked copies were erased. They must be settled separately, because no
+   * replayed event covers them.
+   */
   private readonly erased: CounterRange[] = [];
 
   constructor(log: ScannedLog, name: string) {

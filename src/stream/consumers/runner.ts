@@ -39,7 +39,7 @@ export interface RunnerStats {
   /** The number of events that consumers hold. */
   readonly inFlight: number;
   readonly members: readonly { readonly address: string; readonly name?: string; readonly inFlight: number }[];
-  /** The number of events that wait because no connected consumer knows them. */
+  /** The number of events that wait because no connected consumer recognizes them. */
   readonly declined: number;
   readonly skipped: number;
 }
@@ -63,7 +63,10 @@ export class Runner {
   private reading: Reading;
   /** The histories of events that were delivered before reading started, by event key. */
   private histories: ReadonlyMap<number, DeliveryHistory> = new Map();
-  /** The carried events that are still in flight, and the keys of those that are settled. */
+  /**
+   * Events that were in flight when the settings changed. `carried` holds those that are still in flight, and
+   * `settledCarried` the keys of those that have been settled.
+   */
   private readonly carried = new Set<OpenEvent>();
   private readonly settledCarried = new Set<number>();
   private joins = 0;
@@ -71,7 +74,10 @@ export class Runner {
   private readonly pauses = new Map<OpenEvent, Timer>();
   /** Events whose parked copies are being written. */
   private readonly parking = new Set<OpenEvent>();
-  /** The events that were erased since the last read finished. The next one may have started before that. */
+  /**
+   * The events that were erased since the last read finished. The next read may have started before their erasure, and
+   * may still return them.
+   */
   private erased = CounterSet.EMPTY;
   private readonly ending = new AbortController();
   private expiry: { readonly timer: Timer; readonly endMs: number } | undefined;
@@ -122,15 +128,15 @@ export class Runner {
   }
 
   /**
-   * Prepares a change of the filter or the order. Events in flight are *carried*: they keep their leases, and all
-   * others leave memory. Resolves when all progress of the old settings is committed. Call {@link resume} or `stop`
-   * afterwards.
+   * Prepares a change of the filter or the order. Events in flight are *carried*: they keep their leases, and all other
+   * events are dropped from memory. Resolves when all progress of the old settings is committed. Call {@link resume} or
+   * `stop` afterwards.
    */
   async suspend(): Promise<void> {
     const { reading, dispatcher, options } = this;
     this.endReading();
     for (const open of [...this.leases.all(), ...this.parking]) {
-      // The events just before it may match the new filter.
+      // Settle only the event itself, because the non-matching events just before it may match the new filter.
       open.first = open.counter;
       open.isCarried = true;
       open.requireHistory();
@@ -169,7 +175,7 @@ export class Runner {
     await Promise.race([this.readAhead.fill(), this.reading.ended]);
   }
 
-  /** Lists up to `limit` jobs, those that need attention first. */
+  /** Lists up to `limit` jobs, starting with the jobs that need attention. */
   jobs(limit: number, isVisible: (open: OpenEvent) => boolean): Job[] {
     const { clock } = this.options;
     const waiting = this.dispatcher.queued().filter(({ history }) => history?.failures || history?.declinedBy);
@@ -223,7 +229,10 @@ export class Runner {
     };
   }
 
-  /** Call after records were applied. The filter, order and generation must be those that the runner reads with. */
+  /**
+   * Call this after records were applied. The consumer group's filter, order and generation must be the same as those
+   * that the runner is reading with.
+   */
   update({ settings, isPaused = false }: ConsumerGroup): void {
     const { dispatcher } = this;
     this.readAhead.wake();
@@ -234,7 +243,7 @@ export class Runner {
     this.dispatchTask.schedule();
   }
 
-  /** Treats erased events as settled. Those that consumers hold may still be acknowledged. */
+  /** Treats erased events as settled. An erased event that a consumer holds may still be acknowledged. */
   erase(counters: CounterSet): void {
     this.progress.hidesNames = true;
     this.erased = CounterSet.union([this.erased, counters]);
@@ -295,7 +304,10 @@ export class Runner {
     this.schedulePositionCommit();
   }
 
-  /** Ends the delivery of a carried event. Unless it is settled, its duplicate takes its place. */
+  /**
+   * Ends the delivery of a carried event (see {@link suspend}). Unless the event is settled, the duplicate that the new
+   * feed reads takes its place.
+   */
   private endCarried(open: OpenEvent, isSettled: boolean): void {
     this.carried.delete(open);
     if (isSettled) this.settledCarried.add(open.key);
@@ -362,7 +374,7 @@ export class Runner {
     const changes = { settled, failed: [], acknowledged: settled.length, parked: 0, report };
     let place: Proposed | undefined;
     try {
-      // Once a batch is committed, no other part of its settlement may fail.
+      // Commit the rejections first, because no part of a settlement may fail after its batch is committed.
       if (batch !== undefined && refused.length > 0) await refusing;
       if (batch === undefined) await this.progress.commit(changes);
       else place = await this.progress.commitWithBatch(changes, batch);
@@ -418,7 +430,8 @@ export class Runner {
       history.declinedBy = [...(history.declinedBy ?? []).filter((each) => this.dispatcher.members.has(each)), member];
       return this.redeliverAfter(0, open);
     }
-    // A consumer that cannot start an isolated event must get time for other work before it is drained again.
+    // If a consumer releases an isolated event without starting it, delay the redelivery. Otherwise the dispatcher
+    // would at once stop sending that consumer other events again, to make room for this one.
     if (refusal.isReleased === true)
       return this.redeliverAfter(history.isIsolated && member.credit > 0 ? ackTimeoutMs : 0, open);
     history.failures++;
@@ -499,7 +512,10 @@ export class Runner {
     }
   }
 
-  /** Drops removed events, and counts them as skipped if `isLoss`. Those that consumers hold may still be settled. */
+  /**
+   * Drops removed events, and counts them as skipped if `isLoss` is set. Events that consumers hold may still be
+   * settled.
+   */
   private drop(isRemoved: (open: OpenEvent) => boolean, isLoss: boolean): void {
     const waiting = [...this.lanes.all()].flatMap((lane) => this.lanes.takeWaiting(lane, isRemoved));
     this.skip(this.takePaused(isRemoved).concat(this.dispatcher.takeReady(isRemoved)), waiting, isLoss);
@@ -507,7 +523,7 @@ export class Runner {
 
   private skip(heads: readonly OpenEvent[], waiting: readonly OpenEvent[], isLoss: boolean): void {
     const events = heads.concat(waiting);
-    // Retention removes its replays from the replicated state itself.
+    // Replays that retention has removed need no progress entry, because the state machine drops them itself.
     const replayed = events.flatMap(({ copies }) => (isLoss || copies === undefined ? [] : [copies]));
     this.progress.pass({ events, replayed, skipped: isLoss ? events.length : 0 });
     this.readAhead.closed(waiting);

@@ -5,7 +5,7 @@ import { firstOf } from '../stream-group.js';
 import { groupFilter } from './selected.js';
 import { type CountedLog, EventSet, scanToCount } from './tally.js';
 
-/** Unsettled events that retention is about to remove. */
+/** The unsettled events that retention is about to remove, read in advance so that the filter can be applied. */
 interface Preview {
   /** The events' counters by deferred ordering key. Other events are under the empty string. */
   readonly counters: Map<string, number[]>;
@@ -20,7 +20,8 @@ const UNFILTERED_PREVIEW_EVENTS = 10_000;
 
 /**
  * Counts the events that retention removes before a consumer group has read them. A filter cannot be applied to removed
- * events, so they are previewed. Without a preview, every unsettled event counts, whether it matched or not.
+ * events, so they are read in advance (a preview). Without a preview, every unsettled event counts, whether it matched
+ * or not.
  */
 export class SkipCount {
   private readonly log: CountedLog;
@@ -68,14 +69,15 @@ export class SkipCount {
     this.untaken = 0;
   }
 
-  /** Returns the uncommitted count of a consumer group that has no runner. */
+  /** Returns the number of skipped events that are not committed yet, for a consumer group that has no runner. */
   whileIdle(): number {
     this.untaken = this.take(0, () => 0);
     return this.untaken;
   }
 
   /**
-   * Returns the count since the last call, excluding events that the runner has already read according to its cursors.
+   * Returns the number of events skipped since the last call. Excludes events that the runner has already read
+   * according to its cursors.
    */
   take(feedThrough: number, nextOf: (namespace: string) => number | undefined): number {
     const { firstCounter } = firstOf(this.log.group);
@@ -102,7 +104,10 @@ export class SkipCount {
   }
 }
 
-/** Extrapolates a preview that ran out of time to `passed` later events, which look settled even if deferred. */
+/**
+ * Estimates how many of the `passed` events after an incomplete preview were deferred, by extrapolating from the
+ * preview. These events lie before the consumer group's position, so they would otherwise count as settled.
+ */
 function estimateDeferred({ counters, firstDeferred, through }: Preview, passed: number): number {
   if (passed <= 0 || through < firstDeferred) return 0;
   const deferred = [...counters].reduce((sum, [namespace, each]) => sum + (namespace === '' ? 0 : each.length), 0);

@@ -13,7 +13,10 @@ import {
 import type { GroupFilter } from '../schedule/due-copies.js';
 import { type ScannedLog, type ScanStep, scanLog } from './log-scan.js';
 
-/** A set of events, defined by counter ranges plus cursors of ordering keys, each of which extends to `end`. */
+/**
+ * A set of events. It contains the events in some counter ranges and, for each ordering key with a cursor, that key's
+ * events from the cursor up to `end`.
+ */
 export class EventSet {
   readonly ranges: readonly CounterRange[];
   readonly cursors: ReadonlyMap<string, number>;
@@ -52,7 +55,7 @@ export class EventSet {
     return isIn(this.ranges, event.id.counter) || this.deferredKeyOf(event) !== undefined;
   }
 
-  /** The event's ordering key, if a cursor puts the event in the set. */
+  /** Returns the event's ordering key if the event is in the set because of that key's cursor. */
   deferredKeyOf(event: Event): string | undefined {
     const key = this.ordering.keyOf(event);
     const next = this.cursors.get(this.usesHashes ? hashedName(key) : key);
@@ -109,7 +112,10 @@ interface Bucket extends Count {
 
 const BUCKETS_MAX = 1024;
 
-/** Counts the matching events of a changing set. It keeps a subtotal per read, and rereads only those that changed. */
+/**
+ * Counts the matching events of a changing set. It keeps a subtotal for each range that it has read, and rereads only
+ * the ranges that changed.
+ */
 export class Tally {
   private readonly log: CountedLog;
   private readonly filter: GroupFilter;

@@ -7,7 +7,7 @@ import type { ConsumerHandle, Delivery, Nack, Settlement } from './consumer.js';
 import type { Consumers } from './consumers.js';
 
 export interface WebhookConsumerOptions {
-  /** Constant for the lifetime of this consumer. A change to the consumer group starts a new one. */
+  /** Constant for the lifetime of this consumer. A change to the consumer group starts a new consumer. */
   readonly group: WebhookGroup;
   /** Identifies the stream to webhook targets. */
   readonly source: string;
@@ -25,7 +25,8 @@ const MINUTE_MS = 60_000;
 const PAUSE_MS_MAX = 24 * 60 * 60 * 1000;
 
 /**
- * Errors that mean another node takes over. In-flight requests are aborted so that they do not overlap with its own.
+ * Errors that mean another node takes over. In-flight requests are aborted so that they do not overlap with that node's
+ * requests.
  */
 const LOST: ReadonlySet<ErrorCode> = new Set(['NOT_LEADER', 'SHUTTING_DOWN']);
 
@@ -35,7 +36,8 @@ export class WebhookConsumer {
   private readonly lost = new AbortController();
   private readonly inFlight = new Set<Promise<void>>();
   /**
-   * Set when a pause is requested. Resolves to whether it was committed. Deliveries wait for it, and stop if it was.
+   * Set when a pause is requested, and resolves to whether the pause was committed. Deliveries wait for this promise,
+   * and stop if it resolves to true.
    */
   private pausing: Promise<boolean> | undefined;
   /** The earliest time at which the rate limit allows the next request. */
@@ -172,7 +174,9 @@ export async function attemptDelivery(
   return { attempt: { id: request.event.id, attempt, atMs, tookMs, status, error, answer }, retryAfterMs };
 }
 
-/** Names the status only, because callers that may not see the webhook's URL can list its jobs. */
+/**
+ * Describes an attempt by its HTTP status only, because callers that may not see the webhook's URL can list its jobs.
+ */
 function outcomeOf({ status }: WebhookAttempt): string {
   return status === 0 ? 'no response' : `status ${status}`;
 }

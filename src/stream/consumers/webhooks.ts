@@ -15,7 +15,7 @@ export interface WebhooksOptions {
   readonly webhooks?: WebhookTransport;
 }
 
-/** Runs a stream's webhooks on its leader. Each is the only consumer in the consumer group of the same name. */
+/** Runs a stream's webhooks on its leader. Each webhook is the only consumer in the consumer group of the same name. */
 export class Webhooks {
   private readonly options: WebhooksOptions;
   private readonly consumers: Pick<Consumers, 'join'>;

@@ -56,7 +56,7 @@ export class Eraser {
 
   /**
    * Resolves when the events are hidden on this replica. Rejects with OUTCOME_UNKNOWN if some of them may have been
-   * erased. Any other error means that none was.
+   * erased. Any other error means that no event was erased.
    */
   erase(request: ErasureRequest): Promise<Erasure> {
     return this.exclusively(async () => {
@@ -83,7 +83,10 @@ export class Eraser {
     });
   }
 
-  /** Yields the erasures that the log still holds, newest first. Unless `before` is 0, only those with lower ids. */
+  /**
+   * Yields the erasures that the log still holds, newest first. Unless `before` is 0, yields only erasures with a lower
+   * id.
+   */
   async *list(before: number): AsyncGenerator<Erasure, void, undefined> {
     const { group } = this.options;
     const { erasureIndex } = group.state.machine;
@@ -100,7 +103,8 @@ export class Eraser {
   private async run(selection: ErasureSelection, writer: ErasureWriter): Promise<void> {
     const { group, consumers } = this.options;
     for await (const events of selection.events()) await writer.add(events, 'events');
-    // An event can be copied until its erasure is applied, and so can a copy.
+    // Repeat until no new copies are found. An event can be copied (for example parked) until its erasure is applied,
+    // and a copy can be copied again.
     for (let from = 1, found = -1; found !== writer.result.copies; ) {
       await writer.flush();
       await consumers.flushed();
@@ -111,7 +115,7 @@ export class Eraser {
       await writer.flush();
       from = end + 1;
     }
-    // This record also covers the webhook attempts that were in flight.
+    // The final record also erases the responses of webhook attempts that were in flight.
     await writer.append(true);
   }
 
@@ -135,7 +139,7 @@ export class Eraser {
 
 /** Collects the events of one erasure, and appends them in records of limited size. */
 class ErasureWriter {
-  /** Covers the records that are applied. Its id is 0 before the first. */
+  /** The totals of the erasure records that have been applied. `id` is 0 until the first record is applied. */
   result: Pick<Erasure, 'id' | 'lastIndex' | 'events' | 'copies'> = {
     id: logIndex(0),
     lastIndex: logIndex(0),

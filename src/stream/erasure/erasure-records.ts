@@ -11,7 +11,7 @@ export interface StoredErasurePart extends ErasurePart {
 
 /**
  * Yields the erasure records from `last` backwards, down to but not including `after`. It ends early if retention has
- * deleted the earlier ones.
+ * deleted the earlier records.
  */
 export async function* erasureRecords(
   group: StreamGroup,
@@ -28,7 +28,10 @@ export async function* erasureRecords(
   }
 }
 
-/** A salvage can drop or renumber records, which leaves links that point to other records. */
+/**
+ * Follows a link to the erasure record at `index`, or else searches for the last erasure record before it. Salvaging a
+ * corrupt log can drop or renumber records, which leaves links that point to the wrong record.
+ */
 async function erasureAtOrBefore(group: StreamGroup, index: LogIndex, after: LogIndex): Promise<LogRecord | undefined> {
   if (index <= group.begin.index) return undefined;
   const [linked] = await group.readUnredacted(index, index, 1);
@@ -44,7 +47,7 @@ async function erasureAtOrBefore(group: StreamGroup, index: LogIndex, after: Log
 
 /** A completed or interrupted erasure. */
 export interface Erasure {
-  /** The index of its first record. */
+  /** The index of the erasure's first record. */
   readonly id: LogIndex;
   readonly lastIndex: LogIndex;
   /** UTC milliseconds. */

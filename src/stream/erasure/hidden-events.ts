@@ -29,7 +29,10 @@ export class HiddenEvents {
     this.loadedThrough = stored?.through ?? logIndex(0);
   }
 
-  /** Covers every applied erasure. If its record cannot be read, this rejects, and so do all reads. */
+  /**
+   * Returns the redaction that hides the events of every applied erasure. If an erasure record cannot be read, this
+   * rejects, and so do all reads.
+   */
   current(): CurrentRedaction {
     const { erasureIndex } = this.group.state.machine;
     if (erasureIndex <= this.loadedThrough) return this.redaction;

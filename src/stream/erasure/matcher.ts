@@ -11,7 +11,7 @@ export class ErasureMatcher {
   private readonly ids: ReadonlySet<string> | undefined;
   private readonly end: number;
 
-  /** Events after the counter `end` are not selected, but they can be copies of selected ones. */
+  /** Events after the counter `end` are not selected, but they can be copies of selected events. */
   constructor({ ids, filter }: ErasureSelector, end: number) {
     this.filter = filter;
     this.ids = ids && new Set(ids.map(keyOf));

@@ -5,15 +5,15 @@ import type { PurgePacing, StoredPurge } from '../ports.js';
 import type { StreamOptions } from '../stream-group.js';
 import type { HiddenEvents } from './hidden-events.js';
 
-/** How far one replica has come. Each index is that of an erasure record, or 0. */
+/** The progress of one replica's purge. Each index refers to an erasure record, or is 0. */
 export interface PurgeProgress {
   readonly hiddenThrough: LogIndex;
   readonly purgedThrough: LogIndex;
   /** The log bytes that the running purge has read or rewritten. */
   readonly processedBytes: number;
-  /** For how long this process has known of an erasure that is not purged, or 0. */
+  /** For how long this process has known of an erasure that is not purged yet, or 0 if there is none. */
   readonly pendingMs: number;
-  /** Why the last attempt failed. Empty if it did not. */
+  /** Why the last attempt failed. Empty if it succeeded. */
   readonly problem: string;
 }
 

@@ -31,7 +31,7 @@ export class ErasureSelection {
     this.matcher = new ErasureMatcher(selector, this.end);
   }
 
-  /** Yields the events that match themselves. */
+  /** Yields the events that match the selector directly, as opposed to copies of such events. */
   async *events(): AsyncGenerator<readonly Event[], void, undefined> {
     const { log, ids } = this;
     if (ids === undefined) {
@@ -53,7 +53,10 @@ export class ErasureSelection {
     yield page;
   }
 
-  /** Yields the parked, dead and due copies in a range of counters whose originals match. */
+  /**
+   * Yields the system copies (parked events, dead letters and due scheduled events) in a range of counters whose
+   * originals match the selector.
+   */
   async *copies(range: CounterRange): AsyncGenerator<readonly Event[], void, undefined> {
     const { schedule, groups } = this.log.group.state.machine;
     const places = [below(DEAD_LETTERS)];

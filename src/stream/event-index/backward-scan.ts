@@ -25,12 +25,15 @@ export class BackwardScan {
     }
   }
 
-  /** Returns undefined if fewer records must be tried: these exceed one read, or an older one is corrupt. */
+  /**
+   * Returns undefined if the caller must try fewer records, because these exceed the size of one read or because an
+   * older record is corrupt.
+   */
   private async readAll(from: LogIndex, to: LogIndex): Promise<LogRecord[] | undefined> {
     const records: LogRecord[] = [];
     let bytes = 0;
     try {
-      // It takes two reads if only the newer records are cached.
+      // Two reads are needed if only the newer records are cached.
       while (from + records.length <= to) {
         if (bytes >= LIMITS.readChunkBytes) return undefined;
         const read = await this.log.read(logIndex(from + records.length), to, LIMITS.readChunkBytes - bytes);

@@ -4,7 +4,9 @@ import type { BlockCache } from './run.js';
 
 /** The memory overhead of a cached block's JavaScript objects. */
 const BLOCK_OVERHEAD_BYTES = 300;
-/** A larger leaf holds one large copy, and would evict many others. */
+/**
+ * The largest block that is cached. A larger leaf holds the copy of one large event, and would evict many other blocks.
+ */
 const BLOCK_BYTES_MAX = 64 * 1024;
 
 interface Place {
@@ -40,7 +42,8 @@ class BlockQueue {
 
 /**
  * The cached blocks of all runs on a node. Leaves have a separate limit, so that they cannot evict the inner blocks
- * that every lookup needs. They mainly serve the condition that follows a load; the operating system caches the rest.
+ * that every lookup needs. Cached leaves mainly speed up the conditional append that follows the load of an aggregate.
+ * Other reads rely on the operating system's page cache.
  */
 export class BlockQueues implements BlockCache {
   private readonly inner = new BlockQueue();

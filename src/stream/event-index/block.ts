@@ -48,7 +48,7 @@ export interface Row {
 export class Block {
   readonly bytes: Buffer;
   readonly rows: number;
-  /** The block as it is stored, without its checksum. Only a pass over all leaves keeps it. */
+  /** The block as it is stored, without its checksum. Only set during a sequential read of all leaves of a run. */
   stored: Uint8Array | undefined = undefined;
   private readonly nextKeyStart: number;
   private readonly trailer: number;

@@ -57,7 +57,10 @@ export class IndexBudget {
     this.timer = undefined;
   }
 
-  /** Shrinks the largest user if growing tables take half the budget. The other half is for tables being flushed. */
+  /**
+   * Shrinks the largest index if the active memory tables take half the budget. The other half is for tables that are
+   * being flushed.
+   */
   relieve(): void {
     if (this.tableBytes < LIMITS.indexTablesBytes / 2) return;
     let total = 0;

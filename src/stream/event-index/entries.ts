@@ -25,7 +25,10 @@ export function compareKeyAt(bytes: Uint8Array, entry: number, key: string): num
   return length - key.length;
 }
 
-/** A digit and a position together fit into the 53 bits of a float, which typed arrays sort natively. */
+/**
+ * The number of key bytes that form one digit of the radix sort. A digit and a position together fit into the 53 bits
+ * of a float, which typed arrays sort natively.
+ */
 const DIGIT_BYTES = 4;
 const POSITIONS = 2 ** 20;
 const INSERTION_SORT_MAX = 12;

@@ -40,7 +40,10 @@ export interface EventIndexOptions {
   readonly clock: Clock;
   readonly observer: IndexObserver | undefined;
   readonly onFatal: (error: unknown) => void;
-  /** The `through` of the last purge that has finished, as stored with the log. Older runs are deleted. Default: 0. */
+  /**
+   * Returns the log index of the last erasure whose purge has finished, as stored with the log. Runs from before that
+   * purge are deleted. Default: 0.
+   */
   readonly purgedThrough?: () => number;
 }
 
@@ -48,15 +51,15 @@ export interface EventIndexOptions {
 type Task = 'update' | 'flush' | 'compact' | 'consolidate' | 'purge' | 'discard';
 
 /**
- * Keeps the index of a stream up to date. It holds only applied records, which no leader can replace. They are added in
- * batches in the background, and before a query that needs them. An idle index is closed.
+ * Keeps the index of a stream up to date. The index holds only applied records, which no leader can replace. Records
+ * are added in batches in the background, and before a query that needs them. An idle index is closed.
  */
 export class EventIndex implements BudgetUser {
   readonly log: IndexedLog;
   private readonly options: EventIndexOptions;
   private tree: IndexTree | undefined;
   private readonly tasks = new Map<Task, Promise<void>>();
-  /** Stops the merge of a task. */
+  /** The abort controller for the merge that each task is running. */
   private readonly merging = new Map<Task, AbortController>();
   private timer: Timer | undefined;
   /** A log smaller than this is cheaper to reindex than to store an index for. */
@@ -65,9 +68,12 @@ export class EventIndex implements BudgetUser {
   private debtBytes: number;
   private readonly seen: { appliedBytes: number; beginIndex: number };
   private readonly due = { flush: false, compact: false };
-  /** The size of the records indexed since the last tick, and the number of consecutive ticks with few. */
+  /**
+   * The size of the records indexed since the last tick, and the number of consecutive ticks in which few bytes were
+   * indexed.
+   */
   private readonly pace = { bytes: 0, quietTicks: 0 };
-  /** The `through` of the last purge that has started. */
+  /** The log index of the last erasure whose purge has started. */
   private purgingThrough = 0;
   private rebuilds = 0;
   private discards = 0;
@@ -91,7 +97,7 @@ export class EventIndex implements BudgetUser {
     return this.tree !== undefined;
   }
 
-  /** Whether queries can expect to scan little or nothing. */
+  /** Whether the index is current enough that queries scan little or none of the log. */
   get isUsable(): boolean {
     return !this.isPaused && !this.tasks.has('discard') && !this.isFarBehind;
   }
@@ -103,7 +109,7 @@ export class EventIndex implements BudgetUser {
     return Math.max(0, state.machine.nextCounter - Math.max(begin.nextCounter, this.tree.tail.nextCounter));
   }
 
-  /** Whether the index is being built, or has been paused for long. Queries then scan the uncovered range. */
+  /** Whether the index is being built, or has been paused for a long time. Queries then scan the uncovered range. */
   get isFarBehind(): boolean {
     const { lagEvents, log } = this;
     if (lagEvents === 0) return false;
@@ -111,7 +117,7 @@ export class EventIndex implements BudgetUser {
     return lagEvents > LIMITS.indexWaitEvents || lagEvents * eventBytes > LIMITS.indexWaitBytes;
   }
 
-  /** Whether writes outpace the index, so that new ones must {@link throttle}. */
+  /** Whether writes outpace the index, so that new writes must {@link throttle}. */
   get isOverloaded(): boolean {
     const awaitsMerges = (this.tree?.runs.length ?? 0) > LIMITS.indexRuns && this.tasks.has('compact');
     return (awaitsMerges || this.debtBytes > LIMITS.indexDebtBytes) && !this.isPaused;
@@ -190,7 +196,7 @@ export class EventIndex implements BudgetUser {
   private async purgeRuns(tree: IndexTree, purge: Purge): Promise<boolean> {
     if (tree !== this.tree) return false;
     let outcome: 'unfinished' | 'finished' | IndexFault = 'unfinished';
-    // The merge could take minutes, and its output would have to be rewritten.
+    // Abort a large merge, because it could take minutes and its output would have to be rewritten anyway.
     this.merging.get('consolidate')?.abort();
     await this.start('purge', async () => {
       try {
@@ -251,7 +257,7 @@ export class EventIndex implements BudgetUser {
       removedThrough: () => log.begin.index,
       runs: () => this.tree?.runs.map(({ name }) => name),
     });
-    // A rebuild reuses the names of the files.
+    // Ignore the fault if the index was discarded during the check, because a rebuild reuses the file names.
     if (fault === undefined || this.isStopped || discards !== this.discards) return undefined;
     this.fail(new IndexFault('corrupt', fault));
     return fault;
@@ -275,13 +281,18 @@ export class EventIndex implements BudgetUser {
     return this.tree === undefined || !(this.options.budget.isExhausted || this.isFull(this.tree));
   }
 
-  /** The limit on log bytes bounds the work after a restart. */
+  /**
+   * Whether the active memory table must be flushed. The limit on log bytes caps the reindexing work after a restart.
+   */
   private isFull({ active }: IndexTree): boolean {
     const limit = Math.min(LIMITS.indexTableBytes, 2 * this.options.stored.indexFolder.segmentBytes);
     return active.memoryBytes >= limit || active.logBytes >= limit;
   }
 
-  /** After a small log was rewritten, reindexing it is the cheapest way to free the expired copies. */
+  /**
+   * Whether the log is small and the oldest run mostly holds expired events, as happens after retention has rewritten
+   * the log. Reindexing is then the cheapest way to free the space.
+   */
   private isMostlyExpired(tree: IndexTree): boolean {
     const { begin, storedBytes } = this.log;
     if (storedBytes > LIMITS.rewrittenBytes) return false;
@@ -373,7 +384,8 @@ export class EventIndex implements BudgetUser {
   }
 
   /**
-   * Merges runs until no merge is due. A large merge becomes a separate task, so that small ones continue beside it.
+   * Merges runs until no merge is due. A large merge becomes a separate task, so that small merges can continue
+   * meanwhile.
    */
   private async compact(tree: IndexTree): Promise<void> {
     const { tasks, log } = this;
@@ -429,7 +441,7 @@ export class EventIndex implements BudgetUser {
     if (error instanceof IndexFault && error.kind === 'corrupt') {
       observer?.discarded(error.message);
       this.pauseReason = error.message;
-      // A failing disk may corrupt every rebuild.
+      // Pause longer after each rebuild, because a failing disk may corrupt every one of them.
       this.pausedUntilMs = clock.nowMs() + Math.min(REBUILD_PAUSE_MS_MAX, this.rebuilds++ * LIMITS.indexRetryMs);
       this.discard();
     } else if (error instanceof IndexFault || error instanceof FlotillaError) {

@@ -7,7 +7,9 @@ export interface IndexOutput {
 
 /** The directory that holds one stream's index. Storage implements it, and rejects with {@link IndexFault}. */
 export interface IndexFolder {
-  /** The size of a log segment. Runs scale with it, so that retention frees both at a similar rate. */
+  /**
+   * The size of a log segment. The size of index runs scales with it, so that retention frees both at a similar rate.
+   */
   readonly segmentBytes: number;
   /** Whether the disk would keep its minimum free space after writing this many bytes. */
   readonly hasSpaceFor: (bytes: number) => boolean;
@@ -32,14 +34,14 @@ export interface IndexFolder {
 export type IndexReader = Pick<IndexFolder, 'list' | 'read'>;
 
 export interface MergeJob {
-  /** Consecutive runs, oldest first. */
+  /** The file names of the runs to merge. They are consecutive, oldest first. */
   readonly inputs: readonly string[];
   readonly output: string;
   /** Retention has removed the records up to this log index. */
   readonly removedThrough: number;
-  /** Recorded in the output. */
+  /** The log index of the last erasure that the output is free of. It is recorded in the output run. */
   readonly purgedThrough: number;
-  /** Requires a single input. */
+  /** Erased data to remove during the merge. If set, `inputs` must contain a single run. */
   readonly purge?: Purge | undefined;
 }
 

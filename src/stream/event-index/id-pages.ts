@@ -1,21 +1,25 @@
 import { ByteSink, ByteSource } from '../../base/index.js';
 import { FORMS, type Posting, writePosting } from './posting.js';
 
-/*
- * A page covers consecutive events of one record and one actor. Copies are sorted by namespace, so a page leads from an
- * id to a copy by listing each event's namespace. Unlike a file position, that stays valid when runs are merged.
+/**
+ * Id pages support reads by event id. A page covers consecutive events of one record and one actor. The index stores
+ * copies of events sorted by namespace, so a page leads from an id to a copy by listing each event's namespace. Unlike
+ * a file position, a namespace stays valid when runs are merged.
  *
  * The payload is empty if no event has a copy. Otherwise each event has a 0 if it has no copy, or else the part of its
  * namespace that differs from the first one in the page: its length plus 1, the lengths of the common prefix and
  * suffix, and its bytes.
  */
 
-/** The most events in a page that lists namespaces. */
+/** The maximum number of events in a page that lists namespaces. */
 export const PAGE_EVENTS = 64;
 
 const names = new ByteSink();
 
-/** `keys` has the namespace key of each event that has a copy. It may be empty if none has. */
+/**
+ * Writes a page. `keys` has the namespace key of each event that has a copy in the index. It may be empty if no event
+ * has a copy.
+ */
 export function writePage(
   sink: ByteSink,
   { index, first, last, firstActor }: Pick<Posting, 'index' | 'first' | 'last' | 'firstActor'>,

@@ -15,20 +15,20 @@ export interface TreeOptions {
   readonly folder: IndexFolder;
   readonly budget: IndexBudget;
   readonly incarnation: string;
-  /** Records that are read from now on have no trace of the erasures up to this log index. */
+  /** Returns the log index of the last erasure whose data no longer appears in records that are read from the log. */
   readonly logPurgedThrough: () => number;
 }
 
 /** The log that stored runs must match. */
 export interface LogHistory {
   readonly begin: LogTail;
-  /** A run that the purge of this erasure has not reached is stale. */
+  /** The log index of the last erasure that has been purged. A run from before that purge is stale. */
   readonly purgedThrough: number;
   /** Whether the log contains this record, with the same history before it. */
   contains(tail: LogTail): Promise<boolean>;
 }
 
-/** The terms of one merge. */
+/** The parameters of one merge. */
 export interface Rewrite {
   readonly removedThrough: number;
   /** Limits the concurrent merges on the node. */
@@ -36,13 +36,15 @@ export interface Rewrite {
   readonly signal: AbortSignal;
 }
 
-/** A smaller merge takes less time than starting a thread. */
+/**
+ * The minimum size of a merge that runs on a worker thread. A smaller merge takes less time than starting the thread.
+ */
 const THREAD_MERGE_BYTES = 1024 * 1024;
 
 /**
- * The log-structured merge tree of one stream. Its parts cover the log without a gap: first the runs, then the table
- * that is being flushed, then the active table. There is no manifest: a run gets its name once it is durable, and
- * {@link load} deletes the runs that have been replaced.
+ * The log-structured merge tree of one stream. Its parts cover the log without a gap: first the runs (immutable sorted
+ * files), then the memory table that is being flushed, then the active memory table. There is no manifest: a run gets
+ * its name once it is durable, and {@link load} deletes the runs that have been replaced.
  */
 export class IndexTree {
   runs: readonly Run[];
@@ -55,7 +57,7 @@ export class IndexTree {
   private readonly locks = new Map<Run, Promise<unknown>>();
   /** The names of the runs that are being written. */
   private readonly unfinished = new Set<string>();
-  /** The purge that is rewriting runs. Merges leave the runs alone that it has yet to reach. */
+  /** The purge that is currently rewriting runs. Merges skip the runs that it has not rewritten yet. */
   private purging: Purge | undefined;
 
   private constructor(options: TreeOptions, runs: readonly Run[], begin: LogTail) {
@@ -88,7 +90,7 @@ export class IndexTree {
     return this.frozen === undefined ? [...this.runs, this.active] : [...this.runs, this.frozen, this.active];
   }
 
-  /** The last record that is covered. */
+  /** The last record that the index covers. */
   get tail(): LogTail {
     return this.active.tail;
   }
@@ -145,8 +147,8 @@ export class IndexTree {
   }
 
   /**
-   * Returns whether the memory tables are free of a purge's data. If not, they must be flushed, so that {@link purge}
-   * can rewrite them.
+   * Returns whether the memory tables are free of the data that a purge removes. If not, they must be flushed, so that
+   * {@link purge} can rewrite them.
    */
   async areTablesPurged(purge: Purge): Promise<boolean> {
     const { active } = this;
@@ -155,7 +157,7 @@ export class IndexTree {
     return Math.min(this.active.purgedThrough, this.frozen?.purgedThrough ?? purge.through) >= purge.through;
   }
 
-  /** Rewrites the runs that hold a purge's data, marks the others, and durably deletes all unused files. */
+  /** Rewrites the runs that hold erased data, marks the other runs as purged, and durably deletes all unused files. */
   async purge(purge: Purge, rewrite: Rewrite): Promise<void> {
     const { folder } = this.options;
     this.purging = purge;

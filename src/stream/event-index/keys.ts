@@ -8,14 +8,14 @@ import { NAME_END, type NamespaceFilter } from '../../event/index.js';
 
 /** The first byte of each key that is not a namespace. */
 export const KEY_KINDS = {
-  /** One key per page of a record's events: the counter of the last. See id-pages.ts. */
+  /** One key per page of a record's events, made from the counter of the page's last event. See id-pages.ts. */
   record: 1,
-  /** One key per event that others name as their parent. */
+  /** One key per event that other events name as their parent. */
   parent: 2,
   /** Scheduled events, by delivery time and by counter. See schedule-keys.ts. */
   dueTime: 3,
   scheduledId: 4,
-  /** Aggregate snapshots, by a hash instead of a counter. */
+  /** Aggregate snapshots, keyed by a hash instead of a counter. */
   snapshot: 5,
   /** The hash of an idempotency key. */
   idempotency: 6,
@@ -39,7 +39,10 @@ export function textOf(key: string): string {
   return NOT_ASCII.test(key) ? Buffer.from(key, 'latin1').toString() : key;
 }
 
-/** Tag keys and type keys end with this many bytes. A collision only adds events that the query then rejects. */
+/**
+ * Tag keys and type keys end with a type hash of this many bytes. A collision only adds events that the query then
+ * rejects.
+ */
 const TYPE_HASH_BYTES = 4;
 
 export function typeHashOf(type: string): string {
@@ -51,12 +54,15 @@ export function typeKey(typeHash: string): string {
   return String.fromCharCode(KEY_KINDS.type) + typeHash;
 }
 
-/** Without a hash, returns the prefix of all the tag's keys. */
+/** Returns the key for a tag and a type hash. Without a hash, returns the common prefix of all the tag's keys. */
 export function tagKey(tag: string, typeHash = ''): string {
   return `${String.fromCharCode(KEY_KINDS.tag)}${keyOf(tag)}\0${typeHash}`;
 }
 
-/** Lists the tagged events of records with too many tags to index. Every query by tag must read those records. */
+/**
+ * A special key that lists the tagged events of records with too many tags to index. Every query by tag must read those
+ * records.
+ */
 export const UNLISTED_TAGS = String.fromCharCode(KEY_KINDS.tag);
 
 export function isNamespaceKey(key: string): boolean {
@@ -120,7 +126,7 @@ export function keyRangesOf({ names, prefixes }: NamespaceFilter): KeyRange[] {
   const all = names?.map((name) => exactRange(keyOf(name))) ?? prefixes.map(prefixRange);
   all.sort((left, right) => compareKeys(left.from, right.from) || compareKeys(right.end, left.end));
   const ranges: KeyRange[] = [];
-  // Prefix ranges are nested or disjoint, so one that starts inside another also ends there.
+  // Prefix ranges are nested or disjoint, so a range that starts inside another also ends inside it.
   for (const range of all) if (range.from >= (ranges.at(-1)?.end ?? FIRST_NAMESPACE)) ranges.push(range);
   return ranges;
 }

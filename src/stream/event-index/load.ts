@@ -19,8 +19,8 @@ export interface LoadTerms extends Span {
 }
 
 /**
- * Returns the copies of all matching events in a span, in ascending order. Returns undefined if they are too many or
- * too large, if some are only in the log, or if finding them would take long.
+ * Returns the index's copies of all matching events in a span, in ascending order. Returns undefined if the copies are
+ * too many or too large, if some events are only in the log, or if finding them would take long.
  */
 export async function loadRows(tree: IndexTree, query: Query, terms: LoadTerms): Promise<EventRow[] | undefined> {
   const { from, to, afterCounter, maxBytes } = terms;
@@ -28,7 +28,7 @@ export async function loadRows(tree: IndexTree, query: Query, terms: LoadTerms):
   const plan = planOf(query);
   if (to > tree.tail.index || plan.isWide || plan.choices.length > ITEMS_MAX) return undefined;
   const limits = { postings: POSTINGS_MAX, bytes: maxBytes, keys: KEYS_MAX };
-  // A backward search ends at `afterCounter` without knowing its record.
+  // Search backwards, because such a search can stop at `afterCounter` without knowing which record holds it.
   const search = { plan, backwards: true, afterCounter, turns: UNSLICED };
   const window = await PostingWindow.collect(tree.parts, search, { from, to }, limits);
   if (window?.span.from !== from) return undefined;
@@ -39,7 +39,8 @@ export async function loadRows(tree: IndexTree, query: Query, terms: LoadTerms):
     if (posting.form === FORMS.log || ids > IDS_MAX) return undefined;
     const copies = copiesOf(tree, posting);
     for (const row of copies instanceof Promise ? await copies : copies) {
-      // Without items, the keys are namespaces that have been matched.
+      // If the query has no items (tag or type terms), the keys are namespaces that already match, so the event needs
+      // no test.
       if (row.counter <= afterCounter || (query.items !== undefined && !matchesQuery(query, eventOfRow(row)))) continue;
       rows.push(row);
       bytes += row.end - row.start + row.namespace.length;
@@ -49,7 +50,7 @@ export async function loadRows(tree: IndexTree, query: Query, terms: LoadTerms):
   return inOrder(rows);
 }
 
-/** Sorts rows by counter, and drops those that several keys have found. */
+/** Sorts rows by counter, and drops the duplicates that were found under several keys. */
 export function inOrder(rows: EventRow[]): EventRow[] {
   const isNew = (row: EventRow, at: number): boolean => at === 0 || row.counter > (rows[at - 1]?.counter ?? 0);
   return rows.every(isNew) ? rows : rows.sort((left, right) => left.counter - right.counter).filter(isNew);

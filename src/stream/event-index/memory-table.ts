@@ -24,7 +24,10 @@ const GROUP_RATIO = 4;
 const POSTINGS_AT_ONCE = 1024;
 const WRITTEN_BYTES_AT_ONCE = 32 * 1024;
 
-/** The newest part of an index. A record is covered once `tail` has reached it. Entries are sorted on demand. */
+/**
+ * The newest part of an index, held in memory like an LSM tree's memtable. A record is covered once `tail` has reached
+ * it. Entries are sorted on demand.
+ */
 export class MemoryTable implements IndexPart, KeyCursor, PostingSink {
   readonly after: number;
   readonly firstCounter: number;

@@ -4,9 +4,9 @@ const MiB = 1024 * 1024;
 const INPUTS_MIN = 4;
 const INPUTS_MAX = 16;
 /**
- * A run is merged with the newer runs when they are this many times its size, which keeps the count logarithmic. Every
- * load reads each run, and every merge rewrites all copies. So merges are rare while writes are heavy, unless they are
- * cheap, and catch up afterwards.
+ * A run is merged with the newer runs when they are this many times its size, which keeps the number of runs
+ * logarithmic. Every load of an aggregate reads each run, and every merge rewrites all copies of events. While writes
+ * are heavy, merges are therefore rare unless they are cheap. They catch up when writes are light.
  */
 const SIZE_RATIOS = { busy: 6.5, small: 2.5, quiet: 0.5 };
 const SMALL_RUN_BYTES = MiB;
@@ -38,7 +38,10 @@ export function runsToMerge(all: readonly Run[], { removedThrough, isQuiet, isAl
   return runs.slice(0, 1).filter((run) => removedThrough > (run.after + run.tail.index) / 2 && isAllowed([run]));
 }
 
-/** The size of runs without compression. Merging them takes time in proportion, and needs at most that much space. */
+/**
+ * Returns the uncompressed size of runs. Merging them takes time in proportion to this size, and needs at most that
+ * much disk space.
+ */
 export function plainBytesOf(runs: readonly Run[]): number {
   return runs.reduce((sum, { header }) => sum + header.plainBytes, 0);
 }

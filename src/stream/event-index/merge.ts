@@ -46,7 +46,10 @@ async function mergeLeaves(runs: readonly Run[], writer: RunWriter, job: MergeJo
   }
 }
 
-/** Encodes only the leaves that change, and those before them, because a leaf stores the next one's first key. */
+/**
+ * Copies a run without the purged data. Re-encodes only the leaves that change and the leaf before each of them,
+ * because a leaf stores the first key of the next leaf.
+ */
 async function purgeLeaves(run: Run, writer: RunWriter, job: MergeJob, turns: TimeSlices): Promise<void> {
   const copy = (leaf: Block, isIntact: boolean): void => {
     if (isIntact && writer.addLeaf(leaf)) return;
@@ -106,7 +109,7 @@ function copyPostings(key: string, leaf: Block, row: Row, writer: RunWriter, job
   }
 }
 
-/** What remains of a posting, or undefined if it is unchanged. */
+/** Returns what remains of a posting after retention and the purge, or undefined if it is unchanged. */
 function restOf(posting: Posting, { removedThrough, purge }: MergeJob): Uint8Array | undefined {
   return posting.index <= removedThrough ? NOTHING : purge && purged(posting, purge);
 }

@@ -12,7 +12,9 @@ interface Head {
   key: string | undefined;
 }
 
-/** The next page of the namespaces after `after` that have events in a span. An empty page is the last. */
+/**
+ * Returns the next page of namespaces that sort after `after` and have events in a span. An empty page marks the end.
+ */
 export async function countNamespaces(
   tree: IndexTree,
   {

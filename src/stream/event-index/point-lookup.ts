@@ -45,7 +45,7 @@ async function copiesById(tree: Parts, posting: Posting): Promise<EventRow[]> {
   for (const counter of idsOf(posting).keys()) {
     const page = await pageOf(tree, counter);
     const row = page && (await copyOf(tree, page, counter));
-    // Retention or a purge has removed it since the posting was read. The log has the answer.
+    // Retention or a purge has removed the copy since the posting was read. The caller falls back to the log.
     if (row === undefined) throw new IndexFault('unavailable', `the copy of event ${counter} is gone`);
     rows.push(row);
   }

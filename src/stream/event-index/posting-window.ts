@@ -13,27 +13,33 @@ export interface WindowQuery {
 
 export interface WindowLimits {
   readonly postings: number;
-  /** The size of their payloads. The last posting may exceed it. */
+  /** The total size of the postings' payloads. The last posting may exceed this limit. */
   readonly bytes: number;
   /** The number of keys that may be examined for one item in one part. */
   readonly keys: number;
 }
 
 const KEYS_AT_ONCE = 16;
-/** Payloads are views of blocks. After this many they are copied, so that the window does not retain the blocks. */
+/**
+ * Payloads are views of blocks. After this many postings, the payloads are copied, so that the window does not retain
+ * the blocks.
+ */
 const VIEWS_MAX = 256;
 
 /** The first postings of a search, from all matching keys, in the order of the search. */
 export class PostingWindow {
   readonly postings: Posting[] = [];
-  /** The window has every matching posting of these records. Only the far end moves. */
+  /**
+   * The window has every matching posting of these records. Only the end that is farther along in the search direction
+   * changes.
+   */
   readonly span: { from: number; to: number };
   /** The number of keys that were examined. */
   keys = 0;
   private readonly query: WindowQuery;
   private readonly limits: WindowLimits;
   private bytes = 0;
-  /** The postings from this position on may be views. */
+  /** The payloads of the postings from this position on may still be views of blocks instead of copies. */
   private firstView = 0;
 
   private constructor(query: WindowQuery, { from, to }: Span, limits: WindowLimits) {
@@ -42,7 +48,10 @@ export class PostingWindow {
     this.limits = limits;
   }
 
-  /** The window ends before a part with too many keys. Returns undefined if that is the first part. */
+  /**
+   * Collects a window from the parts of an index. The window ends before a part with too many keys to examine. Returns
+   * undefined if that is the first part.
+   */
   static async collect(
     parts: readonly IndexPart[],
     query: WindowQuery,
@@ -89,7 +98,8 @@ export class PostingWindow {
   private async addKeys(cursor: KeyCursor, { ranges, namespaces }: KeySet): Promise<boolean> {
     const { backwards, turns } = this.query;
     const keysMax = this.keys + this.limits.keys;
-    // A seek often ends at or beyond the next range, which then needs none. So a subtree costs one seek.
+    // A seek often ends at or beyond the start of the next range, which then needs no seek. A namespace subtree
+    // therefore costs only one seek.
     let key: string | undefined = '';
     for (const { from, end, isExact } of ranges) {
       const isAlone = isExact && ranges.length === 1;
@@ -105,7 +115,7 @@ export class PostingWindow {
         if (this.keys % KEYS_AT_ONCE === 0 && turns.isDue) await turns.next();
         next = isExact ? end : cursor.seek(keyAfter(key));
       }
-      // The end of an exact range is not a key that a seek has found.
+      // The end of an exact range was not found by a seek, so it must not be reused for the next range.
       if (isExact && key === end) key = '';
     }
     return true;

@@ -1,10 +1,11 @@
 import { ByteSink, ByteSource } from '../../base/index.js';
 import { type LogTail, rowBounds } from '../../wire/index.js';
 
-/*
- * An encoded posting is its log index, its number of events, and four times the length of its payload plus its form.
- * Unless the payload is rows, the first counter and actor follow and, for several events, the distance to the last
- * counter and the last actor. The payload comes last. All numbers are varints.
+/**
+ * A posting lists the events of one index key in one log record. Its encoding starts with the log index, the number of
+ * events, and 4 * (payload length) + form (see `FORMS`). Unless the form is `rows`, the first event's counter and actor
+ * follow. If there are several events, the distance to the last counter and the last actor follow too. The payload
+ * comes last. All numbers are varints.
  */
 
 /** What the payload of a posting holds. */
@@ -15,7 +16,7 @@ export const FORMS = {
   ids: 1,
   /** Copies of the events. They omit their namespace if it is the key. */
   rows: 2,
-  /** Depends on the kind of key. */
+  /** A value whose meaning depends on the kind of key. */
   value: 3,
 } as const;
 
@@ -66,7 +67,7 @@ export function writeRecordPosting(sink: ByteSink, index: number, first = 0, val
   writePosting(sink, { index, count: 1, first, last: first, firstActor: 0, lastActor: 0 }, FORMS.value, value);
 }
 
-/** Writes a posting with copies, which it takes out of `rows`. */
+/** Writes a posting that contains copies of events, and empties `rows`, which holds them. */
 export function writeRowsPosting(sink: ByteSink, bounds: Pick<Posting, 'index' | 'count'>, rows: ByteSink): void {
   writeStart(sink, bounds, FORMS.rows, rows.byteLength);
   rows.moveTo(sink);
@@ -85,8 +86,8 @@ function writeStart(
 
 /**
  * Writes a posting that lists its events, so that a purge can remove some without reading the log. Each event between
- * the first and the last is twice its distance from the previous one, plus 1 if a new actor follows. The list is left
- * out if those events are consecutive and have the first one's actor.
+ * the first and the last is encoded as twice its counter's distance from the previous event, plus 1 if a new actor
+ * follows. The list is left out if those events are consecutive and have the same actor as the first event.
  */
 export function writeIdsPosting(
   sink: ByteSink,
@@ -124,7 +125,7 @@ export function idsOf({ count, first, last, firstActor, lastActor, bytes, start,
   return ids.set(last, lastActor);
 }
 
-/** Decodes the posting at `position`. The next one starts at its `end`. */
+/** Decodes the posting at `position`. The next posting starts at its `end`. */
 export function readPosting(key: string, bytes: Buffer, position: number): Posting {
   const source = new ByteSource(bytes, position);
   const index = source.varint();
@@ -178,7 +179,7 @@ export interface Coverage {
   readonly tail: LogTail;
   /** No event of these records has a lower counter. */
   readonly firstCounter: number;
-  /** The erasures up to this log index have left no trace here. */
+  /** The data of the erasures up to this log index has been removed from this part. */
   readonly purgedThrough: number;
 }
 

@@ -8,7 +8,7 @@ import { rowsIn } from './point-lookup.js';
 import { FORMS, type IndexPart, idsOf, type Posting, writeIdsPosting, writeRowsPosting } from './posting.js';
 import { hasSnapshots } from './snapshot-keys.js';
 
-/** The share of a purge that concerns one part of an index, or undefined if the part has nothing to remove. */
+/** Narrows a purge to one part of an index. Returns undefined if the part has nothing to remove. */
 export async function purgeOf(part: IndexPart, { through, counters }: Purge): Promise<Purge | undefined> {
   const own = rangesBetween(counters, part.firstCounter, part.tail.nextCounter - 1);
   return own.length > 0 || (part.after < through && (await hasSnapshots(part)))
@@ -25,8 +25,8 @@ function rangesBetween(ranges: readonly CounterRange[], first: number, last: num
 }
 
 /**
- * Encodes the rest of a posting, which is empty if nothing remains. Returns undefined if the posting is unchanged. Ids,
- * delivery times and idempotency keys are kept, as they are in the log.
+ * Encodes a posting without the erased data. The result is empty if nothing remains. Returns undefined if the posting
+ * is unchanged. Ids, delivery times and idempotency keys are kept, as they are in the log.
  */
 export function purged(posting: Posting, { through, counters }: Purge): Uint8Array | undefined {
   const { key, index, form, first, last } = posting;

@@ -13,16 +13,16 @@ import {
 } from './keys.js';
 import type { KeyCursor, Span } from './posting.js';
 
-/** Keys whose postings include all events that match an item. */
+/** A set of index keys whose postings include all events that match one item of a query. */
 export interface KeySet {
   /** Disjoint, in ascending order. */
   readonly ranges: readonly KeyRange[];
-  /** Selects among the keys if they are namespaces. */
+  /** If the keys are namespaces, only those that match this filter belong to the set. */
   readonly namespaces?: NamespaceFilter;
 }
 
 export interface QueryPlan {
-  /** For each item, the sets of keys to choose from. */
+  /** For each item of the query, the alternative sets of keys that can answer it. */
   readonly choices: readonly (readonly KeySet[])[];
   /** Whether the keys span all namespaces, so that a scan is probably cheaper. */
   readonly isWide: boolean;
@@ -60,7 +60,10 @@ function spansAll({ names, prefixes }: NamespaceFilter): boolean {
   return names === undefined && prefixes.includes('');
 }
 
-/** Reading this many events costs less than counting those of another set. */
+/**
+ * A set with at most this many events is chosen at once, because reading them costs less than counting the events of
+ * another set.
+ */
 const FEW_EVENTS = 8;
 /** Examining a key costs about as much as reading this many events. */
 const EVENTS_PER_KEY = 2;

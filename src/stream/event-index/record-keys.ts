@@ -14,17 +14,26 @@ import { PAGE_EVENTS, writePage } from './id-pages.js';
 import { counterKey, KEY_KINDS, keyOf, tagKey, typeHashOf, typeKey, UNLISTED_TAGS } from './keys.js';
 import { FORMS, type PostingSink, writeIdsPosting, writeRowsPosting } from './posting.js';
 
-/** The events of a key are copied unless they make up at least this fraction and this many bytes of a record. */
+/**
+ * The events of a key are copied into the index, unless they make up at least this fraction of their record and at
+ * least `LOG_BYTES`.
+ */
 const LOG_SHARE = 1 / 16;
 const LOG_BYTES = 2048;
-/** A batch stores a repeated string once, and copies store it per event. This limits the growth per event. */
+/**
+ * A batch stores a repeated string once, whereas copies store it once per event. This limits how many bytes that may
+ * add per event.
+ */
 const GROWTH_BYTES = 256;
 /** The approximate size of a copy's fixed fields. */
 const ROW_OVERHEAD_BYTES = 12;
-/** An event with more tags is not copied under each, and neither are those beyond this size in one record. */
+/**
+ * An event with more tags than this is not copied under its tags. Neither are the events that exceed `TAG_COPY_BYTES`
+ * in one record.
+ */
 const COPIED_TAGS = 4;
 const TAG_COPY_BYTES = COPIED_TAGS * LIMITS.entryBytes;
-/** Limits the memory for one record. See {@link UNLISTED_TAGS}. */
+/** The maximum number of tag keys for one record, which limits memory use. See {@link UNLISTED_TAGS}. */
 const TAG_KEYS_MAX = COPIED_TAGS * LIMITS.eventsPerBatch;
 /** Reading an event by its id costs about as much as reading this much of a record. */
 const BYTES_PER_ID = 4096;
@@ -36,7 +45,7 @@ const rows = new ByteSink();
 class KeyEvents {
   readonly key: string;
   readonly counters: number[] = [];
-  /** The approximate size of their copies. */
+  /** The approximate size of the copies of these events. */
   bytes = 0;
   isCopied = false;
 
@@ -48,7 +57,7 @@ class KeyEvents {
 interface OpenBatch {
   readonly stored: StoredBatch;
   readonly body: BodyReader;
-  /** By position in the batch's distinct namespaces and types. */
+  /** `namespaces` and `typeHashes` are indexed by position in the batch's lists of distinct namespaces and types. */
   readonly namespaces: KeyEvents[];
   readonly typeHashes: string[];
   readonly types: KeyEvents[];
@@ -210,7 +219,10 @@ export class RecordKeys {
     events.isCopied = true;
   }
 
-  /** Lists the ids of events. Queries read up to `idsMax` of them from their copies, and otherwise the record. */
+  /**
+   * Writes a posting with the ids of a key's events. If there are at most `idsMax` and all have copies, queries read
+   * the copies. Otherwise they read the log record.
+   */
   private list(events: KeyEvents, idsMax: number): KeyEvents {
     const { key, counters } = events;
     const form = counters.length <= idsMax && counters.every(this.hasCopy) ? FORMS.ids : FORMS.log;

@@ -149,7 +149,7 @@ export class RunCursor implements KeyCursor {
   private search(key: string, index: number, block: Block, offset: number, height: number): Promise<void> | undefined {
     const found = block.lowerBound(key, index);
     if (height === 0) return this.arrive(block, offset, found);
-    // The key is greater than all keys of the run.
+    // The sought key is greater than all keys of the run.
     if (found === block.rows && block.compareKey(found - 1, key) < 0) return this.arrive(NO_ROWS, -1, 0);
     const at = Math.min(found, block.rows - 1);
     if (at > 0) this.left = { block, at: at - 1 };

@@ -7,12 +7,13 @@ import { blockSeed, encodeHeader, HEADER_BYTES, type RunCoverage } from './run.j
 /** A key with more postings than fit here continues in another row. */
 const ROW_BYTES = 1024;
 /**
- * A lookup reads, verifies and decompresses a leaf in each run, so leaves are small. A leaf that has reached one of
- * these sizes ends before the next unrelated key, key or row. A small aggregate is therefore rarely split.
+ * A lookup reads, verifies and decompresses a leaf in each run, so leaves are small. A leaf ends before the next
+ * unrelated key once it has reached the size `unrelated`, before any new key at the size `key`, and before any row at
+ * the size `row`. A small aggregate is therefore rarely split across leaves.
  */
 const LEAF_BYTES = { unrelated: 2048, key: 4096, row: 8192 };
 const INNER_BYTES = 4096;
-/** Keeps the tree shallow if keys are long. */
+/** The minimum number of rows in an inner block, which keeps the tree shallow if keys are long. */
 const INNER_ROWS_MIN = 8;
 const WRITE_BYTES = 128 * 1024;
 
@@ -120,7 +121,8 @@ export class RunWriter {
   private finishBlock(level: number, nextKey = ''): number {
     const offset = this.size;
     const builder = this.builder(level);
-    // Other keys gain little from compression, and their lookups would pay for it.
+    // Compress only leaves with copies of events. Other keys gain little from compression, and it would slow their
+    // lookups.
     const mayCompress = this.compresses && level === 0 && holdsCopies(builder.lastKey);
     this.plainBytes += builder.finish(this.unwritten, blockSeed(this.coverage, offset), nextKey, mayCompress);
     return offset;

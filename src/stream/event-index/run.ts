@@ -24,7 +24,10 @@ const RUN_FORMAT = 2;
 /** The header is JSON, padded with spaces and followed by its CRC-32. */
 export const HEADER_BYTES = 512;
 
-/** Release 0.2.0 deletes files with this extension and builds its own index, as this release does with `.keys`. */
+/**
+ * The extension of run files. Release 0.2.0 deletes these files and builds its own index, just as this release deletes
+ * the `.keys` files of 0.2.0.
+ */
 const RUN_EXTENSION = '.run';
 
 export function runName({ after, tail, purgedThrough }: Coverage): string {
@@ -61,14 +64,17 @@ export interface BlockCache {
 /** A pass over all leaves reads this much at a time. */
 const READ_AHEAD_BYTES = 128 * 1024;
 
-/** An immutable file of sorted keys and their postings. */
+/** A run: an immutable file of sorted keys and their postings, like an SSTable. */
 export class Run implements IndexPart {
   readonly name: string;
   readonly header: RunHeader;
   readonly after: number;
   readonly tail: LogTail;
   readonly firstCounter: number;
-  /** Exceeds the value in the header once a purge has found nothing to remove. */
+  /**
+   * The log index of the last erasure that this run is free of. It exceeds the value in the header if a later purge
+   * found nothing to remove.
+   */
   purgedThrough: number;
   /** Verified blocks by offset. */
   readonly cached = new Map<number, Block>();

@@ -7,10 +7,10 @@ import type { CommittedLog } from '../ports.js';
 import { KEY_KINDS, keyAfter } from './keys.js';
 import type { KeyCursor, Span } from './posting.js';
 
-/*
- * A scheduled event has one key in each of two orders: the kind, two 7-byte numbers and a mark. The record that
- * releases or cancels it adds tombstones, which sort directly before these keys. A tombstone is later in the log than
- * its event, so retention never removes it first.
+/**
+ * A scheduled event has two index keys, one ordered by delivery time and one by counter. Each consists of the key kind,
+ * two 7-byte numbers and a mark. The record that releases or cancels the event adds tombstones, which sort directly
+ * before these keys. A tombstone is later in the log than its event, so retention never removes the tombstone first.
  */
 export type ScheduleOrder = 'dueTime' | 'scheduledId';
 
@@ -104,7 +104,10 @@ export async function schedulePage(
   }
 }
 
-/** Replaces the index for records that it does not cover. Keeps only the keys that one page can examine. */
+/**
+ * Reads schedule keys from the log, for records that the index does not cover. Keeps only the keys that one page can
+ * examine.
+ */
 export async function scanSchedule(log: CommittedLog, span: Span, query: ScheduleQuery): Promise<Seeker> {
   const { order, from, limit, turns } = query;
   const lowest = encode(order, from, TOMBSTONE);

@@ -46,7 +46,7 @@ const BYTES_PER_KEY = 2048;
 const BYTES_PER_RECORD = 256;
 /** Reading this much log between two wanted records costs less than a second read. */
 const GAP_BYTES = 16 * 1024;
-/** A scan pays off if one of this many sampled namespaces matches. */
+/** A scan is worthwhile if at least one of this many sampled namespaces matches. */
 const SAMPLED_NAMES = 16;
 /** A search that has reached the end of the log scans up to this many new records, which are still cached. */
 const FOLLOWED_RECORDS = 64;
@@ -57,8 +57,9 @@ const COPIES_AT_ONCE = 32;
 /**
  * Finds the events of a query, one step at a time. It uses the index, and scans what the index does not cover.
  *
- * If a pattern spans many names, a scan may be cheaper. The search then alternates between both with growing budgets,
- * and keeps scanning for as long as it finds matches. That costs a small multiple of the better choice.
+ * If a pattern spans many names, a scan may be cheaper. The search then alternates between the index and a scan, with
+ * growing budgets, and keeps scanning for as long as it finds matches. That costs a small multiple of the better
+ * choice.
  */
 export class Search {
   private readonly index: EventIndex;
@@ -70,7 +71,7 @@ export class Search {
   /** The number of bytes that may be scanned without a match before the index is tried. */
   private scanBudget: number;
   private isFollowing = false;
-  /** A step looks up no more ids once it has this many events. */
+  /** A step stops looking up ids once it has found this many events. */
   private wanted: number;
 
   constructor(index: EventIndex, selected: Query, options: SearchOptions = {}) {
@@ -124,7 +125,7 @@ export class Search {
     const span = { from: Math.max(from, window.span.from), to: Math.min(to, window.span.to) };
     const found = await this.fetch(tree, window.postings, span);
     const through = found.kind === 'log' ? found[query.backwards ? 'from' : 'to'] : found.through;
-    // A small query ends with its first step, and then need not copy anything.
+    // Copy the window's payloads only if a later step needs them. A small query ends with its first step.
     if (!window.covers(through + (query.backwards ? -1 : 1))) this.forget();
     else if (window !== known?.window) window.detach();
     return found;
@@ -135,7 +136,7 @@ export class Search {
     const { query, limits } = this;
     const { version } = tree;
     if (limits.postings > FIRST_POSTINGS) await query.turns.reserve?.();
-    // Recent records are cheap to scan, so few keys are worth examining for a short span.
+    // Recent records are cheap to scan, so examine only a few keys if the span is short.
     const keys = Math.min(limits.keys, (span.to - span.from + 1) * (limits.keys / SAMPLED_NAMES));
     const window = await PostingWindow.collect(tree.parts, query, span, { ...limits, keys });
     limits.postings = Math.min(POSTINGS_MAX, limits.postings * GROWTH);
@@ -148,7 +149,10 @@ export class Search {
     return window;
   }
 
-  /** Reads the copies of the first records in a span, or returns the records that have none. */
+  /**
+   * Reads the index's copies of the events in the first records of a span. If those records have no copies, returns
+   * their range to read from the log.
+   */
   private async fetch(tree: IndexTree, postings: readonly Posting[], span: Span): Promise<LogMatches | LogRead> {
     const { backwards, turns } = this.query;
     const start = firstWhere(postings, ({ index }) => (backwards ? index <= span.to : index >= span.from));
@@ -190,7 +194,7 @@ export class Search {
     const { backwards, turns } = this.query;
     await turns.reserve?.();
     const records = await this.logScan.read(span);
-    // Matching namespaces do not show that a type or tag is common.
+    // Sampling tests only namespaces, so it cannot show that a type or tag is common.
     const isSampled = this.selected.items === undefined || this.query.plan.isWide;
     if (this.scanBudget > 0 && !this.isFollowing && !(isSampled && sampleMatches(records, this.selected.namespaces)))
       for (const { bytes } of records) this.scanBudget -= BYTES_PER_RECORD + bytes.byteLength;
@@ -203,7 +207,8 @@ function* decoding(rows: readonly EventRow[], query: Query): Work<Event[]> {
   const events: Event[] = [];
   for (const [at, row] of rows.entries()) {
     const event = eventOfRow(row);
-    // Without items, the keys are namespaces that have been matched.
+    // If the query has no items (tag or type terms), the keys are namespaces that already match, so the event needs no
+    // test.
     if (event.namespace !== ERASED_NAMESPACE && (query.items === undefined || matchesQuery(query, event)))
       events.push(event);
     if (at % COPIES_AT_ONCE === COPIES_AT_ONCE - 1) yield;
@@ -211,7 +216,10 @@ function* decoding(rows: readonly EventRow[], query: Query): Work<Event[]> {
   return events;
 }
 
-/** The position of the first record's postings that cannot be answered from copies, or `end`. */
+/**
+ * Returns the position at which the postings of the first record that must be read from the log start, or `end` if
+ * there is no such record.
+ */
 function endOfCopies(postings: readonly Posting[], start: number, end: number): number {
   let recordStart = start;
   for (let at = start; at < end; at++) {
@@ -222,7 +230,8 @@ function endOfCopies(postings: readonly Posting[], start: number, end: number): 
 }
 
 /**
- * The record of the first posting, and those that follow it within `gap` records and must also be read from the log.
+ * Returns the record of the first posting, together with the later records that are at most `gap` records apart and
+ * must also be read from the log.
  */
 function nearbyRecords(postings: readonly Posting[], start: number, end: number, gap: number): LogRead {
   const { index: first } = present(postings[start], 'posting position out of range');

@@ -13,10 +13,13 @@ import type { Filter } from '../../wire/index.js';
  * copy in its place, so their progress remains a position in the log.
  */
 const ROOT = '/$due';
-/** Precedes a namespace that does not start with a slash. */
+/** The prefix that is used instead of `ROOT` for a namespace that does not start with a slash. */
 const RELATIVE = `${ROOT}:`;
 
-/** This metadata key describes the original. If the producer used the same key, its value comes last. */
+/**
+ * The metadata key under which a copy describes the original event. If the producer used the same key, the producer's
+ * value is appended to the description.
+ */
 const ORIGIN = 'due-origin';
 type Origin = readonly [id: string, timestampMs: number, deliverAt: number, parentId: string, shadowed?: string];
 
@@ -34,7 +37,7 @@ function deliveredNamespace(stored: string): string {
   return stored.slice(stored.startsWith(RELATIVE) ? RELATIVE.length : ROOT.length);
 }
 
-/** The copy has no parent, so traces show the event only once. */
+/** Builds the copy of a scheduled event that is due. The copy has no parent, so traces show the event only once. */
 export function dueCopy(event: Event): NewEvent {
   const { id, timestampMs, deliverAt = timestampMs, parentId, namespace, data, type, contentType, tags } = event;
   const shadowed = event.metadata?.get(ORIGIN);
@@ -68,7 +71,10 @@ export function originalOf({ namespace, data, type, contentType, metadata: store
   };
 }
 
-/** An event at its place in a consumer group's order. A due event has the id of its copy and its delivery time. */
+/**
+ * An event at its position in a consumer group's order. For a scheduled event that is due, the id is that of its copy,
+ * and the timestamp is its delivery time.
+ */
 export interface QueuedEvent extends Event {
   readonly original?: Pick<Event, 'id' | 'timestampMs'>;
 }

@@ -3,8 +3,9 @@ import { type ScannedLog, scanLog } from '../consumers/log-scan.js';
 import { dueNamespace, originalOf } from './due-copies.js';
 
 /**
- * Whether a scheduled event that is no longer pending was released. Releases go in the order of delivery times, and at
- * most one that was being prepared can miss a new event. The search therefore ends at the second one with a later time.
+ * Whether a scheduled event that is no longer pending was released, as opposed to cancelled. Events are released in the
+ * order of their delivery times, except that the one release that was being prepared can miss a new event. The search
+ * therefore ends at the second release of events with a later delivery time.
  */
 export async function hasDueCopy(log: ScannedLog, { id, namespace, deliverAt = 0 }: Event): Promise<boolean> {
   const name = dueNamespace(namespace);

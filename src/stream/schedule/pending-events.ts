@@ -26,7 +26,7 @@ export interface PendingPage extends Pick<SchedulePage, 'next'> {
 export interface PendingSelection {
   /** Default: the first pending event. */
   readonly from?: ScheduleKey | undefined;
-  /** Only events that are due by this time. */
+  /** Selects only events that are due by this time. */
   readonly dueByMs?: number;
   readonly namespaces?: Pick<NamespaceFilter, 'matches'>;
   readonly limit?: number;
@@ -54,7 +54,7 @@ export class PendingEvents {
     this.turns = turns;
   }
 
-  /** One page, in the order of delivery. */
+  /** Reads one page of pending events, in the order of delivery. */
   async read(selection: PendingSelection): Promise<PendingPage> {
     const { from = this.first, dueByMs, limit = Number.POSITIVE_INFINITY } = selection;
     const end: ScheduleKey = dueByMs === undefined ? END_OF_SCHEDULE : [dueByMs + 1, 0];
@@ -70,7 +70,7 @@ export class PendingEvents {
   }
 
   /**
-   * Reads the events of at least the first key, and of further ones until the page is full. Each slice of keys is read
+   * Reads the events of at least the first key, and of further keys until the page is full. Each slice of keys is read
    * in log order, so that it decodes a batch only once. Removed and unselected events map to undefined.
    */
   private async load(

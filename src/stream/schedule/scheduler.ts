@@ -84,7 +84,7 @@ export class Scheduler {
     });
   }
 
-  /** Runs `cancel` with those of the keys that are pending. No event is released until it has finished. */
+  /** Calls `cancel` with the subset of the keys that are still pending. No event is released until it has finished. */
   cancelling<Result>(
     keys: readonly ScheduleKey[],
     cancel: (pending: readonly ScheduleKey[], through: LogIndex) => Promise<Result>,
@@ -107,7 +107,10 @@ export class Scheduler {
       : 'cancelled';
   }
 
-  /** Lowers the first counter that retention keeps to that of the oldest pending event, if there is one before it. */
+  /**
+   * Returns the first counter that retention must keep: `wanted`, or the counter of the oldest pending event if that is
+   * lower.
+   */
   async firstToKeep(wanted: number): Promise<number> {
     let oldest: ScheduleKey | undefined;
     for await (const keys of this.pending().below(wanted)) {
@@ -132,7 +135,10 @@ export class Scheduler {
     return schedule !== undefined && group.isEstablishedLeader ? schedule.next[0] : NEVER_MS;
   }
 
-  /** A time that event timestamps and a majority's clocks have both reached, so one fast clock releases nothing. */
+  /**
+   * Returns a time that both the event timestamps and the clocks of a majority have reached, so that one fast clock
+   * cannot release events early.
+   */
   private reachedMs(): number | undefined {
     const { time } = this.options.group;
     const [agreed, stamp] = [time.now(), time.stamp()];
