@@ -22,7 +22,10 @@ export interface ActiveVersion {
 /** The options shared by all Raft groups of a node. */
 export interface SharedOptions {
   readonly self: ActorId;
-  /** Distinguishes this data directory from an earlier one with the same actor id. If absent, that is not checked. */
+  /**
+   * Distinguishes this data directory from an earlier one with the same actor id. If absent, the instance is not
+   * checked.
+   */
   readonly instance?: string;
   readonly activeVersion: ActiveVersion;
   readonly settings: Settings;

@@ -19,7 +19,10 @@ import type { Membership } from '../wire/index.js';
 import type { GroupParts } from './group-parts.js';
 import { nothingProposed } from './requests/proposals.js';
 
-/** A node that has joined creates its replicas one by one, which may take several election timeouts. */
+/**
+ * The number of election timeouts without a response after which a follower counts as stalled. A node that has joined
+ * creates its replicas one by one, which may take several timeouts.
+ */
 const STALLED_TIMEOUTS = 10;
 
 /** Reports the membership of one Raft group, and changes it while this node is the leader. */
@@ -55,13 +58,14 @@ export class Members {
   }
 
   /**
-   * The number of replicas that certainly held a committed entry when it was committed. The leader commits at the
-   * acknowledgement that completes a majority, so every node can derive this from its log, also for a later retry.
+   * Returns the number of replicas that certainly held a committed entry when it was committed. The leader commits as
+   * soon as a majority has acknowledged, so every node can derive this number from its log, even when it responds to a
+   * later retry.
    */
   replicasAtCommit(index: LogIndex): number {
     const { configurations, commitIndex } = this.parts.core;
     const then = configurations.asOf(index);
-    // Retention has removed the entry's configuration.
+    // The configuration that applied to the entry has been compacted away, so only one replica is certain.
     if (then.index > index) return 1;
     // Outgoing voters do not count, because the entry may have been committed after they left. A group that has shrunk
     // since then has fewer copies.
@@ -112,14 +116,14 @@ export class Members {
     return this.isStopped || this.hasLeft;
   }
 
-  /** Whether this node is a voter. A new replica is not until it has caught up. */
+  /** Whether this node is a voter. A new replica becomes a voter only after it has caught up. */
   get votes(): boolean {
     return this.parts.core.mayCampaign;
   }
 
   /**
-   * Whether this replica succeeds one that was moved off this node and is still catching up. While it replays its
-   * predecessor's history, its log lists it as a voter.
+   * Whether this replica is still catching up, after an earlier replica of the Raft group was moved off this node.
+   * While it replays its predecessor's history, its log lists it as a voter.
    */
   get isReplaying(): boolean {
     const { core, stored } = this.parts;
@@ -131,7 +135,10 @@ export class Members {
     this.backlogIndex ??= index;
   }
 
-  /** Whether this node is the leader or still hears from one. A learner removed midway never receives its removal. */
+  /**
+   * Whether this node is the leader or still hears from one. The log alone cannot show this, because a learner that is
+   * removed while catching up never receives the record of its removal.
+   */
   get isParticipating(): boolean {
     const { core, clock } = this.parts;
     return core.leader !== undefined && !core.isLeaderOverdue(clock.nowMs()) && !this.hasLeft;
@@ -162,7 +169,10 @@ export class Members {
     this.parts.roles.wake();
   }
 
-  /** Detects whether the configuration lists a predecessor, since a new data directory may reuse an actor id. */
+  /**
+   * Detects whether the configuration lists an earlier instance of this node, since a new data directory may reuse an
+   * actor id.
+   */
   private checkIdentity(): void {
     const { core, self, instance, ids } = this.parts;
     const seat = this.latest.members.find((member) => member.actor === self);

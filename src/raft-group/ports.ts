@@ -57,7 +57,7 @@ export interface RecoveredGroup {
   readonly commitIndex: LogIndex;
   /** The encoded state machine at `commitIndex`. */
   readonly state: Uint8Array;
-  /** 32 hexadecimal digits. */
+  /** Identifies this log's history, as 32 hexadecimal digits. */
   readonly incarnation: string;
   /** The kind of state machine that the group runs. */
   readonly machine: string;
@@ -91,7 +91,10 @@ export interface GroupLog {
    * deleted in whole segments, and the first remaining segment must have a checkpoint.
    */
   cutPoint(index: LogIndex): LogIndex;
-  /** Makes an applied record a cut point, if the log after it is small enough to copy. Rejects like `read`. */
+  /**
+   * Allows the log to be compacted up to an applied record inside a segment, if the log after that record is small
+   * enough to copy. Rejects like `read`.
+   */
   addCutPoint?(index: LogIndex): Promise<void>;
   /**
    * Returns the checkpoint that a log starting after `index` needs. `index` must be the start of this log or a cut
@@ -104,13 +107,16 @@ export interface GroupLog {
    * cannot miss it.
    */
   checkpointDue(from: LogIndex): LogIndex | undefined;
-  /** Records the commit index for the next marker write. `index` must be locally durable. Never blocks. */
+  /**
+   * Records the commit index, which is stored with the next write of the log's marker file. `index` must be locally
+   * durable. Never blocks.
+   */
   noteCommitted(index: LogIndex): void;
 }
 
 /** The erased data that a replica has not purged yet, and must hide. */
 export interface Redaction {
-  /** The last erasure record that it covers. */
+  /** The index of the last erasure record that this redaction covers. */
   readonly through: LogIndex;
   readonly counters: CounterSet;
   /** Returns a record as it will be after the purge. */
@@ -123,7 +129,7 @@ export type CurrentRedaction = Redaction | undefined | Promise<Redaction | undef
 /** A Raft group to create on this node. */
 export interface NewGroup {
   readonly group: GroupId;
-  /** 32 hexadecimal digits. */
+  /** Identifies this log's history, as 32 hexadecimal digits. */
   readonly incarnation: string;
   /** The kind of state machine that it runs, as a key of {@link MachineKinds}. */
   readonly machine: string;
@@ -182,7 +188,7 @@ export interface ReplicaQuarantine {
   /** Whether a replica is being quarantined, and may not have a note yet. */
   isMarkedCorrupt(group: GroupId): boolean;
   listen(listener: QuarantineListener): void;
-  /** Deletes the note of a replica whose replacement votes. The quarantined files stay. */
+  /** Deletes a replica's quarantine note once its replacement has become a voter. The quarantined files stay. */
   release(group: GroupId): Promise<void>;
 }
 
@@ -240,8 +246,8 @@ export interface GroupsEvents {
   onClock(from: ActorId, message: ClockMessage): void;
   onLink(peer: ActorId, state: LinkState): void;
   /**
-   * Serves committed records to a member whose copy is corrupt. Returns none if `from` was deleted or is not known to
-   * be committed, or if this replica has not applied `erasureIndex`, the member's last erasure.
+   * Serves committed records to a member whose copy is corrupt. Returns no records if `from` was deleted or is not
+   * known to be committed, or if this replica has not applied `erasureIndex`, the member's last erasure.
    */
   onFetch(group: GroupId, from: LogIndex, to: LogIndex, erasureIndex?: LogIndex): Promise<LogRecord[]>;
 }
@@ -251,9 +257,9 @@ export interface RecordSource {
   /** Whether there are no other members. */
   readonly isAlone: boolean;
   /**
-   * Fetches consecutive committed records from `from` up to `to`, as many as fit in one message. Returns none if no
-   * reachable node has the first one. Each record is verified individually, but the caller must check that they
-   * continue its log.
+   * Fetches consecutive committed records from `from` up to `to`, as many as fit in one message. Returns no records if
+   * no reachable node has the record at `from`. Each record is verified individually, but the caller must check that
+   * they continue its log.
    */
   fetch(group: GroupId, from: LogIndex, to: LogIndex, erasureIndex?: LogIndex): Promise<readonly LogRecord[]>;
 }
@@ -288,7 +294,10 @@ export interface GroupObserver {
   outcomeUnknown(batches: number): void;
   /** A duplicate batch was detected and acknowledged with its original ids. */
   knownAgain?(): void;
-  /** The replica has stopped. Without this method, a divergence fails an assertion, as the simulator requires. */
+  /**
+   * Called when the replica has stopped because it has diverged from its leader. Without this method, a divergence
+   * fails an assertion, as the simulator requires.
+   */
   diverged?(divergence: Divergence): void;
   /** Log compaction failed and will be retried. */
   cutFailed?(error: FlotillaError): void;

@@ -47,7 +47,7 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
   readonly time: GroupTime;
   /** The state after applying the records that are committed and locally durable. */
   readonly state: AppliedState<M>;
-  /** Returns the erased data that reads must hide. A stream replaces it before the group starts. */
+  /** Returns the erased data that reads must hide. A stream replaces this function before the Raft group starts. */
   redaction: () => CurrentRedaction = () => undefined;
   private readonly parts: GroupParts<C, M>;
   private readonly proposer: Proposer<C, M>;
@@ -228,7 +228,7 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
 
   /** Reads committed records up to `maxBytes`, at least one. Throws POSITION_REMOVED if `from` was deleted. */
   read(from: LogIndex, to: LogIndex, maxBytes: number): LogRecord[] | Promise<LogRecord[]> {
-    // Taken first, because a purge can finish while unpurged records are being read.
+    // Get the redaction before reading, because a purge can finish while unpurged records are being read.
     const redaction = this.redaction();
     if (redaction === undefined) return this.readUnredacted(from, to, maxBytes);
     if (redaction instanceof Promise) return redaction.then(() => this.read(from, to, maxBytes));
@@ -270,7 +270,9 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     return this.parts.log.indexOfTime(isLate);
   }
 
-  /** Resolves at the next change of role, term, leader or members, on a stop, and when `signal` is aborted. */
+  /**
+   * Resolves at the next change of role, term, leader or members, when the replica stops, and when `signal` is aborted.
+   */
   roleChanged(signal?: AbortSignal): Promise<void> {
     return this.parts.roles.changed(signal);
   }
@@ -290,7 +292,10 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     });
   }
 
-  /** Following such a leader would overwrite committed records, and acknowledging would vouch for its history. */
+  /**
+   * Stops this replica if the leader's message contradicts a committed record. Following such a leader would overwrite
+   * committed records, and an acknowledgement would wrongly confirm its log.
+   */
   private stopsIfDiverged(leader: ActorId, message: Message): boolean {
     const { core, observer } = this.parts;
     const index = core.contradictedIndex(message);

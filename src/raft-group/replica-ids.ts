@@ -73,7 +73,10 @@ export class ReplicaIds implements PeerTransport {
     return undefined;
   }
 
-  /** The replica that a node has now, as far as this leader knows. If that is outdated, the node rejects it. */
+  /**
+   * Returns the replica that a node has now, as far as this leader knows. If that knowledge is outdated, the node
+   * rejects messages that are addressed to this replica.
+   */
   currentOn(node: NodeInstance): ReplicaInstance {
     const replacement = this.replacements.get(node.actor);
     const seat = replacement?.term === this.options.core.term ? replacement.seat : this.seatOf(node.actor);
@@ -126,7 +129,8 @@ export class ReplicaIds implements PeerTransport {
       if (rejected !== undefined) return;
       this.unlisted.add(from);
     } else {
-      // A delayed notice rejects an older id, so it cannot displace a later replacement.
+      // A delayed notice names an older replica id as rejected. Ignore it, so that it cannot displace a later
+      // replacement.
       if (rejected !== (seat.replica ?? ORIGINAL) || this.currentOn(seat).replica === fromReplica) return;
       this.replacements.set(from, { seat: replicaInstance(seat, fromReplica), term: core.term });
     }

@@ -3,7 +3,7 @@ import { type GroupId, LIMITS } from '../../base/index.js';
 /**
  * Limits how many Raft groups of a node campaign at once, and queues the rest. After a node failure or a cluster
  * restart, every group needs a leader. Without a limit, votes would arrive after their elections had timed out and
- * retries would queue behind them, so no group would ever elect one.
+ * retries would queue behind them, so no Raft group would ever elect a leader.
  */
 export class Campaigns {
   private readonly running = new Set<GroupId>();

@@ -96,7 +96,10 @@ export class GroupHost implements GroupsEvents {
     return this.clockWatch.warnings;
   }
 
-  /** Adds a Raft group that exists in storage. It starts with {@link start}, or immediately if that was called. */
+  /**
+   * Adds a Raft group that exists in storage. It starts with {@link start}, or immediately if `start` has already been
+   * called.
+   */
   add<C extends Command, M extends StateMachine>(own: OwnOptions, machine: MachineOptions<C, M>): RaftGroup<C, M> {
     const { clocks, deadlines, campaigns, cache, diskPressure } = this;
     const node = { ...this.options, clocks, deadlines, campaigns, cache, diskPressure };
@@ -160,7 +163,9 @@ export class GroupHost implements GroupsEvents {
     else transport.sendClock(from, { type: 'clock-answer', requestId, utcMs: clock.utcMs() });
   }
 
-  /** Whether any Raft group relies on node heartbeats with this peer. Usually the first group checked does. */
+  /**
+   * Whether any Raft group relies on node heartbeats with this peer. The search usually ends at the first Raft group.
+   */
   private isWatched(peer: ActorId): boolean {
     for (const group of this.groups.values()) if (group.watchedPeers.includes(peer)) return true;
     return false;

@@ -10,16 +10,20 @@ export interface NodeHeartbeatsOptions {
   readonly deadlines: Deadlines;
   /** A node counts as silent after this long without a message. */
   readonly silenceMs: number;
-  /** Returns the nodes that need heartbeats, because they share a quiesced or sparse Raft group with this node. */
+  /**
+   * Returns the nodes that need heartbeats, because they share a Raft group with this node that is quiesced or sends
+   * sparse heartbeats.
+   */
   readonly watched: () => Iterable<ActorId>;
   readonly heartbeat: (to: ActorId) => void;
   readonly onPresence: (peer: ActorId, state: 'present' | 'silent') => void;
 }
 
 /**
- * Node-level heartbeats, which replace those that quiesced and sparse Raft groups omit. They are sent only to nodes
- * that share such a group: other nodes get enough Raft messages, and may run a version that does not understand them.
- * Any other message from a node also counts as a heartbeat.
+ * Sends node-level heartbeats, which replace the Raft heartbeats that a Raft group omits while it is quiesced or sends
+ * sparse heartbeats. They go only to nodes that share such a Raft group with this node. Other nodes get enough Raft
+ * messages, and may run a version that does not understand node heartbeats. Any other message from a node also counts
+ * as a heartbeat.
  */
 export class NodeHeartbeats {
   private readonly options: NodeHeartbeatsOptions;

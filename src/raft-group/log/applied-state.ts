@@ -24,8 +24,8 @@ export interface AppliedStateOptions<M extends StateMachine> {
 
 /**
  * Applies this node's log to the state machine. A record is applied once it is committed and locally durable, so a
- * crash cannot undo it. The state also passes the end of a segment only after storage knows where the next one starts,
- * so that the segment gets its checkpoint.
+ * crash cannot undo it. Applying also continues past the end of a segment only after storage knows where the next
+ * segment starts, so that the next segment gets its checkpoint.
  */
 export class AppliedState<M extends StateMachine> {
   private readonly options: AppliedStateOptions<M>;
@@ -139,7 +139,8 @@ export class AppliedState<M extends StateMachine> {
 
   /** Encodes one step per turn, so that a large state does not block the Raft group. */
   private continueEncoding(encoding: Encoding): void {
-    // A later checkpoint has finished this one, a snapshot has replaced the log, or the group has stopped.
+    // This encoding is obsolete if the start of a later checkpoint has already completed it, a snapshot has replaced
+    // the log, or the Raft group has stopped.
     if (this.encoding !== encoding) return;
     this.encodeStep(encoding);
     const { clock, inbox } = this.options;

@@ -33,7 +33,10 @@ export class LogCompactor {
     this.reclaimTimer?.cancel();
   }
 
-  /** Expired records may remain in the first segment. The delay lets a busy stream delete that segment as a whole. */
+  /**
+   * Schedules the removal of expired records that remain in the first segment. The delay gives a busy stream time to
+   * delete that segment as a whole instead.
+   */
   private planReclaim(): void {
     const { group, core, state, stored, clock, inbox } = this.parts;
     // The cluster's log has no retention: each of its records is expendable as soon as it is applied.
@@ -42,7 +45,7 @@ export class LogCompactor {
     this.reclaimTimer = clock.after(LIMITS.reclaimDelayMs, () => {
       this.reclaimTimer = undefined;
       if (this.isCutting) this.planReclaim();
-      // The turn picks up any expiry that happened meanwhile.
+      // Run a turn afterwards, to pick up any records that expired in the meantime.
       else void this.compactSegments(state.machine.expendableIndex).then(() => inbox.post());
     });
   }

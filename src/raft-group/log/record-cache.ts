@@ -3,8 +3,8 @@ import type { LogRecord } from '../../wire/index.js';
 
 /**
  * The memory limit shared by all record caches of a node. Eviction starts with the least recently used cache, so idle
- * Raft groups yield memory to busy ones. Records that are not yet durable have no other copy and are never evicted.
- * `LIMITS.unpersistedBytes` limits them per group.
+ * Raft groups give up memory to busy Raft groups. Records that are not yet durable have no other copy and are never
+ * evicted. `LIMITS.unpersistedBytes` limits them per group.
  */
 export class CacheBudget {
   private readonly capacityBytes: number;
@@ -55,7 +55,7 @@ export class CacheBudget {
         this.size -= freed;
       }
       const isKept = this.size <= this.capacityBytes;
-      // Drop exhausted caches, or every turn would scan hundreds that are waiting for their writes.
+      // Drop exhausted caches, or every turn would scan hundreds of caches that are waiting for their writes.
       if (!isKept || cache.bytes === 0) this.markExhausted(cache);
       if (isKept) return;
     }

@@ -8,7 +8,8 @@ import type { Snapshots } from './snapshots.js';
 
 /**
  * Writes the log to the local disk, one write at a time, and sends each follower its missing records within its
- * replication window. Cached records are sent immediately, and others with one disk read at a time per follower.
+ * replication window. Cached records are sent immediately, and other records are read from disk, one read at a time per
+ * follower.
  */
 export class Replicator {
   private readonly parts: Pick<
@@ -55,7 +56,8 @@ export class Replicator {
 
   /**
    * Followers learn of commits from the next append, which under load follows immediately. If there is none, they get a
-   * commit notice after a short delay. A message per entry would be expensive, and no receipt waits for the notice.
+   * commit notice after a short delay. A message per entry would be expensive, and no response to a producer waits for
+   * the notice.
    */
   planCommitNotices(): void {
     const { core, clock, deadlines } = this.parts;
@@ -113,7 +115,7 @@ export class Replicator {
       dropped = !this.sendAppend(plan, records);
     } catch (error) {
       const code = error instanceof FlotillaError ? error.code : undefined;
-      // Corrupt records may be repaired and a full disk may get space, so retry later. Other followers are not
+      // Corrupt records may be repaired and space may be freed on a full disk, so retry later. Other followers are not
       // affected.
       unreadable = code === 'DATA_LOSS' || code === 'DISK_NEARLY_FULL';
       // POSITION_REMOVED means that the log was compacted meanwhile, so the follower will get a snapshot.

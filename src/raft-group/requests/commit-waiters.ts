@@ -6,7 +6,7 @@ import type { Deadline, Deadlines } from '../time/deadlines.js';
 import { IndexWaiters } from './waiters.js';
 
 export interface CommitWaitersOptions {
-  /** Must not be started yet. */
+  /** The Raft group, which must not have been started yet. */
   readonly group: Pick<RaftGroup<Command, StateMachine>, 'commitIndex' | 'hasLeaderContact' | 'listen'>;
   readonly clock: Clock;
   readonly deadlines: Deadlines;

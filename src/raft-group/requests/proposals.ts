@@ -6,7 +6,7 @@ export interface Proposal<C extends Command> {
   readonly command: C;
   /** Whether a majority has confirmed this leader since the command arrived. */
   readonly isConfirmed: boolean;
-  /** Monotonic time. */
+  /** When the command arrived, on the monotonic clock. */
   readonly arrivedMs: number;
   readonly resolve: (proposed: Proposed) => void;
   readonly reject: (error: FlotillaError) => void;

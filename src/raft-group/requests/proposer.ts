@@ -26,7 +26,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
   private isTransferringLeadership = false;
   /** Set while local commands wait for the next leader, after a leadership transfer or while the leader is overdue. */
   private awaitsSuccessor = false;
-  /** Rejects those commands if no leader appears in time. */
+  /** Rejects the commands that wait for the next leader if no leader appears in time. */
   private waitTimer: Timer | undefined;
   private isLeaving = false;
   private stopped = false;
@@ -100,8 +100,8 @@ export class Proposer<C extends Command, M extends StateMachine> {
   }
 
   /**
-   * Turns queued commands into entries while the disk keeps up. The rest follow when a write completes. During a
-   * leadership transfer, commands stay queued so that they can go to the successor instead of being rejected.
+   * Turns queued commands into entries while the disk keeps up. The remaining commands follow when a write completes.
+   * During a leadership transfer, commands stay queued so that they can go to the successor instead of being rejected.
    */
   flush(): void {
     const { queue } = this;
@@ -233,7 +233,8 @@ export class Proposer<C extends Command, M extends StateMachine> {
    */
   private leadershipLost(lost: Term): void {
     const { core, self, clock } = this.parts;
-    // A command must not overtake an unsettled earlier one, and a removed voter never hears from a successor.
+    // Keep queued commands for the successor only if they cannot overtake an earlier unsettled command, and if this
+    // node is still a voter. A removed voter never hears from the successor.
     const isAllSettled = this.pending.isEmpty && !this.queue.hasDeferred;
     this.awaitsSuccessor = this.isTransferringLeadership && isAllSettled && isVoter(core.configuration, self);
     this.isTransferringLeadership = false;

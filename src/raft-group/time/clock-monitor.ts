@@ -46,7 +46,7 @@ export class ClockMonitor {
 
   private findings(): Finding[] {
     const findings: Finding[] = [];
-    // All Raft groups use the same clocks, so report only the first one with findings.
+    // All Raft groups use the same clocks, so report only the first Raft group that has a problem.
     for (const group of latestByVoters(this.options.groups())) {
       findings.push(...this.findingsOf(group));
       if (findings.length > 0) break;
@@ -94,7 +94,10 @@ export class ClockMonitor {
   }
 }
 
-/** For each set of voters, returns the Raft group with the latest log time, whose findings include the others'. */
+/**
+ * For each set of voters, returns the Raft group with the latest log time, because its clock problems include those of
+ * the other Raft groups.
+ */
 function latestByVoters(groups: Iterable<Timed>): Iterable<Timed> {
   const latest = new Map<string, Timed>();
   for (const group of groups) {

@@ -26,8 +26,8 @@ export type ClockVerdict =
 /**
  * The time of one Raft group, derived from this node's measurements of the voters' clocks. As with a commit index, a
  * majority decides: the lower bound is the time that a majority has reached, and the upper bound is the time that a
- * majority has not passed. Unmeasured voters count for neither. If every majority includes one correct clock, the true
- * time is within these bounds. See docs/adr/0001-use-the-majoritys-clocks.md.
+ * majority has not passed. Unmeasured voters count for neither bound. If every majority includes one correct clock, the
+ * true time is within these bounds. See docs/adr/0001-clocks.md.
  */
 export class GroupTime {
   private readonly options: {
@@ -74,7 +74,7 @@ export class GroupTime {
 
   /**
    * Returns the times for a new record, or undefined if {@link now} is unknown. Events get the leader's own time unless
-   * it is skewed. If the clocks disagree, log time follows the latest one, which at worst retains events longer.
+   * it is skewed. If the clocks disagree, log time follows the latest clock, which at worst retains events longer.
    */
   stamp(): TimeStamp | undefined {
     const ownMs = this.options.clock.utcMs();
@@ -88,8 +88,8 @@ export class GroupTime {
 
   /**
    * Returns a time that has definitely passed, for expiring data older than `maxAgeMs`, or undefined if nothing may
-   * expire. A sole voter has no other clock to check, so its own must have run without a jump for `maxAgeMs` or {@link
-   * LIMITS.clockTrustMs}, whichever is less.
+   * expire. A sole voter has no other clock to check, so its own clock must have run without a jump for `maxAgeMs` or
+   * {@link LIMITS.clockTrustMs}, whichever is less.
    */
   reachedMs(maxAgeMs: number): number | undefined {
     const { voters, outgoing } = this.options.core.configuration;
