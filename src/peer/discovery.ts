@@ -23,11 +23,11 @@ export interface JoinCredentials {
   readonly migratedKeys?: MigratedKeys | undefined;
   /** The key of the member that this node wants to replace. */
   readonly predecessor?: NodeKey | undefined;
-  /** That member's instance id. Default: the fingerprint of its key. */
+  /** The instance id of the member to replace. Default: the fingerprint of its key. */
   readonly predecessorInstance?: string | undefined;
 }
 
-/** The interface that tests replace. */
+/** The part of the discovery client that tests replace. */
 export type DiscoveryClient = Pick<RpcDiscoveryClient, 'introduce' | 'join' | 'keep'>;
 
 /** Calls `Introduce` and `Join`, keeping one connection per address between rounds. */
@@ -127,7 +127,7 @@ export async function fetchIntroduction(
     ...(migratedKeys.length > 0 && {
       migratedKeys: Object.fromEntries(migratedKeys.map(({ instanceId, fingerprint }) => [instanceId, fingerprint])),
     }),
-    // A node that supports only one version omits the highest.
+    // A node that supports only one version omits `highestVersion`.
     versions: { lowest, highest: Math.max(lowest, highestVersion) },
   };
 }
@@ -165,13 +165,14 @@ export interface PeerDiscoveryOptions {
   readonly logger: Logger;
   /** The TLS settings for peer connections. If absent, they are unencrypted. */
   readonly security?: ChannelSecurity | undefined;
-  /** Overridden in tests. Default: gRPC. */
+  /** The client that contacts other nodes, which tests replace. Default: gRPC. */
   readonly discovery?: DiscoveryClient;
 }
 
 /**
  * Searches for members that are unreachable at their recorded address, since they may have moved while this node was
- * offline. It asks connected members and the --peer-addr nodes for their own identity and the others' addresses.
+ * offline. It asks connected members and the --peer-addr nodes for their own identity and the addresses of the other
+ * members.
  */
 export class PeerDiscovery {
   private readonly options: PeerDiscoveryOptions;

@@ -31,7 +31,7 @@ import { MigratedKeys } from './migrated-keys.js';
 const ROUND_MS = 120;
 const JITTER = 0.5;
 
-/** The number of rounds for which a caller stays a founding candidate without calling again. */
+/** The number of rounds for which a node that called this one remains a candidate founder without calling again. */
 const CALLER_ROUNDS = 12;
 
 /** Errors that a retry cannot fix. */
@@ -53,7 +53,10 @@ export interface FormationStore {
       readonly secret?: string;
     };
   };
-  /** Resolves when the promise is durable. A promise is never replaced. */
+  /**
+   * Stores this node's promise to found a cluster with exactly these members, and resolves when it is durable. A
+   * promise is never replaced.
+   */
   promise(members: readonly Member[]): Promise<void>;
 }
 
@@ -66,9 +69,9 @@ export interface FormationOptions {
   readonly logger: Logger;
   /** The TLS settings for peer connections. If absent, they are unencrypted. */
   readonly security?: ChannelSecurity | undefined;
-  /** Overridden in tests. Default: gRPC. */
+  /** The client that contacts other nodes, which tests replace. Default: gRPC. */
   readonly discovery?: DiscoveryClient;
-  /** Shortened in tests. */
+  /** The pause between rounds, which tests shorten. */
   readonly roundMs?: number | undefined;
 }
 
@@ -225,7 +228,7 @@ export class Formation {
         const joined = await this.join(step);
         if (joined !== undefined) return joined;
       } else {
-        // Reported from now on, and therefore for the whole next round.
+        // This set is reported to callers from now on, and therefore during the whole next round.
         this.reported = step.kind === 'promise' ? step.founders : foundersOf(round);
       }
       if (step.kind === 'promise') await this.options.store.promise(step.founders);

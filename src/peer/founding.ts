@@ -11,11 +11,14 @@ export interface Introduction {
   readonly clusterId: string;
   readonly clusterMembers: readonly Member[];
   readonly peerAddresses: readonly string[];
-  /** The nodes that it would form a cluster with, including itself. */
+  /** The nodes that the reporting node would form a cluster with, including itself. */
   readonly known: readonly Member[];
-  /** The founders that it has durably promised. Empty if it has made no promise yet. */
+  /**
+   * The set of founders that the reporting node has durably promised to form a cluster with. Empty if it has made no
+   * promise yet.
+   */
   readonly promised: readonly Member[];
-  /** Addresses that an operator has marked as optional on that node. */
+  /** Addresses that an operator has marked as optional on the reporting node. */
   readonly without: readonly string[];
   readonly versions: VersionRange;
   readonly migratedKeys?: KeyPins;
@@ -35,9 +38,9 @@ export interface Founded {
   readonly membership: Membership;
   /** The members to use until the log provides them. */
   readonly members: readonly Member[];
-  /** These let a joining node prove its membership to members whose logs are behind. */
+  /** Signed statements with which a joining node proves its membership to members whose logs are behind. */
   readonly vouchers: readonly Voucher[];
-  /** For a node that joins a migrated cluster. */
+  /** The pinned member keys, if the node joins a cluster that was migrated from release a8c31cb. */
   readonly migratedKeys?: KeyPins;
 }
 
@@ -52,7 +55,7 @@ export interface Round {
   readonly self: Member;
   /** The protocol versions that this node supports. */
   readonly versions: VersionRange;
-  /** This node's durable promise, if any. */
+  /** The set of founders that this node has durably promised to form a cluster with, if any. */
   readonly promised: readonly Member[] | undefined;
   /** This node's former identity, which it wants to replace after its data was corrupted. */
   readonly predecessor?: Predecessor | undefined;
@@ -153,7 +156,7 @@ function stepToPromise(round: Round): Step {
     return waitBecause(without.map((node) => `${nameOf(node.self)} is forming a cluster without this node`));
   const [first] = promises;
   if (first !== undefined) {
-    // That node has verified that the set is complete, and will never promise another.
+    // A node that has promised has already verified that the set is complete, and will never promise another set.
     if (promises.every((node) => sameNodes(node.promised, first.promised)))
       return { kind: 'promise', founders: first.promised };
     return waitBecause(promises.flatMap((node) => whyNotPromised(node.self, nodes, first.promised)));
@@ -188,7 +191,10 @@ function requireUniqueActors(self: Member, nodes: readonly Introduction[]): void
   }
 }
 
-/** Throws if founders have promised a lost data directory of this actor, because their cluster can never form. */
+/**
+ * Throws if the founders have promised a set that contains an earlier, lost data directory of this actor, because their
+ * cluster can never form.
+ */
 function requireNotReplaced(self: Member, node: Introduction): void {
   const seat = node.promised.find(({ actor }) => actor === self.actor);
   if (seat === undefined || seat.instance === self.instance) return;

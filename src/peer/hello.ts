@@ -96,8 +96,8 @@ export function checkAddressee(
 
 /**
  * Throws ROLLED_BACK if the caller's data is older than when it was last seen. A restored data directory resumes from
- * an older boot count, so the last boot seen here is either ahead of it or has a different id. Throws FOREIGN_NODE if
- * the boot count is implausibly high.
+ * an older boot count, so the last boot seen here either has a higher number or has a different id. Throws FOREIGN_NODE
+ * if the boot count is implausibly high.
  */
 export function requireLaterBoot(hello: Pick<Hello, 'actor' | 'bootCounter' | 'boots'>, lastBoot: Boot): void {
   const { actor, bootCounter, boots } = hello;

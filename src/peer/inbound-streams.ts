@@ -88,14 +88,15 @@ export interface InboundStreamsOptions {
 
 /** A member that is not yet in this node's copy of the cluster state. */
 interface Newcomer extends Member {
-  /** The index of its voucher; 0 if it was admitted without one, during a migration. */
+  /** The index of the voucher that proves its membership, or 0 if it was admitted without one during a migration. */
   readonly index: number;
 }
 
 /**
  * Authenticates and tracks the streams that peers open to this node. A newer stream replaces an older one of the same
  * kind, except for relayed calls, which run concurrently. The cluster state defines the members. A node that was
- * offline while members were added trusts vouchers from known members until its log catches up.
+ * offline while members were added trusts vouchers (signed proofs of membership) from known members until its log
+ * catches up.
  */
 export class InboundStreams {
   private readonly options: InboundStreamsOptions;
@@ -151,7 +152,7 @@ export class InboundStreams {
   /**
    * Authenticates the caller as a member. Throws FOREIGN_NODE if it is not one, REMOVED if it was removed, and
    * ROLLED_BACK if its data is older than previously seen. A new boot is recorded durably first, so that a later
-   * rollback of anything it promises will be detected.
+   * rollback of its votes or acknowledgements will be detected.
    */
   async authenticate({ handshake }: InboundStream, proof: proto.Proof | undefined): Promise<void> {
     const { hello } = handshake;

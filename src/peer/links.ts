@@ -34,7 +34,7 @@ import type { OutboundRelay, RelayedCall, RelayOptions } from './relay.js';
 export interface PeerLinksOptions extends InboundStreamsOptions, PeerServerOptions {
   /** The durable count of this node's boots, at least 1. */
   readonly bootCounter: number;
-  /** The ids of its recent boots, the current one last. */
+  /** The ids of this node's recent boots, the current one last. */
   readonly boots: readonly string[];
   /** The cluster's members, including this node. */
   readonly members: readonly Member[];
@@ -183,7 +183,7 @@ export class PeerLinks implements GroupsTransport, RecordSource {
 
   /** Relays a client's call to the leader of its stream. Throws NO_LEADER if the link to it is down. */
   relay(to: ActorId, call: RelayedCall, options: RelayOptions): OutboundRelay {
-    // The lowest version that this node accepts is the active one.
+    // The lowest version that this node accepts is the cluster's active version.
     const encoding = plainEncodingFor(this.options.membership.versions().lowest);
     const relay = this.peers.get(to)?.bulk.streams?.relay(call, options, encoding);
     if (relay !== undefined) return relay;
@@ -218,7 +218,10 @@ export class PeerLinks implements GroupsTransport, RecordSource {
     return [];
   }
 
-  /** Fetches committed records from one member. Returns none if it lacks them, and throws if it is unreachable. */
+  /**
+   * Fetches committed records from one member. Returns no records if the member lacks them, and throws if it is
+   * unreachable.
+   */
   async fetchFrom(
     actor: ActorId,
     group: GroupId,

@@ -4,7 +4,10 @@ import { instanceOf } from '../wire/index.js';
 
 export interface MigratedKeysOptions {
   readonly pins: KeyPins;
-  /** Kept although the cluster state does not list them: this node's own key, and members removed by 0.1.0a. */
+  /**
+   * Pins that are kept although the cluster state does not list them: this node's own key, and the keys of members that
+   * release a8c31cb removed.
+   */
   readonly local?: KeyPins;
   /** This node's instance id, if it was migrated. See {@link MigratedKeys.isBootstrapping}. */
   readonly self?: string | undefined;
@@ -14,7 +17,7 @@ export interface MigratedKeysOptions {
 /**
  * The keys of members that were created by release 0.1.0a. Their instance ids are random instead of key fingerprints,
  * so the first key that such a member presents is pinned (trust on first use). The leader of group 0 replicates its
- * pins, and those take precedence.
+ * pins, and the replicated pins take precedence over local ones.
  */
 export class MigratedKeys {
   private readonly options: MigratedKeysOptions;

@@ -232,7 +232,7 @@ export class OutboundStreams {
     return forwarding;
   }
 
-  /** Proves this node's identity to the other side with `prove`, once the other side has proved its own. */
+  /** Tracks a new stream, and calls `prove` to prove this node's identity once the peer has proved its own identity. */
   private open<Response>(
     stream: ClientReadable<Response>,
     handshake: CallerHandshake,
@@ -260,7 +260,10 @@ export class OutboundStreams {
 
 const LINK: ConnectionOptions = { keepaliveTimeMs: LIMITS.peerKeepaliveMs, keepaliveTimeoutMs: LIMITS.peerKeepaliveMs };
 
-/** A node without a replica is not notified of elections, so it must detect a silent leader as fast as a client. */
+/**
+ * Keepalive settings for relayed calls that ping frequently. A node without a replica is not notified of elections, so
+ * it must detect a silent leader as fast as a client does.
+ */
 const PROBING: ConnectionOptions = {
   keepaliveTimeMs: LIMITS.clientReadKeepaliveTimeMs,
   keepaliveTimeoutMs: LIMITS.clientReadKeepaliveTimeoutMs,
@@ -278,7 +281,10 @@ function connectionTo(
   return new RpcClient(proto.PeerServiceDefinition, address, { ...bounds, security });
 }
 
-/** An unauthenticated node must not be able to make this one quarantine its data or leave the cluster. */
+/**
+ * Downgrades a fatal error from a peer that has not proved its identity. An unauthenticated node must not be able to
+ * make this node quarantine its data or leave the cluster.
+ */
 function unproved(failure: FlotillaError | undefined): FlotillaError | undefined {
   return failure?.code === 'ROLLED_BACK' || failure?.code === 'REMOVED'
     ? foreign(`the remote node failed to prove its identity and reported: ${failure.message}`)

@@ -105,7 +105,9 @@ export class PeerServer {
     }
   }
 
-  /** Decodes a message. One that needs a newer version is fatal, because skipping it would make this log diverge. */
+  /**
+   * Decodes a message. A message that needs a newer version is fatal, because skipping it would make this log diverge.
+   */
   private read(request: proto.DeliverRequest): PeerMessage {
     try {
       return peerMessageFromProto(request);

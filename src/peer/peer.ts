@@ -62,7 +62,10 @@ interface ConnectionOptions extends Omit<OutboundOptions, 'onAccepted' | 'onEnd'
 /** One connection attempt, from dialing until the connection is lost. */
 interface Attempt {
   readonly address: string;
-  /** Whether it uses the most likely address. ECONNREFUSED from any other does not show that the peer is down. */
+  /**
+   * Whether the attempt uses the most likely address. ECONNREFUSED from any other address does not show that the peer
+   * is down.
+   */
   readonly isLikeliest: boolean;
   readonly streams: OutboundStreams;
   /** When the peer accepted the handshake. */
@@ -129,8 +132,8 @@ export class PeerConnection {
   }
 
   /**
-   * Extends the timeout once connected. The handshake takes several round trips, so restarting it with a busy or
-   * distant peer would never complete one.
+   * Extends the timeout once connected. The handshake takes several round trips, so with a busy or distant peer it
+   * would never complete if it were restarted on every timeout.
    */
   private overdue(attempt: Attempt): void {
     const giveUp = (): void => this.lost(attempt, undefined);
@@ -232,12 +235,15 @@ export class Peer {
  * promises it does not know.
  */
 
-/** Whether a Raft group may send this to the peer. `seat` is the node that its log lists for the peer's actor id. */
+/**
+ * Whether a Raft group may send this message to the peer. `seat` is the node that its log lists for the peer's actor
+ * id.
+ */
 export function maySend(message: Message, peer: NodeInstance, seat: NodeInstance | undefined): boolean {
   return !isFromLeaderOrCandidate(message) || !isReplacement(peer, seat);
 }
 
-/** Whether a Raft group may accept this from the peer. See {@link maySend} for `seat`. */
+/** Whether a Raft group may accept this message from the peer. See {@link maySend} for `seat`. */
 export function mayReceive(message: Message, peer: NodeInstance, seat: NodeInstance | undefined): boolean {
   return isFromLeaderOrCandidate(message) || !isReplacement(peer, seat);
 }

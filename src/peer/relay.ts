@@ -13,7 +13,7 @@ const NOTHING_DONE: ReadonlySet<ErrorCode> = new Set(['FOREIGN_NODE', 'ROLLED_BA
 export interface RelayedCall extends Pick<proto.RelayedCall, 'name' | 'principal'> {
   readonly accountRef?: string;
   readonly permissions: (Omit<proto.Permission, 'groups'> & { groups?: string[] })[];
-  /** Plain data, like all later messages of the call. */
+  /** The request as plain data, like all later messages of the call. */
   readonly request: unknown;
 }
 
