@@ -28,7 +28,7 @@ export interface ClusterReconcilerOptions {
   /** The content of the cluster's founding record. */
   readonly founding: Founding;
   readonly self: MemberReport;
-  /** Whether every stream has removed a member. */
+  /** Whether every stream has removed this member from its Raft configuration. */
   readonly isLetGo: (seat: NodeInstance) => Promise<boolean>;
   /** Returns the other members that are currently connected to this node. */
   readonly others: () => readonly MemberReport[];
@@ -111,7 +111,10 @@ export class ClusterReconciler extends LeaderLoop {
     return seats.filter((seat) => others().some((other) => sameInstance(other, seat)));
   }
 
-  /** Returns false if there is no successor. Attempts rotate through them, in case one cannot hear this node. */
+  /**
+   * Transfers the leadership of group 0. Returns false if there is no successor. Attempts rotate through the
+   * successors, in case one of them cannot hear this node.
+   */
   private async tryTransferLeadership(): Promise<boolean> {
     const { successors } = this;
     const successor = successors[this.transferAttempts % successors.length];

@@ -39,7 +39,7 @@ const ACTIVATION_WAIT_MS = 2000;
 const UNKNOWN_STATE = ClusterMachine.initial().state;
 
 export interface ClusterOptions {
-  /** Must not be started yet. */
+  /** Raft group 0, which must not have been started yet. */
   readonly group: RaftGroup<ClusterCommand, ClusterMachine>;
   readonly clock: Clock;
 }
@@ -231,7 +231,10 @@ export class Cluster {
     }
   }
 
-  /** A node that removes itself receives nothing after the configuration that omits it, so it waits only for that. */
+  /**
+   * Waits until this node has left. A node that removes itself receives nothing after the configuration that omits it,
+   * so it waits only for that configuration.
+   */
   private async selfHasLeft(signal: AbortSignal): Promise<void> {
     while (!this.group.members.hasLeft) {
       await this.group.roleChanged(signal);

@@ -51,7 +51,8 @@ export class LeaderReconciler extends ReconcilingLoop {
     const misplaced = ours.filter(({ id }) => successorsOf(cluster.state, id, self.actor).length > 0);
     for (const group of misplaced) {
       const successor = this.successorOf(group);
-      // Keep new leadership for a while, so that it does not bounce between nodes.
+      // After becoming the leader, wait a while before transferring leadership, so that it does not bounce between
+      // nodes.
       const sinceMs = this.led.get(group.id)?.sinceMs ?? nowMs;
       if (successor !== undefined && (leadsNothing || nowMs - sinceMs >= LIMITS.leaderReturnMs))
         await group.transferLeadership(LIMITS.transferMs, successor.actor);

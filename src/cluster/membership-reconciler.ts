@@ -7,7 +7,7 @@ import type { Membership } from '../wire/index.js';
 import { CLUSTER_GROUP } from './cluster.js';
 import { isTrueInTime, LeaderLoop, type StepOutcome } from './reconciling-loop.js';
 
-/** The fewest voters that tolerate the loss of one. */
+/** The smallest number of voters that tolerates the loss of one voter. */
 const FAULT_TOLERANT_VOTERS = 3;
 
 export interface MembershipReconcilerOptions {
@@ -23,7 +23,10 @@ export interface MembershipReconcilerOptions {
   readonly isLinked: (seat: NodeInstance) => boolean;
   /** Shared by all Raft groups of this node. */
   readonly copying: CopyLimiter;
-  /** Whether the Raft groups that a node must leave before this one have removed it. Absent if there are none. */
+  /**
+   * Whether a node has been removed from all Raft groups that it must leave before it leaves this one. Absent if there
+   * are no such Raft groups.
+   */
   readonly isLetGo?: (seat: NodeInstance) => Promise<boolean>;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -39,7 +42,7 @@ interface Copy {
 
 /**
  * Limits how many streams this node copies to new replicas at a time. Copies to a stalled member do not count, and no
- * new ones to it are started.
+ * new copies to such a member are started.
  */
 export class CopyLimiter {
   private readonly admitted = new Set<Copy>();
@@ -57,7 +60,7 @@ export class CopyLimiter {
 /**
  * Runs on the leader of one Raft group, and makes its configuration match the cluster state. A new member is added as a
  * learner and promoted once it has caught up, and a leaving member is removed. When a stream moves, the old replica is
- * removed only after the new ones are voters, so the replica count never drops.
+ * removed only after the new replicas are voters, so the replica count never drops.
  */
 export class MembershipReconciler extends LeaderLoop implements Copy {
   private readonly options: MembershipReconcilerOptions;
@@ -93,14 +96,19 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
     return 'done';
   }
 
-  /** A quarantined replica never responds again, so its removal cannot cost a majority and waits for nothing. */
+  /**
+   * Removes the replicas that were quarantined and replaced. They never respond again, so removing them cannot cost a
+   * majority and does not have to wait.
+   */
   private async removeReplaced(): Promise<StepOutcome> {
     const { members } = this.options.group;
     await members.change(members.ids.replaced.map(({ actor }) => ({ actor, to: 'removed' })));
     return 'done';
   }
 
-  /** A leaving member that lost its replica of group 0 needs a new one to transfer its streams. */
+  /**
+   * Adds a leaving member to group 0 again if it has lost its replica, because it needs one to transfer its streams.
+   */
   private async readmitLeaving(actor: ActorId): Promise<void> {
     const { group, cluster, isLetGo } = this.options;
     const member = cluster.state.members.find((each) => each.actor === actor && each.isLeaving === true);
@@ -135,7 +143,7 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
     return true;
   }
 
-  /** Returns the nodes to be removed that no other Raft group still needs in this one. */
+  /** Returns the nodes that are to be removed, except those that must first leave other Raft groups. */
   private async removableNodes(): Promise<readonly NodeInstance[]> {
     const { isLetGo } = this.options;
     const seats = this.changes.filter(({ to }) => to === 'removed').map(({ seat }) => seat);
@@ -184,7 +192,7 @@ export class MembershipReconciler extends LeaderLoop implements Copy {
     const { voters } = group.membership;
     // The last voter stays until another one has caught up.
     if (voters.every((actor) => actor === seat.actor)) return false;
-    // A node that has been replaced never returns, so its removal waits for nothing.
+    // A node that has been replaced never returns, so its removal does not wait for successors.
     const isThere = cluster.state.members.some((member) => sameInstance(member, seat));
     if (isThere && this.successorsOf(seat).some(({ actor }) => !voters.includes(actor))) return false;
     // Another leader must remove this node from group 0, since it might never learn that its removal committed.

@@ -14,7 +14,7 @@ interface Folder {
 export interface SetAsideWatchOptions extends ReconcilingLoopOptions {
   readonly cluster: Pick<Cluster, 'state'> & { readonly group: Pick<Cluster['group'], 'confirmReadIndex'> };
   readonly folders: () => Promise<readonly Folder[]>;
-  /** Whether a majority of the stream confirms a leader. */
+  /** Whether a majority of the stream's replicas confirms a leader. */
   readonly hasMajority: (stream: CatalogueEntry) => Promise<boolean>;
 }
 
@@ -38,7 +38,9 @@ export class QuarantineMonitor extends ReconcilingLoop {
     this.options = options;
   }
 
-  /** A replica was just quarantined, so its stream may have lost the majority that it had. */
+  /**
+   * Checks a Raft group again after one of its replicas was quarantined, because its stream may have lost its majority.
+   */
   recheck(group: GroupId): void {
     this.confirmed.delete(group);
     this.check();

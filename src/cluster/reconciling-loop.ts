@@ -2,7 +2,10 @@ import { FlotillaError, LIMITS } from '../base/index.js';
 import type { Clock, Logger, Timer } from '../raft-group/index.js';
 import type { StreamGroup } from '../stream/index.js';
 
-/** `done`: made progress, so run again. `nothing`: idle. `later`: blocked on something that must be polled. */
+/**
+ * The result of one step. After `done`, the step made progress and the loop runs again. After `nothing`, the loop is
+ * idle. After `later`, it is blocked on something that must be polled.
+ */
 export type StepOutcome = 'done' | 'nothing' | 'later';
 
 /** Resolves to the result of `ask`, or to false if it times out or fails with a FlotillaError. */

@@ -115,7 +115,7 @@ export class ReplicaReconciler extends ReconcilingLoop {
     const { storage, end } = this.options;
     this.retiring.add(group);
     end(group);
-    // It may have been quarantined since.
+    // The replica may have been quarantined in the meantime.
     if (storage.groups().includes(group)) await storage.retireGroup(group);
     this.retiring.delete(group);
   }

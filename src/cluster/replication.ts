@@ -78,14 +78,17 @@ export interface ReconcilingOptions {
   readonly logger: Logger;
 }
 
-/** The loops that reconcile a node's Raft groups with the cluster state, and that state with the members. */
+/**
+ * The loops that reconcile a node's Raft groups with the cluster state, and the cluster state with the members'
+ * reports.
+ */
 interface Reconcilers {
   readonly cluster: ClusterReconciler;
   readonly away: UnreachableMemberReconciler;
   readonly replicas: ReplicaReconciler;
   readonly leaders: LeaderReconciler;
   readonly rejoin: RejoinReconciler;
-  /** One for each Raft group on this node. */
+  /** One membership reconciler for each Raft group on this node. */
   readonly memberships: Map<GroupId, MembershipReconciler>;
   readonly membershipOf: (group: StreamGroup) => MembershipReconciler;
 }
@@ -200,7 +203,7 @@ export class Replication {
     return isHere && (await isRemovalCommitted(groups, seat, clock));
   }
 
-  /** Whether a majority of the stream confirms a leader. May reject instead of returning false. */
+  /** Whether a majority of the stream's replicas confirms a leader. May reject instead of returning false. */
   async hasMajority(entry: CatalogueEntry, links: ReconcilingOptions['links']): Promise<boolean> {
     const here = this.streams.get(entry.group)?.group;
     if (here?.leader !== undefined) return await here.confirmReadIndex().then(() => true);
@@ -212,7 +215,10 @@ export class Replication {
     return holder !== undefined && (await links.hasLetGo?.(holder.actor, self, entry.group)) === true;
   }
 
-  /** Returns the streams ever placed on a member, so that an unrelated stream without a majority cannot block it. */
+  /**
+   * Returns the streams that were ever placed on a member. Only these are checked, so that an unrelated stream without
+   * a majority cannot block the member's removal.
+   */
   private streamsNaming({ actor }: NodeInstance): CatalogueEntry[] {
     return this.cluster.state.streams.filter((entry) => mayListMember(entry, actor));
   }
@@ -256,7 +262,7 @@ export class Replication {
     return (await this.isRemovedFromRemoteStreams(seat, options)) && (await this.hasLetGo(seat));
   }
 
-  /** Checks the streams that have no replica on this node, by asking a member that has one. */
+  /** Checks the streams that have no replica on this node, by asking a member that has a replica. */
   private async isRemovedFromRemoteStreams(seat: NodeInstance, { links }: ReconcilingOptions): Promise<boolean> {
     const { members } = this.cluster.state;
     const { self, clock } = this.options;

@@ -63,7 +63,10 @@ export class UnreachableMemberReconciler extends LeaderLoop {
     return 'done';
   }
 
-  /** Rebalances when a member returns, since streams without a majority could not move and it got too few replicas. */
+  /**
+   * Rebalances when an awaited member returns. While it was unreachable, streams without a majority could not move, and
+   * the member got too few replicas.
+   */
   private async resumeBalancing(): Promise<StepOutcome> {
     const { cluster, isLinked, logger } = this.options;
     const unreachable = cluster.unreachableBy(isLinked);
