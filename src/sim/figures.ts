@@ -75,7 +75,10 @@ function noConditions() {
     conditionsHeld: 0,
     /** Conditional appends that were rejected because of their conditions. */
     conditionsBroken: 0,
-    /** Appends whose condition was a query, by outcome, and the events that their loads returned. */
+    /**
+     * Appends whose condition was a query, counted separately if they succeeded or failed, and the events that their
+     * loads returned.
+     */
     queriesHeld: 0,
     queriesBroken: 0,
     taggedEventsLoaded: 0,

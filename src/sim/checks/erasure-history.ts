@@ -4,7 +4,9 @@ import { decodeErasure } from '../../machine/stream/index.js';
 import { batchesOf, eventsOf, type LogRecord, openRecord } from '../../wire/index.js';
 import { Violation } from './violation.js';
 
-/** The data of the events that are meant to be erased. It is unique, so a search of a disk can find it. */
+/**
+ * Matches the data of the events that are meant to be erased. Each marker is unique, so a search of a disk can find it.
+ */
 export const MARKER = /<marker \d+>/g;
 
 /** Checks what replicas serve and store against the committed erasures. */
@@ -16,7 +18,7 @@ export class ErasureHistory {
   private readonly counterOfMarker = new Map<string, number>();
   /** The last record of the complete erasure that covers each event and its copies, by counter. */
   private readonly completedBy = new Map<number, number>();
-  /** The events of the last erasure's records so far. */
+  /** The counters of the events that the records of the latest erasure have covered so far. */
   private running: number[] = [];
   /** A consumer group may have parked a copy of these events, which only a complete erasure covers. */
   private readonly delivered = new Set<number>();
@@ -42,7 +44,10 @@ export class ErasureHistory {
     if (isLast) for (const each of this.running) this.completedBy.set(each, record.index);
   }
 
-  /** `hiddenThrough` is the node's applied index when it delivered the event. */
+  /**
+   * Checks that a delivered event was not erased. `hiddenThrough` is the node's applied index when it delivered the
+   * event.
+   */
   requireDeliverable(actor: number, { id }: Event, hiddenThrough: number): void {
     this.delivered.add(id.counter);
     if (this.isCompletelyErased(id.counter, hiddenThrough))
@@ -58,7 +63,7 @@ export class ErasureHistory {
     return (this.erasedBy.get(counter) ?? Number.POSITIVE_INFINITY) <= through;
   }
 
-  /** `hiddenThrough` is the node's applied index when the read began. */
+  /** Checks that a read returned no erased event. `hiddenThrough` is the node's applied index when the read began. */
   requireHidden(actor: number, events: readonly Event[], hiddenThrough: number): void {
     const shown = events.find(
       ({ id, namespace }) => namespace !== ERASED_NAMESPACE && this.isErased(id.counter, hiddenThrough),

@@ -128,7 +128,7 @@ export class GroupHistory {
       this.parked.delete(copy);
       this.replayed.set(copy, id);
     }
-    // Removed copies count as parked until a scan misses them. Those parked after the scan remain.
+    // Removed copies count as parked until a scan fails to find them. Copies that were parked after the scan remain.
     for (const copy of this.parked.keys())
       if (this.isRemoved(copy) && this.parked.size > left) this.parked.delete(copy);
   }
@@ -157,7 +157,7 @@ export class GroupHistory {
       throw new Violation('acknowledged events are not redelivered', `${text} was delivered after it was settled`);
     if (this.answered.has(text))
       throw new Violation('response and acknowledgement are atomic', `${text} was redelivered after its response`);
-    // Under an earlier order, a parked event may have overtaken others that now share its key.
+    // Under an earlier order, a parked event may have overtaken other events that now share its key.
     if (isReplay && this.hasChanged) return;
     const key = orderingKeyOf(this.state?.settings, namespace);
     for (const [other, counters] of this.wanted) {

@@ -49,7 +49,7 @@ export class ObservedGroup {
 
   received(packet: Packet, localMs: number): void {
     const { message, from, to } = packet;
-    // The receiver does not follow a leader that addresses its predecessor.
+    // The receiver ignores a leader's message that is addressed to its previous replica.
     if (leaderOf(from, message) !== undefined && message.toReplica !== this.replicaOf(to).replicaId) return;
     for (const invariant of this.options.invariants) invariant.received?.(packet, this.replicaOf(packet.to), localMs);
   }

@@ -31,7 +31,7 @@ export class ObservedReplica {
   storedHardState: HardState = { term: term(0), vote: undefined };
   /** The writes in flight. */
   private writing: PersistRequest[] = [];
-  /** Set while the replica is running. So is `stream`, if the Raft group has one. */
+  /** Set while the replica is running. `stream` is set too if the Raft group belongs to a stream. */
   group: RunningGroup | undefined;
   stream: Stream | undefined;
   /** The lowest index that the last step wrote, or Infinity if it wrote none. */

@@ -16,7 +16,7 @@ export const SIMULATED_CLOCK_CHECKS: ClockChecks = { askMs: 600, readingMs: 3000
 /**
  * Injects wall-clock faults. The clocks of some founders, in most runs a minority, jump days ahead or back while their
  * processes run. A faulty host counts as faulty for the whole run, even while its clock is correct, so a recent reading
- * of it is never attributed to a correct clock. Uses a separate random stream.
+ * of its clock is never attributed to a correct clock. Uses a separate random stream.
  */
 export class ClockFaults implements TrueTime {
   readonly births = new AppendTimes();

@@ -20,8 +20,9 @@ export function corrupt(disk: SimulatedDisk, random: Random): string | undefined
 }
 
 /**
- * Syncs all markers. A node cannot detect lost records if a power failure also reverts their marker. That is a
- * documented limit (docs/internals/write-ordering.md), so no run combines the two.
+ * Syncs all marker files, which record how far each log extends. A node cannot detect lost records if a power failure
+ * also reverts their marker. That is a documented limit (docs/internals/write-ordering.md), so no run combines the two
+ * faults.
  */
 export function writeBackMarkers(disk: SimulatedDisk): void {
   for (const [path, inode] of inodesBelow(disk.root, ''))

@@ -8,7 +8,7 @@ import type { SimulatedHost } from '../runtime/simulated-host.js';
 import type { Operators } from '../workloads/operators.js';
 import { canSpare } from './can-spare.js';
 
-/** A replica cannot vote without any of these. The empty name is its whole directory. */
+/** A replica cannot vote if any of these files is missing. The empty name stands for its whole directory. */
 const VITAL_FILES = ['hard-state', 'marker', 'segments', ''];
 
 /**
@@ -64,7 +64,10 @@ export class ReplicaLosses {
     if (random() < 0.4) cluster.after(100 * random(), () => this.interrupt(host));
   }
 
-  /** Prefers the leader, and sometimes destroys a replacement before it votes. */
+  /**
+   * Chooses the host whose replica to destroy. Prefers the leader, and sometimes picks a replacement replica before it
+   * has become a voter.
+   */
   private victimIn(group: GroupId): SimulatedHost | undefined {
     const { cluster, random } = this;
     if (this.healing.has(group)) return random() < 0.1 ? this.healing.get(group) : undefined;

@@ -23,8 +23,9 @@ interface Copy {
 }
 
 /**
- * Stops a node and restores one file or directory, alone or with its marker, from before the node's last start. It may
- * have been deleted since. The node must detect the stale copy or lose no data.
+ * Stops a node and restores an old copy of one file or directory, alone or with its marker file. The copy is from
+ * before the node's last start, and the original may have been deleted since. The node must either detect the stale
+ * copy or lose no data.
  */
 export class StaleFiles {
   private readonly cluster: Cluster;
@@ -70,7 +71,10 @@ export class StaleFiles {
     this.copies.set(actor, [...earlier, copy].slice(-COPIES_PER_HOST));
   }
 
-  /** A start counts once it has opened the storage. Copies from the last run cannot be detected. */
+  /**
+   * Returns the copies from before the last start that opened the storage. A node cannot detect a copy that was taken
+   * during its last run.
+   */
   private staleCopiesOf({ actor, boots }: SimulatedHost): Copy[] {
     return (this.copies.get(actor) ?? []).filter(({ boot }) => boot < (boots.stampedBoot ?? 0));
   }
@@ -112,7 +116,7 @@ export class StaleFiles {
       .filter(([path, inode]) => disk.find(posix.dirname(path))?.kind === 'directory' && !inode.equals(disk.find(path)))
       .map(([path]) => path);
     const journal = changed.find((path) => JOURNAL.test(path));
-    // Only the journal holds the newest records of all Raft groups.
+    // Favor the journal, because it is the only file that holds the newest records of all Raft groups.
     if (journal !== undefined && random() < 0.3) return journal;
     if (changed.length === 0) return undefined;
     const kind = pick(random, new Set(changed.map(kindOf)));

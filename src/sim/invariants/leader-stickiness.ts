@@ -23,7 +23,7 @@ export function leaderStickiness(electionTimeoutMs: number): Invariant {
         if (message.term >= group.term) heardMs.set(actor, localMs);
       } else if (message.type === 'vote-request' && message.preVote) {
         const sinceMs = localMs - (heardMs.get(actor) ?? Number.NEGATIVE_INFINITY);
-        // A leader that campaigns is no longer the leader.
+        // If the request comes from the leader itself, that node is no longer the leader.
         if (group.leader === undefined || group.leader === from || sinceMs >= electionTimeoutMs)
           fair.add(`${actor} ${from} ${message.term}`);
       }

@@ -187,7 +187,8 @@ export class Cluster {
         forward: (to, batch) => this.links.forward(process, to, batch),
       },
       onUnknownGroup: (group) => assert(false, `message for unknown Raft group ${group}`),
-      // The same write may have committed records of the stream, which the checks must see first.
+      // Defer the failure, because the same write may have committed records of the stream, which the checks must see
+      // first.
       onFailed: (error) =>
         error instanceof ClusterReplicaLost ? this.defer(() => this.failed(host, error)) : this.failed(host, error),
     });

@@ -9,8 +9,8 @@ export interface LoggedBatch {
 }
 
 /**
- * A model of LevelDB's observed behavior: a write-ahead log of batches, which is flushed to tables on open. Corruption
- * is detected in neither.
+ * A model of LevelDB's observed behavior: a write-ahead log of batches, which is flushed to tables on open. As in
+ * LevelDB, corruption is detected neither in the log nor in the tables.
  */
 export class SimulatedDatabase {
   readonly kind = 'database';
@@ -50,7 +50,7 @@ export class SimulatedDatabase {
     return copy;
   }
 
-  /** Whether both would return the same records. */
+  /** Whether both databases would return the same records. */
   equals(other: unknown): boolean {
     if (!(other instanceof SimulatedDatabase) || other.hasCurrent !== this.hasCurrent) return false;
     const [mine, theirs] = [this.copy().open(), other.copy().open()];

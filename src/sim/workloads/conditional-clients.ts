@@ -15,7 +15,7 @@ export class ConditionalClients {
   private readonly cluster: Cluster;
   private readonly random: Random;
   private nonce = 0;
-  /** The id in the latest receipt that any of them received. */
+  /** The id in the latest receipt that any of these producers received. */
   private seen: EventId | undefined;
 
   constructor(cluster: Cluster, random: Random) {
@@ -55,7 +55,10 @@ export class ConditionalClients {
     }
   }
 
-  /** Requires that the name is unused, or that it or similar names have no events after the last known one. */
+  /**
+   * Builds conditions for a namespace. They require that it has no events, or that it or similar namespaces have no
+   * events after the last known event.
+   */
   private conditionsFor(name: number): AppendCondition[] {
     const globs = [this.random() < 0.8 ? `/c/${name}` : `/c/${name % 3}*`];
     if (this.random() < 0.3) return compileConditions([{ globs }]);

@@ -37,10 +37,10 @@ interface Lease {
   readonly member: GroupMember;
 }
 
-/** How a consumer takes part in deployments. */
+/** Simulates a consumer's application version during a rolling deployment. */
 interface Deployment {
   readonly random: Random;
-  /** An old consumer declines some events, and must rejoin after a change. */
+  /** A consumer of the old version declines some events, and must rejoin after the settings change. */
   readonly isOld: boolean;
 }
 
@@ -209,7 +209,10 @@ class GroupMember {
     seat.grant(1);
   }
 
-  /** Picks other ordering keys. Wide keys are slow, so the calm phase returns to namespaces. Never rejects. */
+  /**
+   * Changes the ordering keys. Keys that span many namespaces are slow, so after faults have stopped it returns to one
+   * key per namespace. Never rejects.
+   */
   private async reorder(stream: Stream): Promise<void> {
     const templates = ORDER_TEMPLATES.filter(() => !this.cluster.calm && (this.deployment?.random() ?? 1) < 0.5);
     const orderBy = templates.map((namespace) => ({ namespace }));

@@ -13,7 +13,7 @@ export class Erasures {
   private readonly cluster: Cluster;
   private readonly random: Random;
   private readonly producer: SequencedClient;
-  /** The purge after which each node's disk was last searched. */
+  /** For each node, the erasure record that had been purged when its disk was last searched. */
   private readonly searched = new Map<ActorId, number>();
   private markers = 0;
   private isEnded = false;
@@ -76,7 +76,8 @@ export class Erasures {
     const { hosts, erasureHistory, figures } = this.cluster;
     for (const { actor, stream, disk, stalePaths } of hosts.values()) {
       const through = stream?.purge.progress.purgedThrough ?? 0;
-      // A stale copy of a file can hold anything. It must not be served, which the reads check.
+      // Skip disks with a stale copy of a file, which may hold erased data. The reads check that such data is not
+      // served.
       if (through === 0 || through === this.searched.get(actor) || stalePaths.length > 0) continue;
       this.searched.set(actor, through);
       figures.purges++;

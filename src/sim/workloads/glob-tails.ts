@@ -48,7 +48,10 @@ class GlobTail {
   private readonly random: Random;
   private readonly expected: ExpectedEvents;
   private readonly glob: Glob;
-  /** Whether it restarts from the first record on each switch, instead of staying at the end of the log. */
+  /**
+   * Whether the tail restarts from the first record each time that it switches nodes, instead of staying at the end of
+   * the log.
+   */
   private readonly beginsAnew: boolean;
   /** The next record to read. */
   private next = logIndex(1);

@@ -5,7 +5,7 @@ import type { Cluster } from '../runtime/cluster.js';
 import { memberOf, type SimulatedHost } from '../runtime/simulated-host.js';
 
 export interface OperatorsOptions {
-  /** Whether they also change the membership at random. */
+  /** Whether the operators also change the membership at random. */
   readonly busy: boolean;
   readonly gapMsMax: number;
   /** A node is added if the cluster has fewer members than this. */

@@ -20,7 +20,7 @@ export class SequencedClient {
   private opened: OpenedProducer | undefined;
   private readonly open = new Map<number, PackedBody>();
   private nextSequence = 1;
-  /** The last batch that it knows to be committed. */
+  /** The last batch that this producer knows to be committed. */
   private acknowledged = { epoch: 0, sequence: 0 };
   /** The applied index at which an unnamed producer started. */
   private bornAfter = logIndex(0);

@@ -6,7 +6,10 @@ import type { Cluster } from '../runtime/cluster.js';
 /** The share of runs that have aggregate snapshots. */
 const SHARE = 0.4;
 
-/** Saves and discards aggregate snapshots. All replicas must reach the same ledger, also from a checkpoint. */
+/**
+ * Saves and discards aggregate snapshots. All replicas must reach the same `SnapshotLedger`, even if they start from a
+ * checkpoint.
+ */
 export class SnapshotSaves {
   private readonly cluster: Cluster;
   private readonly random: Random;

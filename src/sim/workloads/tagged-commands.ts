@@ -18,7 +18,7 @@ import type { SimulatedHost } from '../runtime/simulated-host.js';
 const SHARE = 0.4;
 const CLIENTS = 3;
 const TYPES = ['defined', 'enrolled'];
-/** Includes tags that are prefixes of each other. */
+/** Some of these tags are prefixes of others, on purpose. */
 const TAGS = ['c', 'c1', 'c10', 'c2', 's1', 's2', 's3', 's4'];
 
 /** Clients that load a random query from any node's index, and append if it has no newer events. */
