@@ -40,7 +40,7 @@ export interface Founded {
   readonly members: readonly Member[];
   /** Signed statements with which a joining node proves its membership to members whose logs are behind. */
   readonly vouchers: readonly Voucher[];
-  /** The pinned member keys, if the node joins a cluster that was migrated from release a8c31cb. */
+  /** The pinned member keys, if the node joins a cluster that was migrated from release 0.1.0a. */
   readonly migratedKeys?: KeyPins;
 }
 

@@ -6,7 +6,7 @@ export interface MigratedKeysOptions {
   readonly pins: KeyPins;
   /**
    * Pins that are kept although the cluster state does not list them: this node's own key, and the keys of members that
-   * release a8c31cb removed.
+   * release 0.1.0a removed.
    */
   readonly local?: KeyPins;
   /** This node's instance id, if it was migrated. See {@link MigratedKeys.isBootstrapping}. */

@@ -27,7 +27,7 @@ export type ClockVerdict =
  * The time of one Raft group, derived from this node's measurements of the voters' clocks. As with a commit index, a
  * majority decides: the lower bound is the time that a majority has reached, and the upper bound is the time that a
  * majority has not passed. Unmeasured voters count for neither bound. If every majority includes one correct clock, the
- * true time is within these bounds. See docs/adr/0001-clocks.md.
+ * true time is within these bounds. See docs/adr/0001-use-the-majoritys-clocks.md.
  */
 export class GroupTime {
   private readonly options: {

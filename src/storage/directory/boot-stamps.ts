@@ -1,6 +1,6 @@
 import type { NodeIdentity } from './node-files.js';
 
-/**
+/*
  * Detects files that were replaced with older copies. Each boot (start of the node) writes its boot number, the stamp,
  * into the files whose older versions would otherwise look valid. It then records in the identity file that it has done
  * so. A file with a lower stamp is a copy from before that boot.

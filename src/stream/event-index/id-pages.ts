@@ -1,7 +1,7 @@
 import { ByteSink, ByteSource } from '../../base/index.js';
 import { FORMS, type Posting, writePosting } from './posting.js';
 
-/**
+/*
  * Id pages support reads by event id. A page covers consecutive events of one record and one actor. The index stores
  * copies of events sorted by namespace, so a page leads from an id to a copy by listing each event's namespace. Unlike
  * a file position, a namespace stays valid when runs are merged.

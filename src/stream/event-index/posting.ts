@@ -1,7 +1,7 @@
 import { ByteSink, ByteSource } from '../../base/index.js';
 import { type LogTail, rowBounds } from '../../wire/index.js';
 
-/**
+/*
  * A posting lists the events of one index key in one log record. Its encoding starts with the log index, the number of
  * events, and 4 * (payload length) + form (see `FORMS`). Unless the form is `rows`, the first event's counter and actor
  * follow. If there are several events, the distance to the last counter and the last actor follow too. The payload

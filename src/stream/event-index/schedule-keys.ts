@@ -7,7 +7,7 @@ import type { CommittedLog } from '../ports.js';
 import { KEY_KINDS, keyAfter } from './keys.js';
 import type { KeyCursor, Span } from './posting.js';
 
-/**
+/*
  * A scheduled event has two index keys, one ordered by delivery time and one by counter. Each consists of the key kind,
  * two 7-byte numbers and a mark. The record that releases or cancels the event adds tombstones, which sort directly
  * before these keys. A tombstone is later in the log than its event, so retention never removes the tombstone first.
