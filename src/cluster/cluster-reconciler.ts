@@ -130,12 +130,12 @@ export function nextCommand(
   self: ActorId,
   state: ClusterState,
   configurations: readonly Membership[],
-  said: readonly MemberReport[],
+  allReports: readonly MemberReport[],
 ): ClusterCommand | undefined {
   const { members, activeVersion } = state;
-  const speakers = said.filter((speaker) => members.some((member) => sameInstance(member, speaker)));
-  const moved = speakers.find((speaker) =>
-    members.some((member) => sameInstance(member, speaker) && member.address !== speaker.address),
+  const reports = allReports.filter((report) => members.some((member) => sameInstance(member, report)));
+  const moved = reports.find((report) =>
+    members.some((member) => sameInstance(member, report) && member.address !== report.address),
   );
   if (moved !== undefined) {
     const { actor, instance, address } = moved;
@@ -145,7 +145,7 @@ export function nextCommand(
     configurations.some((configuration) => configuration.members.some((each) => sameInstance(each, seat)));
   const gone = members.find((member) => member.isLeaving === true && !isNamed(member));
   if (gone !== undefined) return clusterCommand('member-left', self, { actor: gone.actor, instance: gone.instance });
-  const version = commonVersion(members, speakers);
+  const version = commonVersion(members, reports);
   return version > activeVersion ? clusterCommand('active-version', self, { version }) : undefined;
 }
 
@@ -153,7 +153,7 @@ export function nextCommand(
  * Returns the highest version that all members support, including learners, which also receive every record. Returns 0
  * if any member is disconnected, because it may restart with a different version.
  */
-function commonVersion(members: readonly Member[], speakers: readonly MemberReport[]): number {
-  const spoken = new Map(speakers.map(({ actor, versions }) => [actor, versions.highest]));
+function commonVersion(members: readonly Member[], reports: readonly MemberReport[]): number {
+  const spoken = new Map(reports.map(({ actor, versions }) => [actor, versions.highest]));
   return Math.min(...members.map(({ actor }) => spoken.get(actor) ?? 0));
 }

@@ -25,11 +25,11 @@ export async function isRemovalCommitted(
   clock: Clock,
 ): Promise<boolean> {
   const isIn = ({ self, membership }: Replica): boolean => membership.members.some(({ actor }) => actor === self);
-  const seemsSo = (): boolean => groups.every(isIn) && !isListedIn(groups, seat);
+  const isRemovedLocally = (): boolean => groups.every(isIn) && !isListedIn(groups, seat);
   // Check locally first, because the confirmation wakes every group and a move may take hours.
-  if (!seemsSo()) return false;
+  if (!isRemovedLocally()) return false;
   return await isTrueInTime(clock, async () => {
     await Promise.all(groups.map((group) => group.confirmReadIndex()));
-    return seemsSo();
+    return isRemovedLocally();
   });
 }

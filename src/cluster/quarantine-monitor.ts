@@ -78,11 +78,11 @@ export class QuarantineMonitor extends ReconcilingLoop {
   }
 
   private report(folders: readonly Folder[]): void {
-    const told = this.warnings;
+    const logged = this.warnings;
     this.warnings = folders.map((folder) => {
       const streams = this.unconfirmedIn(folder)?.map(({ name, group }) => `${name} (group ${group})`);
       const warning = warningOf(folder.path, streams);
-      if (!told.includes(warning)) this.options.logger.warn({ setAside: folder.path, streams }, warning);
+      if (!logged.includes(warning)) this.options.logger.warn({ setAside: folder.path, streams }, warning);
       return warning;
     });
   }

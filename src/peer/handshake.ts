@@ -27,8 +27,8 @@ const PROOF = 'flotilla-proof';
 type Role = 'caller' | 'callee';
 
 /** Builds the text to sign. Metadata cannot contain line breaks, so the encoding is unambiguous. */
-function signedText(role: Role, method: string, said: Readonly<Record<string, string>>, calleeNonce: string): string {
-  const lines = Object.entries(said).map(([key, value]) => `${key}: ${value}`);
+function signedText(role: Role, method: string, fields: Readonly<Record<string, string>>, calleeNonce: string): string {
+  const lines = Object.entries(fields).map(([key, value]) => `${key}: ${value}`);
   return ['flotilla handshake 1', role, method, ...lines.sort(), calleeNonce].join('\n');
 }
 
@@ -47,8 +47,8 @@ export class CallerHandshake {
     this.key = key;
     this.method = method;
     this.wanted = hello.wanted;
-    const said = { [KEY]: hex(key.publicKey), [NONCE]: randomBytes(NONCE_BYTES).toString('hex') };
-    this.metadata = { ...helloMetadata(hello), ...said };
+    const fields = { [KEY]: hex(key.publicKey), [NONCE]: randomBytes(NONCE_BYTES).toString('hex') };
+    this.metadata = { ...helloMetadata(hello), ...fields };
   }
 
   /** Whether the callee has proved that it is the intended node. Nothing from it may be trusted before that. */

@@ -119,17 +119,17 @@ export class PeerServer {
 
   async forward(stream: DuplexStream<proto.ForwardRequest, proto.ForwardResponse>, call: CallContext): Promise<void> {
     const inbound = await this.greet(call, 'Forward');
-    let underWay = 0;
+    let inFlight = 0;
     const received = stream.receive((request) => {
       if (!inbound.current)
         return this.authenticatePeer(inbound, request.proof, () => stream.send({ requestId: 0, outcome: undefined }));
-      if (underWay >= LIMITS.pendingProposals)
+      if (inFlight >= LIMITS.pendingProposals)
         throw new FlotillaError('TOO_MANY_REQUESTS', 'too many forwarded batches are in flight');
-      underWay++;
+      inFlight++;
       const answer = (proposed: Promise<Proposed>): void =>
         void outcomeOf(proposed).then(
           (outcome) => {
-            underWay--;
+            inFlight--;
             void stream.send({ requestId: request.requestId, outcome });
           },
           (error: unknown) => inbound.end(error),
@@ -205,13 +205,13 @@ export class PeerServer {
   }
 
   /**
-   * Handles a join request. `takeIn` is called once the joining node has proved its identity and is reachable, along
+   * Handles a join request. `addMember` is called once the joining node has proved its identity and is reachable, along
    * with the instance that it wants to replace, if any.
    */
   async join(
     stream: DuplexStream<proto.JoinRequest, proto.JoinResponse>,
     call: CallContext,
-    takeIn: (joiner: Member, predecessor: string | undefined) => Promise<Pick<Founded, 'members' | 'vouchers'>>,
+    addMember: (joiner: Member, predecessor: string | undefined) => Promise<Pick<Founded, 'members' | 'vouchers'>>,
   ): Promise<void> {
     const { handshake } = await this.greet(call, 'Join');
     const request = await firstRequestOf(stream);
@@ -221,7 +221,7 @@ export class PeerServer {
       handshake.requireProof(request.proof);
       const predecessor = predecessorIn(request, handshake);
       await requireReachable({ actor, instance, address }, self, this.options.security);
-      return await takeIn({ actor, instance, address }, predecessor);
+      return await addMember({ actor, instance, address }, predecessor);
     });
     await stream.send({ clusterId, members: members.map(memberToProto), vouchers: vouchers.map(voucherToProto) });
   }
@@ -240,14 +240,14 @@ export class PeerServer {
     }
   }
 
-  /** Authenticates a stream. `welcome` sends the first response, which tells the caller that the link is open. */
+  /** Authenticates a stream. `acknowledge` sends the first response, which tells the caller that the link is open. */
   private async authenticatePeer(
     inbound: InboundStream,
     proof: proto.Proof | undefined,
-    welcome: () => unknown,
+    acknowledge: () => unknown,
   ): Promise<void> {
     await this.withRejectionLog(inbound.origin, () => this.options.streams.admit(inbound, proof));
-    welcome();
+    acknowledge();
     this.options.onAdmitted(inbound.caller);
   }
 

@@ -186,9 +186,9 @@ export class Peer {
   readonly addresses: PeerAddresses;
   readonly control: PeerConnection;
   readonly bulk: PeerConnection;
-  private letIn: () => void = () => undefined;
+  private resolveAcceptance: () => void = () => undefined;
   private awaited: Promise<void> | undefined = new Promise((resolve) => {
-    this.letIn = resolve;
+    this.resolveAcceptance = resolve;
   });
 
   constructor(member: Member, connect: (link: LinkKind, peer: Peer) => PeerConnection) {
@@ -209,7 +209,7 @@ export class Peer {
 
   accepted(): void {
     this.awaited = undefined;
-    this.letIn();
+    this.resolveAcceptance();
   }
 
   dial(): void {

@@ -124,7 +124,7 @@ export interface InboundRelay extends Pick<CallContext, 'sentAfterMs'> {
   /** Aborted when the response is no longer needed. */
   readonly signal: AbortSignal;
   /** Receives the client's further messages, like `DuplexStream.receive`. None are read before this is called. */
-  receive(onSaid: OnMessage<unknown>): Promise<void>;
+  receive(onMessage: OnMessage<unknown>): Promise<void>;
   /** Like `ServerStream.send`. */
   send(answer: unknown): Promise<void> | undefined;
 }
@@ -133,13 +133,13 @@ export interface InboundRelay extends Pick<CallContext, 'sentAfterMs'> {
 export type RelayHandler = (relay: InboundRelay) => Promise<void>;
 
 /**
- * Serves a relayed call. `letIn` authenticates the first message, and `answer` then handles the call. Resolves when
- * that handler finishes.
+ * Serves a relayed call. `authenticate` verifies the proof in the first message, and `answer` then handles the call.
+ * Resolves when that handler finishes.
  */
 export async function serveRelayed(
   stream: DuplexStream<proto.RelayRequest, proto.RelayResponse>,
   { inbound, sentAfterMs }: Pick<InboundRelay, 'sentAfterMs'> & { readonly inbound: InboundStream },
-  letIn: (proof: proto.Proof | undefined) => Promise<void>,
+  authenticate: (proof: proto.Proof | undefined) => Promise<void>,
   answer: RelayHandler,
 ): Promise<void> {
   let take: OnMessage<unknown> | undefined;
@@ -155,8 +155,8 @@ export async function serveRelayed(
           call: { ...rest, ...(accountRef !== '' && { accountRef }), request: decodePlainData(call.request) },
           signal: left.signal,
           sentAfterMs,
-          receive: (onSaid) => {
-            take = onSaid;
+          receive: (onMessage) => {
+            take = onMessage;
             listening();
             return received;
           },
@@ -166,7 +166,7 @@ export async function serveRelayed(
       });
     const received = inbound.untilEnded(
       stream.receive((request) => {
-        if (take === undefined) return letIn(request.proof).then(() => begin(request));
+        if (take === undefined) return authenticate(request.proof).then(() => begin(request));
         return take(decodePlainData(request.said));
       }),
     );

@@ -144,8 +144,8 @@ export function acknowledgeDurable(server: ServerState): void {
  */
 export function acknowledge(server: ServerState, leader: ActorId, asked: boolean): void {
   const index = logIndex(Math.min(server.durability.durableIndex, server.matchedIndex));
-  const nothingUnderWay = index === server.matchedIndex;
-  if (index <= server.acknowledgedIndex && !(asked && nothingUnderWay)) return;
+  const isAllDurable = index === server.matchedIndex;
+  if (index <= server.acknowledgedIndex && !(asked && isAllDurable)) return;
   server.acknowledgedIndex = index;
   server.send(leader, {
     type: 'append-result',

@@ -300,7 +300,7 @@ export class Simulation {
    * settles promises between immediates. An event's continuations therefore finish before it is checked and the next
    * one runs.
    */
-  private runWhile(goesOn: () => boolean): Promise<void> {
+  private runWhile(shouldContinue: () => boolean): Promise<void> {
     const { cluster } = this;
     return new Promise((resolve, reject) => {
       let ended = false;
@@ -308,7 +308,7 @@ export class Simulation {
         if (ended) return;
         try {
           cluster.afterEvent();
-          if (goesOn()) cluster.runNext();
+          if (shouldContinue()) cluster.runNext();
           else ended = true;
         } catch (error) {
           ended = true;

@@ -4,7 +4,7 @@ import type { StoredBatch } from '../event/index.js';
 /** A non-durable batch that some listeners have not read yet. */
 export interface BufferedBatch {
   readonly batch: StoredBatch;
-  readonly listeners: Set<{ miss(unheard: BufferedBatch): void }>;
+  readonly listeners: Set<{ miss(buffered: BufferedBatch): void }>;
 }
 
 /**
@@ -15,19 +15,19 @@ export class ListenerBuffer {
   private readonly held = new Set<BufferedBatch>();
   private bytes = 0;
 
-  add(unheard: BufferedBatch): void {
-    this.held.add(unheard);
-    this.bytes += weightOf(unheard);
+  add(buffered: BufferedBatch): void {
+    this.held.add(buffered);
+    this.bytes += weightOf(buffered);
     for (const oldest of this.held) {
-      if (this.bytes <= LIMITS.unheardBytes || oldest === unheard) return;
+      if (this.bytes <= LIMITS.unheardBytes || oldest === buffered) return;
       for (const listener of oldest.listeners) listener.miss(oldest);
       this.remove(oldest);
     }
   }
 
   /** Removes a batch that no listener is waiting for. */
-  remove(unheard: BufferedBatch): void {
-    if (this.held.delete(unheard)) this.bytes -= weightOf(unheard);
+  remove(buffered: BufferedBatch): void {
+    if (this.held.delete(buffered)) this.bytes -= weightOf(buffered);
   }
 }
 

@@ -67,37 +67,37 @@ export class Listener {
   }
 
   /** Queues a batch if any of its events match the filter, and returns whether it did. */
-  async offer(unheard: BufferedBatch): Promise<boolean> {
-    const selection = await runSliced(this.budget.turns, selecting(unheard.batch, this.filter));
+  async offer(buffered: BufferedBatch): Promise<boolean> {
+    const selection = await runSliced(this.budget.turns, selecting(buffered.batch, this.filter));
     if (selection === 'none') return false;
-    this.waiting.set(unheard, positionsOf(selection, unheard.batch.header.count).length);
-    unheard.listeners.add(this);
+    this.waiting.set(buffered, positionsOf(selection, buffered.batch.header.count).length);
+    buffered.listeners.add(this);
     this.wake();
     return true;
   }
 
-  miss(unheard: BufferedBatch): void {
-    this.dropped += this.waiting.get(unheard) ?? 0;
-    this.waiting.delete(unheard);
+  miss(buffered: BufferedBatch): void {
+    this.dropped += this.waiting.get(buffered) ?? 0;
+    this.waiting.delete(buffered);
   }
 
   leave(): void {
-    for (const unheard of this.waiting.keys()) this.release(unheard);
+    for (const buffered of this.waiting.keys()) this.release(buffered);
   }
 
   private async take(): Promise<ListenerDelivery> {
     const { dropped } = this;
     this.dropped = 0;
-    const [unheard] = this.waiting.keys();
-    if (unheard === undefined) return { events: [], dropped };
-    this.release(unheard);
-    return { events: await runSliced(this.budget.turns, selected(unheard.batch, this.filter)), dropped };
+    const [buffered] = this.waiting.keys();
+    if (buffered === undefined) return { events: [], dropped };
+    this.release(buffered);
+    return { events: await runSliced(this.budget.turns, selected(buffered.batch, this.filter)), dropped };
   }
 
-  private release(unheard: BufferedBatch): void {
-    this.waiting.delete(unheard);
-    unheard.listeners.delete(this);
-    if (unheard.listeners.size === 0) this.budget.unheard.remove(unheard);
+  private release(buffered: BufferedBatch): void {
+    this.waiting.delete(buffered);
+    buffered.listeners.delete(this);
+    if (buffered.listeners.size === 0) this.budget.unheard.remove(buffered);
   }
 }
 
@@ -136,10 +136,10 @@ export class Listeners {
   }
 
   private async publishNext(batch: StoredBatch): Promise<boolean> {
-    const unheard: BufferedBatch = { batch, listeners: new Set() };
+    const buffered: BufferedBatch = { batch, listeners: new Set() };
     let isWanted = false;
-    for (const listener of this.listening) if (await listener.offer(unheard)) isWanted = true;
-    if (unheard.listeners.size > 0) this.budget.unheard.add(unheard);
+    for (const listener of this.listening) if (await listener.offer(buffered)) isWanted = true;
+    if (buffered.listeners.size > 0) this.budget.unheard.add(buffered);
     return isWanted;
   }
 }

@@ -23,9 +23,9 @@ export function systemCopy(
   { namespace, data, parentId, type, contentType, metadata = new Map(), tags }: NewEvent,
   about: Readonly<Record<string, string>>,
 ): NewEvent {
-  const said = Object.entries(about);
-  const copy: NewEvent = { namespace: namespaceBelow(root, namespace), parentId, data, tags, metadata: new Map(said) };
-  const whole: NewEvent = { ...copy, type, contentType, metadata: new Map([...metadata, ...said]) };
+  const added = Object.entries(about);
+  const copy: NewEvent = { namespace: namespaceBelow(root, namespace), parentId, data, tags, metadata: new Map(added) };
+  const whole: NewEvent = { ...copy, type, contentType, metadata: new Map([...metadata, ...added]) };
   return attributesFit(whole) ? whole : copy;
 }
 

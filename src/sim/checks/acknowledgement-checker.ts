@@ -23,7 +23,7 @@ interface Batch {
   /** The highest acknowledged counter at the time of the first attempt. */
   readonly after: number;
   /** The number of attempts in flight. */
-  underWay: number;
+  inFlight: number;
   /** Whether an attempt had an unknown outcome. If so, the rejection of another attempt proves nothing. */
   doubtful: boolean;
   fate: 'open' | 'acknowledged' | 'refused';
@@ -62,14 +62,14 @@ export class AcknowledgementChecker {
     const fresh: Batch = {
       body,
       after: this.acknowledgedUpTo,
-      underWay: 0,
+      inFlight: 0,
       doubtful: false,
       fate: 'open',
       place: undefined,
     };
     const batch = this.batches.get(body.checksum) ?? fresh;
     this.batches.set(body.checksum, batch);
-    batch.underWay++;
+    batch.inFlight++;
     if (batch.fate === 'refused') batch.fate = 'open';
   }
 
@@ -116,17 +116,17 @@ export class AcknowledgementChecker {
     }
   }
 
-  acknowledged(body: PackedBody, told: Proposed): void {
+  acknowledged(body: PackedBody, receipt: Proposed): void {
     const batch = this.batchOf(body);
     this.figures.acknowledged++;
-    batch.underWay--;
+    batch.inFlight--;
     if (batch.fate === 'acknowledged') this.figures.knownAgain++;
     batch.fate = 'acknowledged';
-    const { firstCounter } = told;
-    if (batch.place === undefined || placeText(batch.place) !== placeText(told))
+    const { firstCounter } = receipt;
+    if (batch.place === undefined || placeText(batch.place) !== placeText(receipt))
       throw new Violation(
         'every acknowledged event is present at its id',
-        `a batch was acknowledged at ${placeText(told)}, but is committed at ` +
+        `a batch was acknowledged at ${placeText(receipt)}, but is committed at ` +
           `${batch.place === undefined ? 'no position' : placeText(batch.place)}`,
       );
     if (firstCounter <= batch.after)
@@ -151,7 +151,7 @@ export class AcknowledgementChecker {
   /** Checks a failed append. `before` is the producer's number of committed batches when this one was sent. */
   rejected(body: PackedBody, error: unknown, stamp: ProducerStamp = NO_PRODUCER, before = 0): void {
     const batch = this.batchOf(body);
-    batch.underWay--;
+    batch.inFlight--;
     if (!(error instanceof FlotillaError)) throw new Violation('errors have a code', String(error));
     if (error.code === 'OUTCOME_UNKNOWN') {
       batch.doubtful = true;
@@ -167,7 +167,7 @@ export class AcknowledgementChecker {
     } else if (!REJECTIONS.has(error.code)) {
       throw new Violation('errors have a code', `a producer received ${error.code}: ${error.message}`);
     }
-    if (batch.underWay > 0 || batch.doubtful || batch.fate === 'acknowledged') return;
+    if (batch.inFlight > 0 || batch.doubtful || batch.fate === 'acknowledged') return;
     batch.fate = 'refused';
     if (batch.place !== undefined)
       throw new Violation(

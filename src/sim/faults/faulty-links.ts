@@ -22,16 +22,16 @@ class FaultyNetwork implements Network {
     this.duplicateRate = this.random() ** 2 * 0.3;
   }
 
-  carry(letter: NodeMessage, deliver: (letter: NodeMessage, afterMs: number) => void): true {
+  carry(envelope: NodeMessage, deliver: (envelope: NodeMessage, afterMs: number) => void): true {
     if (this.loses()) return true;
-    deliver(letter, this.delayMs());
+    deliver(envelope, this.delayMs());
     if (this.calm) return true;
-    if (this.random() < this.duplicateRate) deliver(letter, this.delayMs() * 5);
+    if (this.random() < this.duplicateRate) deliver(envelope, this.delayMs() * 5);
     // Occasionally redeliver an old message, possibly from an earlier term.
     const position = this.sent++ % REMEMBERED_MESSAGES;
     const old = this.remembered[position];
     if (old !== undefined && this.random() < this.duplicateRate * 0.1) deliver(old, this.delayMs());
-    if (old === undefined || this.random() < 0.1) this.remembered[position] = letter;
+    if (old === undefined || this.random() < 0.1) this.remembered[position] = envelope;
     return true;
   }
 

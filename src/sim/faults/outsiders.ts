@@ -62,7 +62,7 @@ export class Outsiders {
   private async isAuthenticated(target: SimulatedHost, victim: SimulatedHost): Promise<boolean> {
     const key = NodeKey.generate();
     const self = { ...memberOf(target.actor), instance: key.instance };
-    const door = new InboundStreams({
+    const streams = new InboundStreams({
       clusterId: CLUSTER_ID,
       self,
       key,
@@ -70,7 +70,7 @@ export class Outsiders {
       former: [],
       memory: { lastBoot: () => undefined, recordBoot: async () => undefined },
     });
-    door.setMembers([...this.cluster.hosts.keys()].map(memberOf));
+    streams.setMembers([...this.cluster.hosts.keys()].map(memberOf));
     const hello = {
       ...memberOf(victim.actor),
       clusterId: CLUSTER_ID,
@@ -82,9 +82,9 @@ export class Outsiders {
     } as const;
     const handshake = new CallerHandshake(hello, this.own, 'Deliver');
     const headers = new Map<string, string>();
-    const inbound = door.greet(callOf(handshake.metadata, headers), 'Deliver');
+    const inbound = streams.greet(callOf(handshake.metadata, headers), 'Deliver');
     handshake.verifyHeaders((name) => headers.get(name));
-    return await door.authenticate(inbound, { signature: handshake.signature(), vouchers: [] }).then(
+    return await streams.authenticate(inbound, { signature: handshake.signature(), vouchers: [] }).then(
       () => true,
       () => false,
     );

@@ -88,7 +88,7 @@ export class Cluster {
     this.streamGroup = this.observe(DEFAULT_GROUP, ofStream, invariantsOfStream(ofStream, this.clocks));
     this.clusterGroup = this.observe(CLUSTER_GROUP, ofCluster, []);
     const { queue, turns, hosts } = this;
-    const onReceived = (letter: NodeMessage, process: Process): void => this.received(letter, process);
+    const onReceived = (envelope: NodeMessage, process: Process): void => this.received(envelope, process);
     this.links = new FaultyLinks({ random, queue, turns, hosts, onReceived });
     const members = Array.from({ length: options.founders }, (_, position) => memberOf(position + 1));
     this.founders = { voters: members.map(({ actor }) => actor), outgoing: [], learners: [], members };
@@ -182,7 +182,7 @@ export class Cluster {
         retentionCheckMs: RETENTION_CHECK_MS,
       }),
       links: {
-        send: (letter) => this.send(letter, process),
+        send: (envelope) => this.send(envelope, process),
         tellClock: (to, message) => this.clocks.carry(() => this.links.tellClock(actor, to, message)),
         forward: (to, batch) => this.links.forward(process, to, batch),
       },
@@ -226,20 +226,20 @@ export class Cluster {
 
   // Messages
 
-  private send(letter: NodeMessage, process: Process): boolean {
+  private send(envelope: NodeMessage, process: Process): boolean {
     const { bug } = this.options;
     const { stream } = process;
-    if (letter.message === undefined) return this.links.send(letter);
-    const isOfStream = letter.group === DEFAULT_GROUP && stream !== undefined;
-    const packet = isOfStream ? (bug?.sending?.(stream, letter) ?? letter) : letter;
+    if (envelope.message === undefined) return this.links.send(envelope);
+    const isOfStream = envelope.group === DEFAULT_GROUP && stream !== undefined;
+    const packet = isOfStream ? (bug?.sending?.(stream, envelope) ?? envelope) : envelope;
     this.observed(packet.group).sent(packet, process.clock.nowMs());
     return this.links.send(packet);
   }
 
-  private received(letter: NodeMessage, { clock, stream }: Process): void {
-    if (letter.message === undefined || stream === undefined) return;
-    this.observed(letter.group).received(letter, clock.nowMs());
-    if (letter.group === DEFAULT_GROUP) this.options.bug?.beforeStep?.(stream, letter);
+  private received(envelope: NodeMessage, { clock, stream }: Process): void {
+    if (envelope.message === undefined || stream === undefined) return;
+    this.observed(envelope.group).received(envelope, clock.nowMs());
+    if (envelope.group === DEFAULT_GROUP) this.options.bug?.beforeStep?.(stream, envelope);
   }
 
   // Process lifecycle

@@ -8,7 +8,7 @@ import type { EventQueue } from './time.js';
 /** Decides the loss, delay and duplication of messages in transit. */
 export interface Network {
   /** Calls `deliver` for each copy that arrives. Returns false if the link is known to be down. */
-  carry(letter: NodeMessage, deliver: (letter: NodeMessage, afterMs: number) => void): boolean;
+  carry(envelope: NodeMessage, deliver: (envelope: NodeMessage, afterMs: number) => void): boolean;
   /** Whether the next request or response is lost. */
   loses(): boolean;
   delayMs(): number;
@@ -24,7 +24,7 @@ export interface LinksOptions {
   /** The delay until a process is notified of a link's state. */
   readonly notifyDelayMs: () => number;
   /** Called just before a process handles a message. */
-  readonly onReceived?: (letter: NodeMessage, process: Process) => void;
+  readonly onReceived?: (envelope: NodeMessage, process: Process) => void;
 }
 
 /** The simulated links between processes. A cut link drops all messages. */
@@ -73,10 +73,10 @@ export class Links {
     });
   }
 
-  send(letter: NodeMessage): boolean {
+  send(envelope: NodeMessage): boolean {
     const { network, queue } = this.options;
-    if (this.isCut(letter.from, letter.to)) return true;
-    return network.carry(letter, (each, afterMs) => queue.after(afterMs, () => this.arrived(each)));
+    if (this.isCut(envelope.from, envelope.to)) return true;
+    return network.carry(envelope, (each, afterMs) => queue.after(afterMs, () => this.arrived(each)));
   }
 
   tellClock(from: ActorId, to: ActorId, message: ClockMessage): void {
@@ -136,12 +136,12 @@ export class Links {
     });
   }
 
-  private arrived(letter: NodeMessage): void {
-    const host = this.options.hosts.get(letter.to);
-    if (host === undefined || this.isCut(letter.from, letter.to)) return;
+  private arrived(envelope: NodeMessage): void {
+    const host = this.options.hosts.get(envelope.to);
+    if (host === undefined || this.isCut(envelope.from, envelope.to)) return;
     this.options.turns.inputAfter(0, host, (process) => {
-      this.options.onReceived?.(letter, process);
-      process.receive(letter);
+      this.options.onReceived?.(envelope, process);
+      process.receive(envelope);
     });
   }
 }

@@ -111,7 +111,7 @@ export interface ForwardedBatch {
 /** A process's connections to its peers. Any message may be lost. */
 export interface ProcessLinks {
   /** Returns false if the link is known to be down. */
-  send(letter: NodeMessage): boolean;
+  send(envelope: NodeMessage): boolean;
   tellClock(to: ActorId, message: ClockMessage): void;
   forward(to: ActorId, batch: ForwardedBatch): Promise<Proposed>;
   /** Omitted if every node has every stream. */
@@ -214,13 +214,13 @@ export class Process {
 
   // Input from peers
 
-  receive(letter: NodeMessage): void {
+  receive(envelope: NodeMessage): void {
     const { groups } = this;
-    if (groups === undefined || letter.wanted !== this.host.speaker.instance) return;
-    const { from, speaker, message } = letter;
+    if (groups === undefined || envelope.wanted !== this.host.speaker.instance) return;
+    const { from, speaker, message } = envelope;
     groups.onHeard(from);
-    if (message !== undefined && mayReceive(message, speaker, groups.seatOf(letter.group, from)))
-      groups.onMessage(from, letter.group, message, letter.records);
+    if (message !== undefined && mayReceive(message, speaker, groups.seatOf(envelope.group, from)))
+      groups.onMessage(from, envelope.group, message, envelope.records);
   }
 
   linkChanged(speaker: MemberReport, state: LinkState): void {

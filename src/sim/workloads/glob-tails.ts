@@ -24,7 +24,7 @@ export class GlobTails {
     const expected = new ExpectedEvents(cluster);
     this.tails = Array.from(
       { length: TAILS },
-      (_, at) => new GlobTail({ cluster, random, expected, beginsAnew: at === 0 }),
+      (_, at) => new GlobTail({ cluster, random, expected, restartsOnSwitch: at === 0 }),
     );
   }
 
@@ -52,7 +52,7 @@ class GlobTail {
    * Whether the tail restarts from the first record each time that it switches nodes, instead of staying at the end of
    * the log.
    */
-  private readonly beginsAnew: boolean;
+  private readonly restartsOnSwitch: boolean;
   /** The next record to read. */
   private next = logIndex(1);
   /** The value of `next` at the last progress check. */
@@ -60,11 +60,11 @@ class GlobTail {
   private session = new AbortController();
   private ended = false;
 
-  constructor(options: { cluster: Cluster; random: Random; expected: ExpectedEvents; beginsAnew: boolean }) {
+  constructor(options: { cluster: Cluster; random: Random; expected: ExpectedEvents; restartsOnSwitch: boolean }) {
     this.cluster = options.cluster;
     this.random = options.random;
     this.expected = options.expected;
-    this.beginsAnew = options.beginsAnew;
+    this.restartsOnSwitch = options.restartsOnSwitch;
     this.glob = compileGlob(GLOBS[this.below(GLOBS.length)] ?? '');
   }
 
@@ -99,7 +99,7 @@ class GlobTail {
     const slow = running.filter(({ disk }) => disk.troubles.syncDelayMs !== undefined);
     const hosts = slow.length > 0 && this.random() < 0.5 ? slow : running;
     const host = hosts[this.below(hosts.length)];
-    if (this.beginsAnew && !cluster.calm) this.next = logIndex(1);
+    if (this.restartsOnSwitch && !cluster.calm) this.next = logIndex(1);
     if (host !== undefined) cluster.turns.inputAfter(0, host, (process) => void this.follow(host, process, signal));
   }
 

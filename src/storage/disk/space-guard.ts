@@ -74,8 +74,8 @@ export class SpaceGuard {
   }
 
   /** Sets the callback for pressure changes. It may be called synchronously while a record is being accepted. */
-  onPressure(tell: (level: DiskPressure) => void): void {
-    this.onChange = tell;
+  onPressure(listener: (level: DiskPressure) => void): void {
+    this.onChange = listener;
   }
 
   /**

@@ -7,7 +7,7 @@ import { readPurgedFile } from './log-purge.js';
 import { salvageJournal } from './salvaged-journal.js';
 
 /** The directories into which a quarantine, a resync, a repair or a recovery moves entries of `groups/`. */
-const SET_ASIDE = /^(damaged|replaced)-\d+$/;
+const COPY_DIRECTORY = /^(damaged|replaced)-\d+$/;
 
 export interface ErasedReplica {
   readonly group: GroupId;
@@ -22,7 +22,7 @@ export interface ErasedReplica {
 export async function deleteReplicaCopies(disk: Disk, groupsPath: string, replica: ErasedReplica): Promise<string[]> {
   const nodePath = dirname(groupsPath);
   const deleted: string[] = [];
-  for (const name of (await disk.list(nodePath)).filter((each) => SET_ASIDE.test(each)).sort()) {
+  for (const name of (await disk.list(nodePath)).filter((each) => COPY_DIRECTORY.test(each)).sort()) {
     const folder = join(nodePath, name);
     if (await deleteCopyIn(disk, folder, replica)) deleted.push(join(folder, String(replica.group)));
   }
