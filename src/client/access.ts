@@ -63,7 +63,7 @@ export interface AccountWebhook {
 const checkRevocation = optionsCheck<RevocationOptions>({ webhooks: 'any', signal: 'signal' });
 
 export interface RotationOptions extends CallOptions {
-  /** How long the old secret and its tokens stay valid, up to 30 days. Default: one day. */
+  /** How long the old secret and the tokens issued with it stay valid, up to 30 days. Default: one day. */
   readonly overlapMs?: number | undefined;
 }
 
@@ -271,12 +271,13 @@ export class Access {
    */
   async createToken(options: TokenOptions = {}): Promise<NewToken> {
     checkToken(options);
-    // The protocol would read both as unrestricted.
+    // The protocol treats an empty permission list and a lifetime of 0 as unrestricted, so reject them here.
     if (options.permissions?.length === 0) throw invalidArgument('permissions: is empty; omit it to grant all of them');
     if (options.lifetimeMs === 0) throw invalidArgument('lifetimeMs: is 0; omit it for the longest lifetime');
     const { user = '', password = '', permissions = [], lifetimeMs = 0 } = options;
     const request = { user, password, permissions: checked(permissions), lifetimeMs };
-    // Not sent as a read, whose attempts time out quickly: a busy node can take seconds to verify a password.
+    // This call is not retried like a read, because read attempts time out quickly and a busy node can take seconds to
+    // verify a password.
     const answer = await callWithRetry(this.context, ACCESS, 'createToken', request, {
       signal: signalOf({ signal: options.signal }),
       skipsVersionCheck: true,
@@ -298,7 +299,7 @@ async function requireGroupsKept(
   created: WithPermissions | undefined,
   undo?: () => Promise<void>,
 ): Promise<void> {
-  // An old node rejects an unknown action itself.
+  // Leave the actions out of this check, because an old node rejects an unknown action instead of ignoring it.
   const permissions = request.permissions.map((permission) => ({ ...permission, actions: [] }));
   const needed = requirementOf(OPERATIONS.createToken, { permissions });
   if (needed === undefined || created?.permissions.some(namesGroups) === true) return;

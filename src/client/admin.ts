@@ -72,7 +72,7 @@ export interface StreamInfo {
 export interface Replica {
   readonly actorId: number;
   readonly leader: boolean;
-  /** False while it is being copied. */
+  /** False while the replica is still being copied to its node. */
   readonly voter: boolean;
   /** Committed entries not yet known to be on this replica's disk. Null if the leader was unreachable. */
   readonly lag: number | null;
@@ -156,7 +156,7 @@ export function streamInfoFrom({ stream }: proto.GetStreamResponse): StreamInfo 
   };
 }
 
-/** Throws INVALID_ARGUMENT. */
+/** Validates a replica count. Throws INVALID_ARGUMENT if it is invalid. */
 export function replicasOf(replicas: number = LIMITS.streamReplicasDefault): number {
   if (Number.isInteger(replicas) && replicas >= 1 && replicas <= LIMITS.streamReplicas) return replicas;
   throw invalidArgument(`replicas: ${replicas} is not a whole number from 1 to ${LIMITS.streamReplicas}`);

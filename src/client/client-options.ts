@@ -31,8 +31,9 @@ export interface ClientOptions extends AccessOptions, DeprecatedClientOptions {
    */
   readonly compression?: boolean | undefined;
   /**
-   * The memory for the events of recently used aggregates. A command on a cached aggregate needs no read, and a load
-   * reads only new events. It changes no result. Each client from `forStream` has a cache of this size. Default: 0.
+   * The size of the cache for the events of recently used aggregates. A command on a cached aggregate needs no read,
+   * and a load reads only new events. The cache does not affect results. Each client from `forStream` has a cache of
+   * this size. Default: 0.
    */
   readonly aggregateCacheBytes?: number | undefined;
   /** How long a call may take, retries included. Default: 30 s. */
@@ -87,7 +88,7 @@ export function contextOf(options: ClientOptions): Omit<ClientContext, 'closing'
   };
 }
 
-/** The settings and connections of `parent`, with fresh state for another stream. */
+/** Builds a context that shares the settings and connections of `parent`, with fresh state for another stream. */
 export function contextForStream(parent: ClientContext, stream: string): ClientContext {
   checkText(stream, 'stream');
   checkStreamName(stream, 'stream');

@@ -88,7 +88,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
 
   constructor(options: ClientOptions = {}) {
     super();
-    // Every call in flight adds a listener.
+    // Remove the listener limit, because every call in flight adds a listener to this signal.
     setMaxListeners(0, this.closing.signal);
     const inherited = INHERITED.get(options);
     const context = inherited ?? contextOf(options);
@@ -244,7 +244,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
     return erase(this.context, selector, options);
   }
 
-  /** Lists the stream's erasures, newest first, as far as retention has kept them. */
+  /** Lists the stream's erasures, newest first, except those whose records retention has deleted. */
   erasures(options: CallOptions = {}): AsyncGenerator<Erasure, void, undefined> {
     return erasuresOf(this.context, options);
   }

@@ -9,7 +9,7 @@ import { optionsCheck } from './option-check.js';
 const PROBE_TIMEOUT_MS = 4000;
 
 export interface DiagnoseOptions extends CallOptions {
-  /** How long an event may wait before its consumer group or projection counts as stalled. Default: 60,000. */
+  /** How long an event may wait before its consumer group or projection counts as stalled. Default: one minute. */
   readonly stalledAfterMs?: number | undefined;
 }
 
@@ -21,7 +21,8 @@ export async function diagnose(context: ClientContext, options: DiagnoseOptions)
   if (stalledAfterMs !== undefined && !(Number.isSafeInteger(stalledAfterMs) && stalledAfterMs >= 1))
     throw invalidArgument(`stalledAfterMs: ${stalledAfterMs} is not a positive whole number`);
   const request = { stalledAfterMs: stalledAfterMs ?? 0 };
-  // Not sent as a read, which would time out while the node is still waiting for an unresponsive peer.
+  // This call is not retried like a read, because a read attempt would time out while the node is still waiting for an
+  // unresponsive peer.
   const { findings, checkedNodes } = await callWithRetry(
     context,
     proto.DiagnosticsServiceDefinition,

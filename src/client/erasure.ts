@@ -9,7 +9,7 @@ import { FILTER_KINDS, type FilterOptions, filterOf } from './read/filter-option
 
 const ERASURE = proto.ErasureServiceDefinition;
 
-/** Selects the events that satisfy all given options. It needs at least `ids`, a namespace, a type or a tag. */
+/** Selects the events that satisfy all given options. A selector must specify `ids`, a namespace, a type or a tag. */
 export interface ErasureSelector extends FilterOptions {
   /** Up to 10,000 event ids, as 25 digits or `counter.actor`. */
   readonly ids?: readonly string[] | undefined;
@@ -22,14 +22,14 @@ export interface EraseOptions extends CallOptions {
   readonly reason?: string | undefined;
 }
 
-/** How far one replica has come with an erasure. */
+/** One replica's progress in removing the events of an erasure from its files. */
 export interface ReplicaPurge {
   readonly actorId: number;
   /** A `pending` replica has not received the erasure yet. A `hidden` one still has the events in its files. */
   readonly state: 'unreachable' | 'pending' | 'hidden' | 'purged';
-  /** The log bytes that its running purge has read or rewritten. */
+  /** The number of log bytes that the replica's running purge has read or rewritten. */
   readonly processedBytes: number;
-  /** Why it is delayed, such as a full disk. Empty if it is not. */
+  /** Why the purge is delayed, such as a full disk. Empty if it is not delayed. */
   readonly problem: string;
 }
 
@@ -54,12 +54,12 @@ export class Erasure {
   readonly time: Date | undefined;
   /** The number of selected events. */
   readonly events: number;
-  /** The number of their parked, dead and due copies. */
+  /** The number of copies of those events: parked copies, dead letters and due copies of scheduled events. */
   readonly copies: number;
-  /** The name of the caller that requested it. */
+  /** The name of the account that requested the erasure. */
   readonly account: string;
   readonly reason: string;
-  /** False in a dry run, and if the erasure is running or was interrupted. Repeat an interrupted one. */
+  /** False in a dry run, and if the erasure is still running or was interrupted. If it was interrupted, repeat it. */
   readonly complete: boolean;
   readonly #context: ClientContext;
   readonly #incarnation: string;
@@ -121,7 +121,7 @@ export async function erase(
   checkSelector(selector, 'selector');
   const signal = signalOf(options, checkEraseOptions);
   const { ids: given, ...terms } = selector;
-  // An empty list would not narrow the selection.
+  // Reject empty lists, because an empty list would not narrow the selection.
   for (const [name, value] of Object.entries(selector))
     if (Array.isArray(value) && value.length === 0 && name !== 'exclude')
       throw invalidArgument(`selector.${name}: must not be an empty list`);

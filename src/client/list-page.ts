@@ -30,6 +30,6 @@ export async function listPage<Item extends { readonly name: string }>(
   const { limit = 0, after = '' } = options;
   if (!Number.isSafeInteger(limit) || limit < 0) throw invalidArgument('limit: must be a whole number, 0 or more');
   const page = { limit: Math.min(limit, UINT32_MAX), after };
-  // Nodes older than 0.2.0 return the whole list.
+  // Apply the paging here too, because nodes older than 0.2.0 return the whole list.
   return [...pageOf(await ask(page, { signal }), page).items];
 }

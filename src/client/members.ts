@@ -24,19 +24,19 @@ export interface NodeStatus {
   /** The number of replicas on this node. The role, term and log fields describe the stream `default`. */
   readonly streams: number;
   readonly ledStreams: number;
-  /** The number of its replicas that have no known leader. */
+  /** The number of this node's replicas that have no known leader. */
   readonly leaderlessStreams: number;
-  /** The disk space used by all its replicas. */
+  /** The disk space used by all replicas on this node. */
   readonly storedBytes: number;
   /** True while the member is drained of leadership. */
   readonly drained: boolean;
   /** True if the member was unreachable long enough for its replicas to move to other members. */
   readonly away: boolean;
-  /** Absent if the node has none. */
+  /** Absent if the node has no quarantined replicas. */
   readonly quarantinedReplicas?: readonly QuarantinedReplica[];
 }
 
-/** A corrupt replica whose replacement does not vote yet. */
+/** A corrupt replica whose replacement is not a voter yet. */
 export interface QuarantinedReplica {
   /** Empty for the cluster metadata, or if the node does not know the name yet. */
   readonly stream: string;

@@ -3,20 +3,26 @@ import { checkOptions, type Kind } from './arguments.js';
 import { intendedOption, isRestriction, stemOf } from './option-names.js';
 import { warnOnce } from './warnings.js';
 
-/** Checks an object that a caller passed as `field`. A `stream` key that names the client's own stream is harmless. */
+/**
+ * Validates an options object. `field` names it in errors. A `stream` key is accepted if it names the client's own
+ * stream.
+ */
 export type OptionsCheck = (options: unknown, field?: string, stream?: string) => void;
 
-/** The type of every key of an interface. `any` leaves the value to a more specific check. */
+/** The expected type of every key of an interface. `any` means that a more specific check validates the value. */
 export type KindsOf<Options> = { readonly [Key in keyof Options]-?: Kind | 'any' };
 
 interface ExtraKeys {
   /** Keys of a result that callers may pass back as options. They are accepted without a warning. */
   readonly echoed?: readonly string[];
-  /** Keys of a related call that callers may pass the same object to. They only cause a warning. */
+  /** Options of a related call, for callers that pass one object to both calls. These keys only cause a warning. */
   readonly shared?: readonly string[];
   /** Additional unknown keys that must be rejected instead of ignored. */
   readonly refused?: RegExp;
-  /** The object is often a program's whole configuration, so keys such as `limit` are not meant for this call. */
+  /**
+   * True if the object is often a program's whole configuration, in which keys such as `limit` are not meant for this
+   * call.
+   */
   readonly isConfiguration?: boolean;
 }
 
@@ -77,7 +83,10 @@ export function optionsCheck<Options>(kinds: KindsOf<Options>, extra: ExtraKeys 
   };
 }
 
-/** Drops the keys that have already taken effect through `applied`, so that one object can serve two calls. */
+/**
+ * Removes those of `keys` whose values equal the ones in `applied` and so have already taken effect. This lets a caller
+ * pass one options object to two calls.
+ */
 export function withoutApplied(options: unknown, applied: object, keys: readonly string[]): unknown {
   const isApplied = ([key, value]: [string, unknown]): boolean =>
     keys.includes(key) && Reflect.get(applied, key) === value;

@@ -97,7 +97,7 @@ const RESTRICTIONS = new Set(
     .map(stemOf),
 );
 
-/** Whether a key names data, a filter, a limit, a condition or a permission, so that no call may ignore it. */
+/** Whether a key names data, a filter, a limit, a condition or a permission. No call may silently ignore such a key. */
 export function isRestriction(key: string): boolean {
   return RESTRICTIONS.has(stemOf(key));
 }

@@ -1,6 +1,6 @@
 import { escapeControls } from '../base/index.js';
 
-/** Warnings can contain caller-chosen names, so their number is limited. */
+/** Limits the number of distinct warnings, because their text can contain names that the caller chose. */
 const WARNINGS_MAX = 256;
 
 const emitted = new Set<string>();

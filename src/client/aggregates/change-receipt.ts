@@ -1,17 +1,20 @@
 import type { Receipt } from '../produce/receipt.js';
 
-/** The receipt of a command. */
+/** The receipt of a command, which is a call to `change`. */
 export interface ChangeReceipt<State, Position = string> extends Receipt {
   /**
-   * The state after the appended events, computed on first access. It throws if `evolve` does, or if the events had to
-   * be read back and that failed. The command has succeeded in either case.
+   * The state after the appended events, computed on first access. Accessing it throws if `evolve` throws, or if the
+   * events had to be read back and that read failed. The command has succeeded in either case.
    */
   readonly state: State;
   /** The position after the appended events, for `expectPosition`. */
   readonly position: Position;
 }
 
-/** The properties are lazy, so that a command neither pays for them nor fails after its append. */
+/**
+ * Builds the receipt. `state` and `position` are lazy, so that a command does not spend time computing them and cannot
+ * fail after its append has succeeded.
+ */
 export function changeReceipt<State, Position>(
   receipt: Receipt,
   stateOf: () => State,

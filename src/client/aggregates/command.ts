@@ -16,8 +16,8 @@ import { Load } from './load.js';
 
 export interface CommandOptions extends CallOptions {
   /**
-   * Of all calls with this key, by one account on one stream, at most one appends. The others get its receipt, whatever
-   * `decide` would return. A call that appends nothing does not use up the key.
+   * Among the calls that one account makes on one stream with this key, at most one appends events. The other calls
+   * return its receipt, whatever `decide` would return. A call that appends nothing does not use up the key.
    */
   readonly idempotencyKey?: string | undefined;
   /**
@@ -28,7 +28,10 @@ export interface CommandOptions extends CallOptions {
 }
 
 export interface ChangeOptions extends CommandOptions {
-  /** Rejects with CONDITION_FAILED, without retrying, unless the aggregate is still at this position of a load. */
+  /**
+   * A position returned by `load`. If the aggregate has changed since, the call rejects with CONDITION_FAILED and is
+   * not retried.
+   */
   readonly expectPosition?: string | undefined;
 }
 
@@ -41,7 +44,9 @@ export interface CommandTarget<In> {
 
 export type Decide<State, In> = (state: State) => readonly In[] | Promise<readonly In[]>;
 
-/** The result of a command that has appended events, now or in an earlier call with its key. */
+/**
+ * The result of a command whose events were appended, by this call or by an earlier call with the same idempotency key.
+ */
 export interface Outcome {
   readonly receipt: Receipt;
   /** Returns the aggregates as of the receipt. Throws if they could not be read. */
@@ -51,7 +56,7 @@ export interface Outcome {
 /** Append errors that mean that the stream has changed since the load. */
 const CONFLICTS: ReadonlySet<ErrorCode> = new Set(['CONDITION_FAILED', 'POSITION_REMOVED']);
 
-/** Errors caused by the events themselves, possibly because they were decided from a stale state. */
+/** Append errors caused by the events themselves, possibly because `decide` was given a stale state. */
 const REJECTIONS: ReadonlySet<ErrorCode> = new Set([
   'INVALID_ARGUMENT',
   'SCHEMA_VIOLATION',
@@ -65,7 +70,10 @@ type Attempt =
   | { readonly kind: 'declined' }
   | { readonly kind: 'failed'; readonly error: unknown };
 
-/** Decides on the states of some aggregates, and appends the events on the condition that none of them has changed. */
+/**
+ * Calls `decide` with the states of one or more aggregates, and appends the resulting events on the condition that none
+ * of the aggregates has changed.
+ */
 export class Command<In> {
   private readonly target: CommandTarget<In>;
   private readonly loads: readonly Load<unknown>[];
@@ -101,7 +109,7 @@ export class Command<In> {
         const attempt = await this.attempt();
         if (attempt.kind === 'appended') return attempt.outcome;
         if (attempt.kind === 'outdated' || (await this.isStale())) continue;
-        // A concurrent call with the same key may have appended the events that caused this refusal.
+        // A concurrent call with the same idempotency key may have appended the events that caused this rejection.
         const receipt = await this.findReceipt();
         if (receipt !== undefined) return await this.repeated(receipt);
         if (attempt.kind === 'failed') throw attempt.error;
@@ -123,7 +131,8 @@ export class Command<In> {
     if (receipt !== undefined) return receipt;
     for (const result of results) if (result.status === 'rejected') throw result.reason;
     const { incarnation } = this.target.context;
-    // The aggregates may have been read by another client, and the conditions refer to the ids that it saw.
+    // Pin the incarnation that the aggregates were read from, because the append conditions refer to its event ids.
+    // Another client may have done the read.
     for (const { history } of this.loads) incarnation.observe(history.incarnation);
     return undefined;
   }
@@ -168,7 +177,7 @@ export class Command<In> {
   private append(inputs: readonly EventInput[], events: readonly NewEvent[]): Promise<Receipt> {
     const { idempotencyKey, signal } = this.options;
     const options = { [CONDITION_TERMS]: this.loads.map(({ condition }) => condition), idempotencyKey, signal };
-    // The data is passed on in its encoded form, so that the stored bytes are those that the history gets.
+    // Append the data in its already encoded form, so that the stored bytes equal those added to the local history.
     const encoded = inputs.map((input, at) => {
       const { data, contentType } = events[at] ?? input;
       return Object.getPrototypeOf(input) === Object.prototype
@@ -180,7 +189,8 @@ export class Command<In> {
 
   /** Brings the aggregates up to date. Rethrows the error of the append if another attempt cannot help. */
   private async afterConflict(error: FlotillaError): Promise<void> {
-    // A cached history can be from before a restore, which a read would have noticed.
+    // A cached history may predate a restore of the stream. A read would have detected that, but an append reports it
+    // as POSITION_MISMATCH.
     const wasCached = this.loads.some(({ origin }) => origin === 'cache');
     if (!CONFLICTS.has(error.code) && !(wasCached && error.code === 'POSITION_MISMATCH')) throw error;
     if (this.options.expectPosition === undefined) await this.contender.lost(error);
@@ -190,8 +200,9 @@ export class Command<In> {
   }
 
   /**
-   * Without an append, no condition has confirmed the states, so a read must. Several aggregates are then rewound to
-   * the earliest end of those reads. This gives states that all existed at one moment, however busy the aggregates are.
+   * Returns whether `decide` was given outdated states. If nothing is appended, no append condition has confirmed the
+   * states, so a read must confirm them. With several aggregates, all are rewound to the earliest end among their
+   * reads. This gives states that all existed at one moment, even if the aggregates keep changing.
    */
   private async isStale(): Promise<boolean> {
     const { loads } = this;

@@ -6,17 +6,21 @@ import { abortable, pause } from '../connection/signals.js';
 const BACKOFF_MIN_MS = 2;
 const BACKOFF_MAX_MS = 100;
 
-/** The maximum length of a turn. It prevents a deadlock if the current `decide` is waiting for the next command. */
+/**
+ * How long one command may make the next queued command wait. The limit prevents a deadlock if the running `decide` is
+ * waiting for that next command.
+ */
 const TURN_MS = 250;
 
 type ContenderContext = Pick<ClientContext, 'timeoutMs' | 'closing'>;
 
-/** For each client and contended aggregate, a promise that resolves when the last queued turn ends. */
+/** For each client and contended aggregate, a promise that resolves when the last queued command has had its turn. */
 const QUEUES = new WeakMap<ContenderContext, Map<string, Promise<void>>>();
 
 /**
- * Paces the attempts of one command. After a conflict, a client's commands on that aggregate take turns, so that n of
- * them need about n more attempts instead of n². Further conflicts come from other clients and cause a random backoff.
+ * Paces the attempts of one command. After a conflict, a client's commands on that aggregate take turns, so that n
+ * commands need about n more attempts instead of n². Any further conflict is caused by another client, and leads to a
+ * random backoff.
  */
 export class Contender {
   private readonly context: ContenderContext;

@@ -1,15 +1,18 @@
 import { type History, memoryOf } from './history.js';
 
-/** The approximate memory of an entry besides its key and events. */
+/** The approximate memory used by a cache entry, excluding its key and events. */
 const ENTRY_OVERHEAD_BYTES = 800;
 
-/** After another writer was seen, this many uses in a row must find nothing new before commands stop reading first. */
+/**
+ * After another writer's events were found, commands read before they append, until this many reads in a row have found
+ * no new events.
+ */
 const QUIET_USES = 3;
 
 export interface CachedHistory {
   readonly history: History;
   readonly eventBytes: number;
-  /** While this is above 0, a command reads first, which costs less than a conflict. */
+  /** While this is above 0, a command reads the aggregate before it appends, which costs less than a conflict. */
   readonly readsFirst: number;
 }
 

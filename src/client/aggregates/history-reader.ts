@@ -27,7 +27,7 @@ export type Reading = Pick<ReadOptions, 'consistency' | 'signal' | 'endAt'>;
 export interface Replayed<State> {
   readonly history: History;
   readonly state: State;
-  /** False if the history lacks events, because they exceeded `keepBytes`. */
+  /** False if the history is incomplete because its events exceeded `keepBytes`. */
   readonly isKept: boolean;
 }
 
@@ -53,12 +53,12 @@ export class HistoryReader<State> {
     return (supportsSubtrees(this.context) ? this.scope.subtree : undefined) ?? this.scope.fallback;
   }
 
-  /** Whether a selector is not known to miss events of the aggregate. */
+  /** Returns false if the selector is known to miss some of the aggregate's events. */
   isCurrent(selector: Selector): boolean {
     return selector.isExact || selector.key === this.scope.fallback.key;
   }
 
-  /** Returns a new state that no other code has seen. */
+  /** Builds a new state from the history. No other code has a reference to the result. */
   replay({ snapshot, events }: History): State {
     const restored = snapshot && this.snapshots?.decode(snapshot.bytes);
     if (snapshot !== undefined && restored === undefined)
@@ -78,7 +78,7 @@ export class HistoryReader<State> {
     }
   }
 
-  /** Reads the events after a history. Returns undefined if the history is no longer valid. */
+  /** Reads the events appended after the end of `earlier`. Returns undefined if that history is no longer valid. */
   async readNew(earlier: History, reading: Reading): Promise<History | undefined> {
     const { selector } = earlier;
     if (!this.isCurrent(selector)) return undefined;
@@ -101,7 +101,7 @@ export class HistoryReader<State> {
     return extended(earlier, added, started.endId);
   }
 
-  /** Returns undefined if the selector turned out to miss events. */
+  /** Reads the whole history with one selector. Returns undefined if the selector turns out to miss events. */
   private async readAllWith(
     selector: Selector,
     reading: Reading,
@@ -140,11 +140,12 @@ export class HistoryReader<State> {
     const { erasureGeneration, firstCounter } = read;
     noteGeneration(context, erasureGeneration);
     const history = { selector, snapshot, events: kept, count, lastCounter, endId, incarnation, erasureGeneration };
-    // Without the first retained counter, a later read could not tell whether retention has removed kept events.
+    // Keep the events only if the node reported its first retained counter. Without it, a later read could not tell
+    // whether retention has removed some of them.
     return { history, state, isKept: bytes < keepBytes && firstCounter > 0 };
   }
 
-  /** Passes on each batch of events, and stops early if the selector turns out to miss some. */
+  /** Calls `onEvents` with each batch, and stops early if the selector turns out to miss events. */
   private follow(read: EventRead, selector: Selector, onEvents: (events: readonly Event[]) => void): Promise<void> {
     return readEach(this.context, read, (events) => {
       if (!selector.isExact) for (const { namespace } of events) this.scope.include(namespace);
@@ -163,7 +164,7 @@ export class HistoryReader<State> {
   }
 }
 
-/** `started` is filled in when the read starts. */
+/** Builds the read options. The returned `started` object is filled in when the read starts. */
 function optionsOf(
   { filter }: Selector,
   { consistency, signal, endAt }: Reading,

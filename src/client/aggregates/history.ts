@@ -3,19 +3,19 @@ import { dueMsOf, type EventId, encodeSchedule, type NewEvent, sizeOf, withTags 
 import { Event, plainEvent } from '../read/event.js';
 import type { Selector } from './scope.js';
 
-/** The approximate memory of a kept event besides its strings and data. */
+/** The approximate memory used by an event in a history, excluding its strings and data. */
 const EVENT_OVERHEAD_BYTES = 400;
 
 export interface StoredSnapshot {
   readonly bytes: Uint8Array;
-  /** The counters of the first and the last event that it summarizes. */
+  /** The counters of the first and the last event that the snapshot summarizes. */
   readonly firstCounter: number;
   readonly lastCounter: number;
 }
 
 /**
- * What the client has read of an aggregate. It is immutable and holds no state, so any number of states can be derived
- * from it, whatever the application does to them.
+ * The snapshot and events that the client has read for an aggregate. A history is immutable and contains no state
+ * object, so any number of states can be derived from it, even if the application mutates them.
  */
 export interface History {
   readonly selector: Selector;
@@ -34,14 +34,17 @@ export interface History {
 }
 
 /**
- * Identifies the set of events. Appends change the last counter, and retention and erasure change the count. Events of
- * other aggregates change nothing.
+ * Returns a string that identifies the history's set of events. Appends change the last counter, and retention and
+ * erasure change the count. Events of other aggregates do not affect it.
  */
 export function positionOf({ incarnation, lastCounter, count }: History): string {
   return `${incarnation.slice(0, 12)}-${lastCounter}-${count}`;
 }
 
-/** Whether a decision on one history, and the condition of its append, also hold for the other. */
+/**
+ * Whether two histories are equivalent, so that a decision and an append condition based on one also hold for the
+ * other.
+ */
 export function isSame(one: History, other: History): boolean {
   return positionOf(one) === positionOf(other) && one.erasureGeneration === other.erasureGeneration;
 }
@@ -52,8 +55,8 @@ export function oldestOf({ snapshot, events }: History): number | undefined {
 }
 
 /**
- * The `after` id for conditions and further reads. Uses the end of the read instead of the aggregate's last event,
- * because retention removes it later, and the leader has less to search.
+ * Returns the `after` id for conditions and further reads. It is the end of the read instead of the aggregate's last
+ * event, because retention removes that position later and the leader has fewer events to search.
  */
 export function afterIdOf({ count, endId }: History): string | undefined {
   return count === 0 ? undefined : endId;
@@ -81,7 +84,7 @@ export function truncated(history: History, lastCounter: number, endId: string):
   return extended(start, events, endId);
 }
 
-/** Lets `evolve` see a kept event without being able to change it. */
+/** Lets `evolve` read an event of a history without being able to change it. */
 export class ReplayedEvent extends Event {
   constructor(event: Event) {
     super(event.source, event.position, event.counter, event.actor, event.timestampMs);
@@ -100,7 +103,7 @@ export class ReplayedEvent extends Event {
   }
 }
 
-/** Copies an event out of its message, which may be much larger. */
+/** Copies an event out of the message that it arrived in, so that the larger message can be freed. */
 export function detached({ source, position, counter: at, actor, timestampMs }: Event): Event {
   const event = source.eventAt(position, { counter: counter(at), actor: actorId(actor) }, timestampMs);
   return plainEvent({ ...event, data: new Uint8Array(event.data) });

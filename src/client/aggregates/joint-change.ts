@@ -13,7 +13,7 @@ interface Loadable<State = unknown> {
   load(): Promise<Loaded<State>>;
 }
 
-/** The aggregates that one command decides on, by name. */
+/** The aggregates whose states one command receives, keyed by name. */
 export interface Aggregates {
   readonly [name: string]: Loadable | readonly Loadable[];
 }
@@ -72,7 +72,8 @@ export async function changeJointly<Given extends Aggregates, In>(
 }
 
 function memberOf<In>(value: unknown, name: string, { context }: CommandTarget<In>): AnyAggregate<In> {
-  // `flotilla` and `flotilla/client` each bundle the class, so `instanceof` would refuse some aggregates.
+  // Avoid `instanceof`, which would reject some aggregates because `flotilla` and `flotilla/client` each bundle their
+  // own copy of the class.
   const aggregate = value as AnyAggregate<In> | undefined;
   const own = aggregate?.reader?.context;
   if (aggregate === undefined || own === undefined) throw invalidArgument(`aggregates.${name}: must be an aggregate`);

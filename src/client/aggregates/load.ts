@@ -22,9 +22,12 @@ function cacheOf(context: ClientContext): HistoryCache | undefined {
   return cache;
 }
 
-/** One call's view of an aggregate. It keeps the history, and hands out each state only once. */
+/** One call's view of an aggregate. It holds the history, and never returns the same state object twice. */
 export class Load<State> {
-  /** `cache`: not checked with any node. `local`: read without a quorum. Both may be stale. */
+  /**
+   * Where the history came from. `cache` was not checked with any node, and `local` was read without a quorum. Both may
+   * be stale.
+   */
   origin: 'cache' | 'local' | 'quorum' = 'quorum';
   private readonly reader: HistoryReader<State>;
   private readonly signal: AbortSignal | undefined;
@@ -32,7 +35,7 @@ export class Load<State> {
   /** Part of the cache key, because another token may have other permissions. */
   private token = '';
   private current: History | undefined;
-  /** The state that the read produced, until it is handed out. */
+  /** The state that the read produced, until {@link takeState} returns it. */
   private unseen: { readonly state: State } | undefined;
   private isCacheable = true;
 
@@ -55,13 +58,13 @@ export class Load<State> {
     return {
       after: after === undefined ? undefined : parseEventId(after, 'after'),
       erasureGeneration: history.erasureGeneration,
-      // A read would have noticed if retention had removed some of the events.
+      // Only a cached history needs the retention check, because a read detects removed events itself.
       retainedFrom: this.origin === 'cache' ? oldest : undefined,
       ...history.selector.condition,
     };
   }
 
-  /** Returns a state that no other code has seen. */
+  /** Returns a state to which no other code has a reference. */
   takeState(): State {
     const { unseen } = this;
     this.unseen = undefined;
@@ -80,13 +83,14 @@ export class Load<State> {
     const { first, lastAcknowledgedId } = this.reader.context.incarnation;
     const needsRead = this.cache === undefined || (await this.restore());
     if (!needsRead && this.history.endId >= minId) return;
-    // The first read pins the stream's incarnation, which a stale node might get wrong.
+    // The client's first read is not local, because it pins the stream's incarnation, which a stale node might get
+    // wrong.
     await this.update(first === '' ? undefined : 'local');
     const { endId } = this.history;
     if (this.origin === 'local' && (endId < lastAcknowledgedId || endId < minId)) await this.update(undefined);
   }
 
-  /** Reads what is new, and returns whether a decision on the earlier history is outdated. */
+  /** Reads any new events, and returns whether a decision based on the earlier history is outdated. */
   async refresh(consistency: Reading['consistency']): Promise<boolean> {
     const earlier = this.history;
     await this.update(consistency);
@@ -135,7 +139,7 @@ export class Load<State> {
     this.rewind(lastId);
   }
 
-  /** Takes the history from the cache, and returns whether a command should still read first. */
+  /** Loads the history from the cache, and returns whether a command should still read before it appends. */
   private async restore(): Promise<boolean> {
     const { context, selector } = this.reader;
     const { tokens } = context.cluster;
@@ -173,8 +177,8 @@ export class Load<State> {
   }
 
   /**
-   * Only a node can tell whether a snapshot is still trusted, so none is cached. An aggregate with snapshots uses them
-   * instead of the cache once one is due.
+   * Whether a history may be cached. One with a snapshot may not, because only a node can tell whether the snapshot is
+   * still valid. Once an aggregate has enough events for a snapshot, it uses snapshots instead of the cache.
    */
   private suitsCache({ snapshot, count, incarnation }: History): boolean {
     const { context, snapshots } = this.reader;

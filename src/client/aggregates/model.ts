@@ -40,7 +40,7 @@ const checkAggregateOptions = optionsCheck<AggregateOptions>(AGGREGATE_KINDS);
 /** Returns the state after an event. It may modify the previous state and return that. */
 export type Evolve<State, Out> = (state: State, event: Out) => State;
 
-/** What the application says about an aggregate. */
+/** The application's definition of an aggregate. */
 export interface Model<State, Out> {
   readonly of: AggregateScope;
   readonly form: EventForm<Out, never>;
@@ -66,7 +66,7 @@ export class Fold<State> {
     this.model = model;
   }
 
-  /** Returns an initial state that no other replay has. */
+  /** Returns an initial state that is not shared with any other replay. */
   begin(): State {
     const { initial, options } = this.model;
     return options?.clone === undefined ? copyOfState(initial, warnOfSharing) : (options.clone(initial) ?? initial);

@@ -5,7 +5,10 @@ import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import { warnOnce } from '../warnings.js';
 
-/** Nodes older than 0.2.0 report retention only in a separate call. This limits how often it is made just to warn. */
+/**
+ * Nodes older than 0.2.0 report retention only in a separate call. If that call can only lead to a warning, it is made
+ * at most once per this interval.
+ */
 const CHECK_INTERVAL_MS = 1000;
 
 const lastCheckMs = new WeakMap<ClientContext, number>();

@@ -21,7 +21,10 @@ type QueryScope = Exclude<AggregateScope, string>;
 
 const checkScope = optionsCheck<QueryScope>({ glob: 'any', subtree: 'any', types: 'any', tags: 'any', anyOf: 'any' });
 
-/** Each level needs two globs, and a condition can have at most 16. */
+/**
+ * The maximum depth of path components with a leading dot. Each level needs two globs, and a condition can have at most
+ * 16.
+ */
 const DOTTED_LEVELS_MAX = 7;
 
 /** Selects an aggregate's events in reads and conditions. */
@@ -30,7 +33,7 @@ export class Selector {
   readonly condition: ConditionTerms;
   /** Whether the condition covers every event that the filter selects. */
   readonly isExact: boolean;
-  /** Equal for equal filters. */
+  /** A string that is the same for selectors with the same filter. */
   readonly key: string;
   private query: Query | undefined;
 
@@ -49,12 +52,13 @@ export class Selector {
 }
 
 /**
- * The selectors of an aggregate. Before cluster version 5, a subtree has to be selected with globs. Wildcards skip
- * components with a leading dot, so each such level below the namespace needs more globs. Reads look one level further
- * than has been seen. Conditions cover the levels that have been seen, which a restricted caller may be limited to.
+ * The selectors of an aggregate. Before cluster version 5, a subtree has to be selected with globs. Wildcards do not
+ * match path components with a leading dot, so each level of such components below the namespace needs more globs.
+ * Reads select one level more than has been seen so far. Conditions cover only the levels that have been seen, because
+ * a restricted caller may have no access to deeper ones.
  */
 export class Scope {
-  /** Undefined if the scope is not a namespace, or nodes would refuse it as a subtree. */
+  /** Undefined if the scope is not a namespace, or if nodes would reject that namespace as a subtree. */
   readonly subtree: Selector | undefined;
   /** Names the aggregate in errors, and identifies it among the client's contended aggregates. */
   readonly name: string;
@@ -80,7 +84,10 @@ export class Scope {
       this.subtree = new Selector({ subtree: root }, { globs: [], subtrees: [root] });
   }
 
-  /** The selector to use if `subtree` cannot be. It is replaced when {@link include} finds a deeper dotted level. */
+  /**
+   * The selector to use if `subtree` is unavailable. It is replaced when {@link include} finds a deeper level of path
+   * components with a leading dot.
+   */
   get fallback(): Selector {
     this.general ??= dottedSelector(this.name, this.dottedLevels);
     return this.general;

@@ -44,7 +44,8 @@ export class SnapshotRead<State> extends EventRead {
     const { filter } = request;
     this.coverage.globs = filter?.globs ?? [];
     this.coverage.filter = filter && (needsVersion5(filter) || filter.types.length > 0) ? filter : undefined;
-    // A resumed read keeps its original end, and another node's snapshot might be newer than that.
+    // Ask for a snapshot only on the first attempt. A resumed read keeps its original end, and another node's snapshot
+    // might lie past that end.
     return this.coverage.incarnation === '' ? { ...request, snapshotKey: this.key } : request;
   }
 

@@ -74,7 +74,10 @@ export class Snapshots<State> {
     this.options = options;
   }
 
-  /** The key covers the initial state and the event definitions, so that changing them needs no new version. */
+  /**
+   * Returns the snapshot key. It depends on the initial state and the event definitions, so the application need not
+   * change `version` when it changes them.
+   */
   keyFor(initial: State): string {
     return `${this.label}#${crc32(this.signature + this.describe(initial)).toString(36)}`;
   }
@@ -82,7 +85,7 @@ export class Snapshots<State> {
   /** Returns a new state on each call, or undefined if the snapshot cannot be used. */
   decode(bytes: Uint8Array): Counted<State> | undefined {
     try {
-      // Buffers in the state would otherwise be views of `bytes`.
+      // Copy the bytes, because buffers in the state would otherwise be views of `bytes`.
       const [count, data] = unpackState(Buffer.from(bytes)) as [unknown, unknown];
       if (typeof count !== 'number') throw new Error('it has an unknown format');
       if (this.options.deserialize === undefined) return { state: data as State, count };
@@ -96,7 +99,7 @@ export class Snapshots<State> {
     }
   }
 
-  /** Makes one short attempt, and never rejects. */
+  /** Saves a snapshot with a single short attempt. Never rejects. */
   async save(
     key: string,
     state: Counted<State>,
@@ -131,7 +134,7 @@ export class Snapshots<State> {
         isObject(initial) && this.options.serialize !== undefined ? this.options.serialize(initial) : initial;
       return JSON.stringify(data, describeValue);
     } catch {
-      // The state is circular, or `serialize` expects one with events.
+      // The initial state is circular, or `serialize` only handles states to which events have been applied.
       return '';
     }
   }
@@ -155,7 +158,7 @@ export class Snapshots<State> {
 
 /** A replacer that keeps the values which JSON would lose. */
 function describeValue(this: Record<string, unknown>, key: string, value: unknown): unknown {
-  // An initial date is often the current time, which would give every load another key.
+  // Ignore the value of a date. It is often the current time, which would give every load a different key.
   if (this[key] instanceof Date) return 'Date';
   if (value instanceof Map || value instanceof Set) return [...value];
   return isObject(value) ? value : `${typeof value} ${typeof value === 'function' ? '' : String(value)}`;

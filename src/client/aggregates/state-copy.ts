@@ -13,7 +13,7 @@ export function copyOfState<State>(original: State, onShared: (instance: object)
     return copy ?? value;
   };
   const state = copyOf(original) as State;
-  // The iteration includes the entries that it adds, so deep states need no recursion.
+  // The loop also visits the entries that are added while it runs, so deep states need no recursion.
   for (const [source, copy] of copies) fill(source, copy, copyOf);
   return state;
 }
@@ -24,7 +24,7 @@ function fill(source: object, copy: object, copyOf: (value: unknown) => unknown)
   else if (Array.isArray(copy)) for (let at = 0; at < copy.length; at++) copy[at] = copyOf(copy[at]);
   else if (!ArrayBuffer.isView(copy))
     for (const key of Reflect.ownKeys(source)) {
-      // Descriptors keep getters working.
+      // Copy property descriptors, so that getters keep working.
       const property = Object.getOwnPropertyDescriptor(source, key) ?? {};
       if (isObject(property.value)) property.value = copyOf(property.value);
       Object.defineProperty(copy, key, property);
@@ -39,7 +39,7 @@ export function isFrozenConstant(value: object): boolean {
   return Object.isFrozen(value) && !Object.values(value).some(isObject);
 }
 
-/** Containers are filled later. Returns undefined if the value cannot be copied. */
+/** Makes a shallow copy. Containers are filled later. Returns undefined if the value cannot be copied. */
 function shallowCopyOf(value: object): object | undefined {
   const prototype: object | null = Object.getPrototypeOf(value);
   if (prototype === null || Object.getPrototypeOf(prototype) === null)

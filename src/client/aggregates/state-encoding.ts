@@ -15,9 +15,12 @@ export function encodeState(state: unknown): Uint8Array {
   return bytes;
 }
 
-/** Throws for values that encoding would lose and that a deep comparison would miss or could not identify. */
+/**
+ * Throws if the state contains a value that encoding would lose, and that a deep comparison would miss or could not
+ * identify.
+ */
 function requirePlainData(state: unknown): void {
-  // The iteration includes the values that it adds.
+  // The loop also visits the values that are added while it runs.
   const values = new Set([state]);
   for (const value of values) {
     if (typeof value === 'function' || typeof value === 'symbol') throw unsupported(`a ${typeof value}`);

@@ -19,7 +19,10 @@ export function askForSubtrees(context: ClientContext, signal: AbortSignal | und
   return supportsSubtrees(context) || ASKED.has(context.pool) ? undefined : ask(context, signal);
 }
 
-/** Only nodes on which version 5 is active report an erasure generation, so a load notices a later upgrade. */
+/**
+ * Records that cluster version 5 is active if a read reported an erasure generation, which nodes do only from that
+ * version on. This is how a load notices a later upgrade.
+ */
 export function noteGeneration({ pool }: ClientContext, erasureGeneration: number | undefined): void {
   if (erasureGeneration !== undefined) pool.activeVersion = Math.max(pool.activeVersion, VERSION_5);
 }
@@ -30,7 +33,7 @@ async function ask(context: ClientContext, signal: AbortSignal | undefined): Pro
     const listed = await callWithRetry(context, proto.ClusterServiceDefinition, 'listMembers', {}, { signal });
     pool.activeVersion = Math.max(pool.activeVersion, listed.activeVersion);
   } catch (error) {
-    // If the node only refuses this call, the read can still succeed. Any other failure would repeat itself.
+    // If the node rejects only this call, the read can still succeed. Any other failure would also affect the read.
     const { code } = toFlotillaError(error);
     if (code !== 'PERMISSION_DENIED' && code !== 'UPGRADE_NEEDED' && !isUnknownMethod(toFlotillaError(error)))
       throw error;

@@ -5,14 +5,15 @@ import { callNode, unsupported, withRetry } from './call-with-retry.js';
 import type { ClientContext } from './retry-state.js';
 
 /**
- * Resolves once the cluster has activated a version, so that no member can ignore a field of that version. Rejects with
- * UPGRADE_NEEDED. Returns undefined if the version is already known to be active, because it never decreases.
+ * Resolves once the cluster has activated the required version, so that no member can ignore a field of that version.
+ * Rejects with UPGRADE_NEEDED. Returns undefined if the version is already known to be active, since the active version
+ * never decreases.
  */
 export function whenActive(context: ClientContext, needed: Requirement): Promise<void> | undefined {
   const { pool } = context;
   if (pool.activeVersion >= needed.version) return undefined;
   let mayActivate = false;
-  // A newly formed or upgraded cluster raises its version within moments.
+  // Retry briefly, because a newly formed or upgraded cluster raises its version within moments.
   const shouldRetry = ({ code }: FlotillaError, waitedMs: number): boolean =>
     code === 'UPGRADE_NEEDED' && mayActivate && waitedMs < Math.min(LIMITS.clientUpgradeMs, context.timeoutMs / 2);
   return withRetry(context, { isRead: true, shouldRetry }, async (retry) => {

@@ -50,7 +50,7 @@ export class CallBacklog {
     this.unanswered--;
   }
 
-  /** Removes and returns the waiting calls of one stream, or of all. */
+  /** Removes and returns the waiting calls of one stream, or of all streams if `stream` is undefined. */
   drain(stream: string | undefined): MultiplexedCall[] {
     const streams = stream === undefined ? [...this.streams.values()] : [this.streams.get(stream)];
     const drained = streams.flatMap((calls) => calls?.waiting.drain() ?? []);

@@ -15,7 +15,9 @@ export interface RetryCallOptions extends RetryOptions {
   readonly attemptMs?: number;
   /** Sends the request without first checking that the node supports the features that it uses. */
   readonly skipsVersionCheck?: boolean;
-  /** The request as the operation's requirements read it, if the protocol message has another shape. */
+  /**
+   * The object to check against the operation's version requirements, if the protocol message has a different shape.
+   */
   readonly checkedAs?: object;
 }
 

@@ -13,7 +13,7 @@ interface DiscoveryContext {
   readonly closing: AbortSignal;
 }
 
-/** The pool is described here because it imports this file. */
+/** Declares the part of the connection pool that is needed here. Importing its type would create an import cycle. */
 interface PooledContext extends DiscoveryContext {
   readonly pool: {
     connection(address: string, lane: 'calls'): Connection;

@@ -12,13 +12,16 @@ export interface MultiplexedCallOptions {
   readonly timeoutMs: number;
 }
 
-/** The stream that carries a call. */
+/** The shared gRPC stream that carries a call. */
 export interface CallCarrier {
   addCredit(call: MultiplexedCall, bytes: number): void;
   cancel(call: MultiplexedCall): void;
 }
 
-/** A get or a read on a shared stream. Buffers encoded responses, and returns credit as they are consumed. */
+/**
+ * A get or a read on a shared gRPC stream. Buffers encoded responses, and returns flow control credit as they are
+ * consumed.
+ */
 export class MultiplexedCall {
   /** Zero until the call is sent, because the node requires ascending ids. */
   id = 0;
@@ -84,7 +87,9 @@ export class MultiplexedCall {
   }
 }
 
-/** A small view would keep the whole message alive, including the responses of other calls. */
+/**
+ * Copies a small view, which would otherwise keep the whole message in memory, including the responses of other calls.
+ */
 function detached(view: Uint8Array): Uint8Array {
   if (view.byteLength * 2 > view.buffer.byteLength) return view;
   const copy = Buffer.allocUnsafeSlow(view.byteLength);

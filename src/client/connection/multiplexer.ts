@@ -94,7 +94,8 @@ export class Multiplexer implements CallCarrier {
     this.clearTimeoutOf(call);
     if (response.byteLength > 0) call.push(response);
     if (!done) return;
-    // A stopping node waits for its streams to end. A starting node sends its cluster id only on a new stream.
+    // Stop using this gRPC stream. A node that is shutting down waits for its streams to end, and a node that is
+    // starting sends its cluster id only on a new stream.
     if (failure?.code === 'SHUTTING_DOWN' || failure?.code === 'NOT_READY') this.isRetired = true;
     call.end(failure && failureFromProto(failure));
     this.remove(call);
@@ -118,7 +119,10 @@ export class Multiplexer implements CallCarrier {
     if (this.calls.size === 0) this.close();
   }
 
-  /** The stream's waiting calls fail too, so that they move to another node instead of timing out in waves. */
+  /**
+   * Fails a call that has timed out, and the queued calls for the same event stream. They then move to another node
+   * together instead of timing out in waves.
+   */
   private timeOut(call: MultiplexedCall): void {
     const message = `${this.address} has not answered within ${call.terms.timeoutMs} ms`;
     const failure = new FlotillaError('DEADLINE_EXCEEDED', message);
@@ -147,7 +151,7 @@ export class Multiplexer implements CallCarrier {
     while (this.isWritable && this.commands.length > 0) {
       const blocked = this.stream.send({ commands: this.commands.splice(0, LIMITS.multiplexCommands) });
       this.isWritable = blocked === undefined;
-      // `run` reports a broken stream.
+      // Ignore the error, because `run` reports a broken stream.
       blocked?.then(() => this.resume()).catch(() => undefined);
     }
   }

@@ -15,20 +15,20 @@ const MESSAGE_BYTES = 512 * 1024;
 
 /**
  * The client side of one MultiplexProduce stream. One message is written at a time, and the batches that arrive
- * meanwhile share the next. Calls take turns, one batch each.
+ * meanwhile are sent together in the next message. Calls are served round-robin, one batch each.
  */
 export class ProduceMultiplexer implements ProduceCarrier {
   readonly busy = new Set<SharedProduceCall>();
   private readonly address: string;
   private readonly stream: Stream;
   private readonly calls = new Map<number, SharedProduceCall>();
-  /** Settles `open` for the calls that the node has not confirmed. */
+  /** Callbacks that settle `open`, for the calls that the node has not confirmed yet. */
   private readonly opening = new Map<number, (failure?: FlotillaError) => void>();
   /** Commands that open and end calls. They precede waiting batches. */
   private readonly control: proto.ProduceCommand[] = [];
   private readonly turns = new Set<SharedProduceCall>();
   private readonly stallTimer: NodeJS.Timeout;
-  /** The callbacks of the message that is being written. */
+  /** The `written` callbacks of the batches in the message that is being written. */
   private writing: Map<number, () => void> | undefined;
   private lastId = 0;
   private readonly flushTask = new CoalescedTask(() => {
@@ -71,7 +71,7 @@ export class ProduceMultiplexer implements ProduceCarrier {
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => {
         settle(new FlotillaError('UNREACHABLE', `${this.address} can't be reached within ${timeoutMs} ms`));
-        // Otherwise, retries would keep adding commands to a stream that may never send them.
+        // Stop using this stream. Otherwise, retries would keep adding commands that it may never send.
         this.retire();
         call.close();
       }, timeoutMs);
@@ -118,7 +118,7 @@ export class ProduceMultiplexer implements ProduceCarrier {
     else if (content?.$case === 'opened') this.opening.get(callId)?.();
     else if (content?.$case === 'ended') {
       const { failure } = content.value;
-      // A stopping node waits for its streams to end.
+      // Stop using this stream, because a node that is shutting down waits for its streams to end.
       if (failure?.code === 'SHUTTING_DOWN') this.retire();
       this.finish(call, failure && failureFromProto(failure));
     }
@@ -161,7 +161,7 @@ export class ProduceMultiplexer implements ProduceCarrier {
       bytes += next.bytes.byteLength;
     }
     this.stallTimer.refresh();
-    // `run` reports a broken stream.
+    // Ignore the result, because `run` reports a broken stream.
     void this.stream.send({ commands }, () => {
       for (const written of writing.values()) written();
       this.flush();
@@ -171,7 +171,8 @@ export class ProduceMultiplexer implements ProduceCarrier {
   private reportStall(): void {
     if (this.writing === undefined) return;
     for (const call of this.turns) call.stalled();
-    // A single large batch may just be slow to upload.
+    // Start the response timeouts only if the message has several batches. A single large batch may just be slow to
+    // upload.
     if (this.writing.size > 1) for (const written of this.writing.values()) written();
   }
 }

@@ -7,11 +7,11 @@ export interface ReadTarget {
   inFlight: number;
   /** `unknown` until a probe has shown that the client can reach it. */
   state: 'unknown' | 'probing' | 'usable';
-  /** It is not probed again before this time. */
+  /** The node is not probed again before this time. */
   avoidedUntilMs: number;
 }
 
-/** Reads go to a node in runs of this length, so that they still share messages. */
+/** This many consecutive reads go to the same node, so that they can still share messages. */
 const RUN_READS = 8;
 
 /** The list of replicas is requested after this many reads, so that a client with few reads never spreads them. */
@@ -20,8 +20,8 @@ const LISTING_INTERVAL_MS = 1000;
 const LISTING_LIFETIME_MS = 5000;
 
 /**
- * Chooses the node for each small read of one stream. The client's preferred node, its home, serves them all unless it
- * is busy or has many of them in flight. Further reads then go to the replicas that it has listed.
+ * Chooses the node for each small read of one stream. The client's preferred node, called the home node, serves all of
+ * them unless it is busy or has many in flight. Further reads then go to the replicas that the home node has listed.
  */
 export class ReadSpreader {
   private home = targetAt('');
@@ -39,7 +39,7 @@ export class ReadSpreader {
     return this.home;
   }
 
-  /** Counts a read. Returns true if it must go to the home and request the list of replicas. */
+  /** Counts a read. Returns true if it must go to the home node and request the list of replicas. */
   mustAsk(nowMs: number): boolean {
     if (++this.readsSinceAsked < READS_PER_LISTING || nowMs < this.askedMs + LISTING_INTERVAL_MS) return false;
     this.readsSinceAsked = 0;
@@ -51,7 +51,7 @@ export class ReadSpreader {
     if (home !== this.home) return;
     const addresses = listing?.replicas.slice(0, LIMITS.streamReplicas) ?? [];
     const kept = this.replicas.filter(({ address }) => addresses.includes(address));
-    // A random order, so that clients with one read in flight do not all choose the same replica.
+    // Shuffle the replicas, so that clients with one read in flight do not all choose the same one.
     for (const address of addresses)
       if (!kept.some((each) => each.address === address))
         kept.splice(Math.floor(Math.random() * (kept.length + 1)), 0, targetAt(address));
@@ -63,7 +63,8 @@ export class ReadSpreader {
   /** Returns the least loaded node. Calls `probe` for replicas that are needed but have not been reached yet. */
   choose(isLocal: boolean, nowMs: number, probe: (target: ReadTarget) => void): ReadTarget {
     const { home, listing } = this;
-    // Only the leader is never behind a replica. A follower could later return less than the replica just did.
+    // Spread local reads only if the home node is the leader, which is never behind a replica. A follower could later
+    // return fewer events than the replica just did.
     if (nowMs > this.listedMs + LISTING_LIFETIME_MS || (isLocal && !listing.isLeader)) return home;
     let best = home;
     let leastRuns = runsOf(home) + Number(listing.isBusy);

@@ -22,7 +22,7 @@ export interface ReadAttempt {
   readonly connectTimeoutMs: number;
   /** How long the node may take to start responding, once it is connected. */
   readonly beginTimeoutMs: number;
-  /** Any of these ends the attempt with CANCELLED. So does closing the client. */
+  /** Aborting any of these signals ends the attempt with CANCELLED, as does closing the client. */
   readonly signals: readonly (AbortSignal | undefined)[];
 }
 
@@ -48,7 +48,10 @@ export function eventResponses(attempt: ReadAttempt, request: proto.ReadRequest)
   };
 }
 
-/** An older node would ignore the new terms of a filter and return too many events. A newer one checks its cluster. */
+/**
+ * Checks that the node supports the request. An older node would ignore the new terms of a filter and return too many
+ * events. A newer node checks the cluster version itself.
+ */
 async function requireSupport(
   { context, address, beginTimeoutMs, signals }: ReadAttempt,
   needed: Requirement,

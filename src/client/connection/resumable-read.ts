@@ -4,8 +4,8 @@ import { type ClientContext, type RetryOverride, RetryState } from './retry-stat
 
 /**
  * The timeout for a read's first response, as a multiple of the usual response timeout. The node may be waiting for a
- * new leader, which is elected within 1.25 election timeouts. If one node has used up this time, the next one gets only
- * the usual timeout, because the election is over by then.
+ * new leader, which is elected within 1.25 election timeouts. If one node has used up this time, the next node gets
+ * only the usual timeout, because the election is over by then.
  */
 const FIRST_RESPONSE_TIMEOUT_FACTOR = 1.65;
 

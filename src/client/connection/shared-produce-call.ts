@@ -6,7 +6,7 @@ import type { ProduceCall, ProduceCallEvents } from './produce-call.js';
 /** Leaves room for the other commands of a message. An oversized message would end the stream for all calls. */
 const REQUEST_BYTES_MAX = MESSAGE_BYTES_MAX - LIMITS.messageSlackBytes;
 
-/** The stream that carries a call. */
+/** The shared gRPC stream that carries a call. */
 export interface ProduceCarrier {
   /** The calls with requests in flight. */
   readonly busy: Set<SharedProduceCall>;

@@ -54,7 +54,10 @@ class SpreadRead implements Responses<proto.ReadResponse> {
     return eventResponses(this.attempt, this.asks ? { ...this.request, listTargets: true } : this.request);
   }
 
-  /** A replica must confirm a read with the default consistency, because the home node might be able to. */
+  /**
+   * Opens the read on the chosen replica. The default consistency becomes `confirmed`, because the home node might be
+   * able to confirm a read that the replica cannot.
+   */
   private openAtReplica(isLocal: boolean): Responses<proto.ReadResponse> {
     const { attempt, request } = this;
     const { incarnation } = attempt.context;
@@ -76,7 +79,10 @@ class SpreadRead implements Responses<proto.ReadResponse> {
     return response;
   }
 
-  /** A read that has started is resumed like any other. Otherwise the home node decides whether the error stands. */
+  /**
+   * Handles a failure of the replica. If the read has started, the error is rethrown and the read resumes as usual.
+   * Otherwise the read is repeated on the home node, whose result is final.
+   */
   private replicaFailed(error: unknown, isFirst: boolean): Promise<Response> {
     const { code, reason, retryable, uncertain } = toFlotillaError(error);
     if (code === 'CANCELLED') throw error;

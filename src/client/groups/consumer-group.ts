@@ -123,7 +123,10 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
     return info;
   }
 
-  /** Omits what only grows, because an old instance would otherwise remove what a newer one has added. */
+  /**
+   * Stores the given settings, except a growing filter and a derived order. An older instance of the application would
+   * otherwise remove what a newer instance has added to them.
+   */
   private async applySettings(settings: proto.GroupSettings, options: CallOptions): Promise<void> {
     const request = { stream: this.context.stream, name: this.name };
     const { group } = await callWithRetry(this.context, GROUP, 'getGroup', request, { signal: signalOf(options) });
@@ -139,7 +142,10 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
     return infoOf(await callWithRetry(this.context, GROUP, 'getGroup', request, asking));
   }
 
-  /** Changes the given settings. Running jobs keep their events, and block their keys under a new order. */
+  /**
+   * Changes the given settings. Running handlers keep their events. If the order changes, those events block later
+   * events with the same key under the new order.
+   */
   async set(changes: GroupChanges, options: CallOptions = {}): Promise<GroupInfo> {
     checkGroupChanges(changes, 'changes', this.context.stream);
     return await this.store(settingsOf(this.form.plainTerms?.(changes) ?? changes, this.entityKeys), options);
@@ -147,7 +153,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
 
   /**
    * Stores the filter that this object was created with, and keeps the position. Use it to narrow a filter that has
-   * grown, once no instance needs the other events.
+   * grown, once no instance needs the additional events.
    */
   async setFilter(options: CallOptions = {}): Promise<GroupInfo> {
     const { filter } = settingsOf(this.options, this.entityKeys);
@@ -211,7 +217,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
     return await listJobs(this.context, this.name, options);
   }
 
-  /** Retries failed events without waiting for their backoff, and returns their number. Default: all of them. */
+  /** Retries failed events without waiting for their backoff, and returns their number. By default, all are retried. */
   async retryNow(selection: JobSelection = {}): Promise<number> {
     return await changeJobs(this.context, this.name, 'retryJobs', selection);
   }

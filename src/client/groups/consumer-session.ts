@@ -64,7 +64,9 @@ export class ConsumerSession {
   private readonly batches = new Map<Verb, Batch>();
   private state: 'joining' | 'joined' | 'stopping' | 'leaving' | 'closed' = 'joining';
   private watch: FailureDetector | undefined;
-  /** The credit that the leader has not used yet, and the credit that the worker wants it to have. */
+  /**
+   * The credit (number of events) that the leader has not used yet, and the credit that the worker wants it to have.
+   */
   private credit = 0;
   private wanted = 0;
   private creditCancelled: Promise<unknown> | undefined;
@@ -147,7 +149,8 @@ export class ConsumerSession {
   }
 
   /**
-   * Queues a settlement. Those of the same type in one event loop turn share a request and a promise. Never rejects.
+   * Queues a settlement. Settlements of the same type in one event loop turn share a request and a promise. Never
+   * rejects.
    */
   answer(verb: Verb, id: number): Promise<Failures> {
     let batch = this.batches.get(verb);

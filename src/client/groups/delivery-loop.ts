@@ -4,9 +4,12 @@ import type { Delivery } from './delivery.js';
 import type { WorkerOptions } from './worker.js';
 
 export interface LoopOptions {
-  /** The number of additional events to buffer. Waiting uses up neither their timeout nor an attempt. Default: 1. */
+  /**
+   * The number of additional events to buffer. A buffered event's timeout does not run, and waiting does not count as
+   * an attempt. Default: 1.
+   */
   readonly prefetch?: number | undefined;
-  /** Ends the loop when it requests the next event. */
+  /** Aborting this signal ends the loop when the next event is requested. */
   readonly signal?: AbortSignal | undefined;
   /** How long the current iteration may continue after a stop. It works as in `run()`. */
   readonly stopTimeoutMs?: number | undefined;
@@ -34,7 +37,7 @@ export function deliveryLoop<Out, In>(
   const stop = new AbortController();
   const loop = yieldDeliveries(run, options, stop);
   const leave = loop.return.bind(loop);
-  // A generator that is waiting for an event would handle `return` only after that event.
+  // Override `return`, because a generator that is waiting for an event would handle it only after that event arrives.
   return Object.assign(loop, {
     return: () => {
       stop.abort();

@@ -5,7 +5,10 @@ import { tryRefreshMembers } from '../connection/member-discovery.js';
 import type { ClientContext } from '../connection/retry-state.js';
 
 const TICK_MS = 200;
-/** Silence is measured in ticks, so time that a handler blocks this process does not count against the node. */
+/**
+ * Silence is measured in timer ticks, so that time during which a handler blocks this process does not count against
+ * the node.
+ */
 const PROBE_TICKS = 2;
 const SUSPECT_TICKS = 4;
 const LIMIT_TICKS = (LIMITS.clientKeepaliveTimeMs + LIMITS.clientKeepaliveTimeoutMs) / TICK_MS;
@@ -19,8 +22,8 @@ export interface FailureDetectorOptions {
 }
 
 /**
- * Detects that a consumer's node has stopped responding. Disconnecting ends all leases, so it fails over after a short
- * silence only if another node can reach a working leader.
+ * Detects that a consumer's node has stopped responding. Disconnecting ends all of the consumer's leases, so after a
+ * short silence the detector fails over only if another node can reach a working leader.
  */
 export class FailureDetector {
   private readonly options: FailureDetectorOptions;
@@ -73,12 +76,14 @@ export class FailureDetector {
     if (address === undefined) return;
     const connection = pool.connection(address, 'calls');
     try {
-      // Only a confirmed leader returns NOT_FOUND, and a nonexistent consumer group has no backlog to count.
+      // Ask for a consumer group that does not exist. Only a confirmed leader returns NOT_FOUND, and the call is cheap
+      // because there is no backlog to count.
       const call = { timeoutMs: SUSPECT_TICKS * TICK_MS, signal };
       await connection.unaryOf(proto.GroupServiceDefinition, 'getGroup', { stream, name: '' }, call);
     } catch (error) {
       const { code } = toFlotillaError(error);
-      // If the silent node is that leader and has just recovered, its response arrives within a full tick.
+      // A leader is working. If that leader is the silent node and has just recovered, its response arrives within one
+      // full tick.
       if (code === 'NOT_FOUND') silence.limit = Math.min(silence.limit, silence.ticks + 2);
       if (code === 'UNREACHABLE') pool.dropIfBroken(connection);
     }

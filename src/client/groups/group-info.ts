@@ -38,7 +38,7 @@ export interface GroupInfo extends FilterInfo {
   readonly redelivered: number;
   /** The number of unsettled events with a failed attempt. See `jobs()`. */
   readonly failing: number;
-  /** The number of events that wait because no connected consumer knows them. */
+  /** The number of events that are waiting because no connected consumer has a definition for them. */
   readonly declined: number;
   /** The number of events currently parked. */
   readonly parked: number;

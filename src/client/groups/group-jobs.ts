@@ -19,13 +19,16 @@ export interface GroupJob {
   readonly id: string;
   readonly namespace: string;
   readonly type: string;
-  /** `retrying`: it failed, and waits for its backoff or a consumer. `declined`: no connected consumer knows it. */
+  /**
+   * `retrying`: the event failed, and is waiting for its backoff or for a consumer. `declined`: no connected consumer
+   * has a definition for the event.
+   */
   readonly state: (typeof STATES)[number];
   /** The number of the running attempt, or of the next one. */
   readonly attempt: number;
   /** Empty if no attempt has failed under the current leader. */
   readonly lastError: string;
-  /** The end of the backoff. Absent if the event is not waiting for one. */
+  /** The end of the backoff. Absent if the event is not in a backoff. */
   readonly nextTryAt?: Date;
   /** The name or address of the consumer that holds the event, or empty. */
   readonly consumer: string;
@@ -55,7 +58,7 @@ export async function listJobs(context: ClientContext, name: string, options: Jo
   }));
 }
 
-/** Resolves with the number of events affected. */
+/** Retries or parks the selected events, and resolves with the number of events affected. */
 export async function changeJobs(
   context: ClientContext,
   name: string,

@@ -26,8 +26,9 @@ export type GroupStart =
   | { readonly since: Date | number | string };
 
 /**
- * Names the events that keep their order. A template such as `/orders/{id}` orders each match together with everything
- * below it. `tag` orders the events that share a tag with this prefix, optionally only within the template `namespace`.
+ * Selects events that are delivered in order relative to each other. A template such as `/orders/{id}` orders each
+ * matching namespace together with everything below it. `tag` orders the events that share a tag with this prefix,
+ * optionally only within the template `namespace`.
  */
 export type OrderKey = string | { readonly tag?: string | undefined; readonly namespace?: string | undefined };
 
@@ -40,7 +41,7 @@ export interface GroupChanges extends FilterOptions {
   readonly order?: 'namespace' | 'all' | 'none' | 'entity' | undefined;
   /**
    * Delivers the events of each key one at a time. The longest matching template wins, and other events are ordered by
-   * namespace. It forms one setting with `order`.
+   * namespace. `orderBy` and `order` together count as one setting.
    *
    * @example
    * client.group('fulfilment', { orderBy: ['/orders/{id}', { tag: 'order:' }] });

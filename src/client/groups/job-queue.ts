@@ -17,7 +17,7 @@ export interface JobQueueOptions {
 const START_REPORT_MS = 5;
 /** How long an event waits for an earlier handler of its key before it is released to other workers. */
 const BLOCKED_MS = 1000;
-/** The part of the leader's grace period that may be used up before a handler starts, and after it times out. */
+/** How much of the leader's lease grace period may elapse before a handler starts, and again after it times out. */
 const SLACK_MS = LIMITS.leaseGraceMs / 2;
 
 /**
@@ -28,15 +28,15 @@ export class JobQueue {
   private membership: ConsumerSession | undefined;
   private order: GroupOrder = 'namespace';
   private ordering = new Ordering();
-  /** Limited by the credit that the worker grants. */
+  /** The queue needs no capacity of its own, because the credit that the worker grants limits its length. */
   private readonly waiting = new BoundedQueue<Job>(Number.POSITIVE_INFINITY);
-  /** Jobs that must not overlap with a running one. They take no slot. */
+  /** Jobs that are waiting for a running job with the same key. They do not occupy a concurrency slot. */
   private readonly blocked: Job[] = [];
   private readonly running = new Set<Job>();
   /** The number of running jobs per key. It exceeds 1 only after the order was changed. */
   private readonly busy = new Map<string, number>();
   private isRenewing = false;
-  /** Prefetched events have waited too long, so prefetching is off until a handler returns. */
+  /** True if prefetched events have waited too long. Prefetching is then off until a handler returns. */
   private isStalled = false;
   private isStopping = false;
   private timer: NodeJS.Timeout | undefined;
@@ -207,7 +207,7 @@ export class JobQueue {
     return taken;
   }
 
-  /** Jobs with the same key must not run at the same time. */
+  /** Returns a job's ordering key. Jobs with the same key must not run at the same time. */
   private keyOf({ delivered: { event } }: Job): string {
     if (this.order === 'all') return '';
     return this.order === 'namespace' ? this.ordering.keyOf(event) : event.id;

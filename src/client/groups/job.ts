@@ -9,7 +9,7 @@ import type { Delivered, DeliveryActions, Nack } from './delivery.js';
 export class Job implements DeliveryActions {
   readonly delivered: Delivered;
   readonly membership: ConsumerSession;
-  /** When the lease was last known to be fresh. */
+  /** When the leader last confirmed the lease. */
   confirmedMs: number;
   /** When a running job times out, or a waiting one is released. */
   dueMs: number;
@@ -53,7 +53,10 @@ export class Job implements DeliveryActions {
     if (this.isOpen) void this.membership.answer('release', this.delivered.id);
   }
 
-  /** Returns an unknown event for another consumer. Returns false if that is not possible. */
+  /**
+   * Gives back an event for which this consumer has no definition, so that another consumer can handle it. Returns
+   * false if that is not possible.
+   */
   decline(): boolean {
     if (!this.isOpen || !this.membership.followsChanges) return false;
     this.answer = 'sent';
@@ -109,7 +112,7 @@ export class Job implements DeliveryActions {
     return result;
   }
 
-  /** Handles a failed settlement. Unless its outcome is unknown, another may be sent. */
+  /** Handles a failed settlement. Another settlement may be sent, unless the outcome of this one is unknown. */
   rejected({ code, uncertain }: FlotillaError): void {
     if (uncertain) return;
     this.answer = 'none';

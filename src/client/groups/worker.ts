@@ -27,7 +27,10 @@ interface WorkerGroup<Out, In> {
   readonly form: EventForm<Out, In>;
 }
 
-/** Acknowledgements sent in one request. They share a promise, because one costs more than the rest of a delivery. */
+/**
+ * Acknowledgements sent in one request. They share a promise, because creating a promise costs more than the rest of a
+ * delivery.
+ */
 interface Acknowledgements<Out, In> {
   readonly result: Promise<Failures>;
   readonly jobs: Job[];
@@ -233,7 +236,10 @@ async function aborted(...signals: AbortSignal[]): Promise<void> {
   release();
 }
 
-/** A handler can throw any value. Causes are included, because a message such as "fetch failed" explains nothing. */
+/**
+ * Describes a value that a handler threw, which can be of any type. Causes are included, because a message such as
+ * "fetch failed" explains nothing.
+ */
 function describe(error: unknown, causesLeft = 3): string {
   const message: unknown = error instanceof Error ? error.message || error.name : error;
   const text = typeof message === 'string' ? message : inspect(message);

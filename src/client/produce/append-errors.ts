@@ -2,7 +2,10 @@ import { type ErrorCode, FlotillaError } from '../../base/index.js';
 import { STOPPED } from '../connection/signals.js';
 import type { Batch } from './batch.js';
 
-/** The stream's producer state is missing or differs from the client's. An unnamed producer switches identity. */
+/**
+ * Codes that mean that the stream's producer state is missing or differs from the client's. An unnamed producer then
+ * switches to a new identity.
+ */
 export const UNKNOWN_PRODUCER: ReadonlySet<ErrorCode> = new Set([
   'PRODUCER_EXPIRED',
   'PRODUCER_FENCED',

@@ -42,10 +42,10 @@ export interface AppendConditions {
 
 export interface AppendOptions extends AppendConditions, CallOptions {
   /**
-   * 1 to 255 characters that identify this append, such as a request id. Of all appends with one key, by one account
-   * and from any process, at most one is stored. The others resolve with its receipt, whether or not their conditions
-   * still hold, or reject with SEQUENCE_REUSED if their events differ. A key lasts as long as the stream retains its
-   * events.
+   * 1 to 255 characters that identify this append, such as a request id. Among the appends that one account makes with
+   * the same key, from any process, at most one is stored. The other appends resolve with its receipt, whether or not
+   * their conditions still hold, or reject with SEQUENCE_REUSED if their events differ. A key lasts as long as the
+   * stream retains its events.
    *
    * @example
    * await client.append(events, { idempotencyKey: request.id });
@@ -62,7 +62,9 @@ export interface AppendTerms {
 
 export const NO_TERMS: AppendTerms = { conditions: [], idempotencyKey: '' };
 
-/** The key of further conditions in the options of an append. A command has one for each of its aggregates. */
+/**
+ * The options key under which an aggregate command passes additional append conditions, one for each of its aggregates.
+ */
 export const CONDITION_TERMS = Symbol.for('flotilla.conditionTerms');
 
 export const checkAppendOptions = optionsCheck<AppendOptions>({
@@ -107,7 +109,10 @@ export function conditionsOf(options: AppendConditions, stream?: string): Condit
   return conditions;
 }
 
-/** A query has no globs at the top level, so that an older node rejects it instead of ignoring the items. */
+/**
+ * Converts `expectNone` to a condition. A query is sent without top-level globs, so that an older node rejects it
+ * instead of ignoring its items.
+ */
 function queryOf(expectNone: unknown): ConditionTerms {
   const isOne = typeof expectNone === 'string' || (typeof expectNone === 'object' && !Array.isArray(expectNone));
   const entries: unknown = isOne ? [expectNone] : expectNone;

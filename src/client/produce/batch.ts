@@ -68,7 +68,7 @@ export class Batch {
     return this.packedBody;
   }
 
-  /** Compresses its body if that is worthwhile. Deduplication treats both forms as the same batch. */
+  /** Compresses the batch's body if that is worthwhile. Deduplication treats both forms as the same batch. */
   compress(): void {
     if (!isCompressed(this.packed.body)) this.packedBody = compressBody(this.packed);
   }

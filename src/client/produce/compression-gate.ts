@@ -23,7 +23,8 @@ export class CompressionGate {
   }
 
   /**
-   * Queries the node if a check is due. Returns whether to wait for `onChecked`, which only the first check requires.
+   * Queries the node if a check is due. Returns whether the caller must wait for `onChecked`, which is the case only
+   * until the first check has finished.
    */
   mustWait(address: string, nowMs: number): boolean {
     if (!this.isOpen && nowMs >= this.nextCheckMs) void this.check(address);
@@ -39,7 +40,7 @@ export class CompressionGate {
       const { activeVersion } = await connection.unaryOf(proto.ClusterServiceDefinition, 'listMembers', {}, call);
       this.isOpen = activeVersion >= REQUIRED_VERSION;
     } catch {
-      // Plain batches always work, and sending them reports any problem with the node.
+      // Ignore the failure. Uncompressed batches always work, and sending them reports any problem with the node.
       pool.dropIfBroken(connection);
     }
     this.nextCheckMs = performance.now() + Math.min(PAUSE_MAX_MS, FIRST_PAUSE_MS * 2 ** this.checks++);

@@ -55,7 +55,7 @@ export class CongestionWindow {
   }
 
   refused({ reason }: FlotillaError, nowMs: number): void {
-    // A rate limit has the same code, but says nothing about the speed of the node.
+    // Rate limit errors have the same code as overload, but do not indicate that the node is slow.
     if (reason !== 'APPEND_OVERLOAD') return;
     this.note(LIMITS.appendDelayMs, nowMs);
     this.narrowTo(1);

@@ -54,7 +54,7 @@ const KINDS: KindsOf<EventInput> = {
   delayMs: 'any',
 };
 
-/** Keys of an event that was read, in its plain, typed and JSON forms. */
+/** The keys that an event has when it is read, in its plain, typed and JSON forms. */
 const READ_KEYS = ['id', 'timestamp', 'timestampMs', 'counter', 'actor', 'durable', 'template', 'params'];
 const INTERNAL_KEYS = ['source', 'position'];
 export const EVENT_KEYS = [...Object.keys(KINDS), ...READ_KEYS, ...INTERNAL_KEYS];

@@ -54,6 +54,6 @@ export class IndependentSequencer implements Sequencer {
   }
 
   abandon(): void {
-    // Their identities are not in the idle pool, so they are never reused.
+    // The identities of abandoned batches are not in the idle pool, so they are never reused.
   }
 }

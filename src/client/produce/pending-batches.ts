@@ -88,7 +88,7 @@ export class PendingBatches {
       batch.wasRepeated = batch.number !== undefined;
       batch.dropSettledCalls();
       if (batch.number === undefined && !batch.hasPendingCalls) {
-        // All its calls were abandoned. It has no sequence number, so no later batch depends on it.
+        // All calls of the batch were abandoned. It has no sequence number, so no later batch depends on it.
         this.drop(batch);
         continue;
       }
@@ -172,7 +172,8 @@ export class PendingBatches {
   }
 
   /**
-   * Rejects one call before its deadline. If it may have been appended, its batch is resent unchanged for the others.
+   * Rejects one call before its deadline. If the call may have been appended, its batch is resent unchanged for the
+   * remaining calls.
    */
   abandon(call: PendingCall, errorFor: ErrorFor): void {
     const { batch } = call;

@@ -162,7 +162,7 @@ export class ProducerConnection {
   onTimeout({ address }: ProduceLink): void {
     this.answerTimeout.recordTimeout(this.overdueMs);
     this.avoid(address);
-    // If this is a follower, it may have been waiting for the same leader that the client was about to switch to.
+    // If the node is a follower, it may have timed out waiting for the leader that the client was about to switch to.
     this.dropNext();
   }
 
@@ -321,8 +321,8 @@ export class ProducerConnection {
    */
   private chooseHost(address: string, error: FlotillaError, answers: boolean): void {
     const { hosts, followLeader } = this.options;
-    // A follower that lost its leader's response may itself be the new leader. A leader that rejects batches is
-    // transferring leadership.
+    // The error may name the same node as the leader. After an unknown outcome, that node is a follower that lost its
+    // leader's response and may itself be the new leader. Otherwise it is a leader that is transferring leadership.
     const isTaking = error.leader !== address || error.uncertain;
     if (error.leader !== undefined && isTaking && this.preferLeader(error.leader)) return;
     // Another node may have a free connection, and can forward to the leader over its peer link.

@@ -114,7 +114,8 @@ export class Producer implements AsyncDisposable {
 
   /** Stops accepting calls, waits for pending ones and disconnects. The stream keeps the producer's state. */
   async close(): Promise<void> {
-    // The calls that wait for the check reach their sender in the same event loop turn in which it ends.
+    // Calls that are waiting for the idempotency key check reach their sender in the event loop turn in which the check
+    // ends, so wait one more turn.
     if (this.keySupport !== undefined) await Promise.allSettled([this.keySupport]).then(() => nextTurn());
     await Promise.all(this.senders.map((sender) => sender.close()));
     this.onClosed();

@@ -38,7 +38,7 @@ export class Receipt {
    */
   readonly retriedAfterUnknown: boolean;
   private readonly first: EventId;
-  // Not enumerable, so that the receipt of a repeated append equals the first.
+  // Not enumerable, so that the receipt of a repeated append compares equal to the original receipt.
   declare private readonly entry: ReceiptEntry;
 
   constructor(first: EventId, count: number, entry: ReceiptEntry, retriedAfterUnknown = false) {

@@ -63,7 +63,7 @@ export class OrderedSequencer implements Sequencer {
   }
 
   get hasUnsettled(): boolean {
-    // The stream does not order the batches of a former identity relative to those of the current one.
+    // The stream does not order the batches of a former identity relative to those of the current identity.
     const { identity = this.identity } = this.pending.first?.number ?? {};
     return this.unsettled.size > 0 || identity !== this.identity;
   }
@@ -88,7 +88,7 @@ export class OrderedSequencer implements Sequencer {
     return this.pending.numbered().some((other) => isAfter(number, other.number));
   }
 
-  /** Later batches are renumbered. */
+  /** Releases the batch's sequence number. Later batches are renumbered. */
   skip(batch: Batch, errorFor: (batch: Batch) => FlotillaError): void {
     const { number } = batch;
     if (number === undefined) return;

@@ -10,14 +10,17 @@ export async function callApplication<Result>(call: () => Result): Promise<Await
   }
 }
 
-/** Calls the application during one epoch. Once the epoch has ended, a call gets a limited time to return. */
+/**
+ * Runs the application's callbacks during one epoch, which is the period for which an instance holds the lease. Once
+ * the epoch has ended, a running callback gets a limited time to return.
+ */
 export class ApplicationCalls {
   private readonly ended = new AbortController();
   private readonly expired = new AbortController();
   private timer: NodeJS.Timeout | undefined;
   private readonly unlinks: readonly (() => void)[];
 
-  /** `lost` ends the epoch, and `abandon` also ends the wait for a running call. */
+  /** Aborting `lost` ends the epoch. Aborting `abandon` also stops waiting for a running callback. */
   constructor(lost: AbortSignal, abandon: AbortSignal) {
     this.unlinks = [onAbort([lost], () => this.end(lost.reason)), onAbort([abandon], () => this.expired.abort())];
   }
@@ -38,7 +41,10 @@ export class ApplicationCalls {
     return callApplication(() => this.limited(call));
   }
 
-  /** Also fails if the epoch ends during the work, because the signal may have made it return early. */
+  /**
+   * Like {@link call}, but also fails if the epoch ends during the work, because the aborted signal may have made the
+   * work return early.
+   */
   async complete(work: () => unknown): Promise<void> {
     this.signal.throwIfAborted();
     await this.limited(work);

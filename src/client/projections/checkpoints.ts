@@ -7,17 +7,20 @@ import type { CheckpointStore } from './projection-options.js';
 
 export type Work<Transaction> = ((transaction: Transaction) => unknown) | undefined;
 
-/** Runs everything that the application does for one batch. */
+/** Wraps all application code that runs for one batch. */
 export type Around = (run: () => unknown) => unknown;
 
-/** Where an epoch continues. */
+/** The position from which an epoch starts to read. */
 export interface Start {
   readonly position: string;
   /** Whether the read model must be cleared first. */
   readonly isFresh: boolean;
 }
 
-/** Ties the application's work to the checkpoint for one epoch. Its errors are thrown as a CallbackFailure. */
+/**
+ * Coordinates the application's work with the checkpoint during one epoch. Errors from the application are thrown as a
+ * CallbackFailure.
+ */
 export interface Checkpoints<Transaction> {
   locate(): Promise<Start>;
   /** Calls `reset`. The generation stays pending until the first {@link advance}. */
@@ -54,7 +57,7 @@ export class FlotillaCheckpoints implements Checkpoints<undefined> {
     await this.lease.flush();
   }
 
-  /** Each renewal of the lease verifies this checkpoint. */
+  /** Does nothing, because each renewal of the lease verifies this checkpoint. */
   async verify(): Promise<void> {
     this.lease.signal.throwIfAborted();
   }
@@ -65,7 +68,10 @@ export class FlotillaCheckpoints implements Checkpoints<undefined> {
   }
 }
 
-/** INCARNATION:GENERATION:EPOCH:POSITION. The epoch keeps a value from recurring, even after a rebuild. */
+/**
+ * The stored format is INCARNATION:GENERATION:EPOCH:POSITION. The epoch keeps a value from recurring, even after a
+ * rebuild.
+ */
 const STORED = /^([^:]+):(\d+):\d+:(\d{25}|)$/;
 
 type StoredCheckpoint = Pick<Status, 'incarnation' | 'generation'> & { readonly position: string };
@@ -88,7 +94,10 @@ export class ForeignCheckpoint extends Error {
   }
 }
 
-/** Commits the checkpoint in the application's transaction. Flotilla gets a copy afterwards, for other processes. */
+/**
+ * Commits the checkpoint in the application's transaction. A copy is then committed to Flotilla, so that other
+ * processes can read it.
+ */
 export class StoreCheckpoints<Transaction> implements Checkpoints<Transaction> {
   private readonly lease: Lease;
   private readonly calls: ApplicationCalls;
@@ -107,7 +116,8 @@ export class StoreCheckpoints<Transaction> implements Checkpoints<Transaction> {
     // If the epoch is still current after the load, the loaded value cannot have been written by a successor.
     await lease.confirm();
     const start = this.start();
-    // The database was restored. Correct the copy before anything else can fail.
+    // The application's database is behind Flotilla's copy of the checkpoint, so it was restored from a backup. Correct
+    // the copy before anything else can fail.
     if (lease.status.pending === '' && start.position < lease.status.checkpoint) {
       lease.commit(start.position);
       await lease.flush();
@@ -172,7 +182,8 @@ export class StoreCheckpoints<Transaction> implements Checkpoints<Transaction> {
     if (own?.generation === generation) return { position: own.position, isFresh: false };
     if (pending === 'seek') return { position: checkpoint, isFresh: false };
     if (pending === 'rebuild' || stored === undefined) return { position: '', isFresh: true };
-    // A backup from before a seek still holds exactly the events up to its checkpoint.
+    // A database backup taken before a seek is still valid, because it contains exactly the events up to its
+    // checkpoint.
     if (own !== undefined && own.generation >= (details?.baseGeneration ?? generation))
       return { position: own.position, isFresh: false };
     throw new ForeignCheckpoint(name, stored);

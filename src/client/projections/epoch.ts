@@ -17,13 +17,13 @@ import type { Retries } from './retries.js';
 export interface Definition<Out> {
   readonly context: ClientContext;
   readonly name: string;
-  /** Undefined to accept the stored filter. */
+  /** If undefined, the stored filter is used. */
   readonly filter: proto.Filter | undefined;
   readonly growFilter: boolean;
   readonly form: Pick<EventForm<Out, never>, 'decode' | 'knows'>;
 }
 
-/** What the epochs of one instance share. */
+/** The state shared by all epochs of one instance. */
 export interface Run<Out, Transaction> {
   readonly definition: Definition<Out>;
   readonly handler: ProjectionHandler<Out, Transaction>;
@@ -42,7 +42,8 @@ export function isUnknownEvent(error: unknown): boolean {
 /** The work of an instance while it holds one lease. */
 export class Epoch<Out, Transaction> {
   /**
-   * The events that the application has received, but that are not committed. After a failure, one of them caused it.
+   * The events that the application has received but that are not committed. If the epoch fails, one of these events is
+   * the cause.
    */
   uncommitted: readonly Event[] = [];
   private readonly run: Run<Out, Transaction>;
@@ -95,8 +96,9 @@ export class Epoch<Out, Transaction> {
   }
 
   /**
-   * Whether the checkpoint stays at the last handled event if it can. A newer deployment then still gets the later
-   * events that only its filter matches. The leader keeps retention from overtaking such a checkpoint.
+   * Whether a newer deployment may widen the filter. If so, the checkpoint stays at the last handled event if possible,
+   * so that the newer deployment still gets the later events that only its filter matches. The leader keeps retention
+   * from overtaking such a checkpoint.
    */
   private get mayGrow(): boolean {
     return this.run.definition.growFilter && this.lease.status.details !== undefined;
@@ -107,7 +109,7 @@ export class Epoch<Out, Transaction> {
     const { reset } = this.run.options;
     const { position, isFresh } = await checkpoints.locate();
     this.position = position;
-    // Find a gap before the read model is cleared.
+    // Check for events removed by retention before the read model is cleared.
     let from = position === '' && acceptsGap(lease.status) ? undefined : this.resumePosition();
     if (isFresh) await checkpoints.clear(reset && ((transaction) => reset({ transaction, signal: calls.signal })));
     for (;;) {
@@ -140,7 +142,8 @@ export class Epoch<Out, Transaction> {
     const { batchSize = LIMITS.projectionBatchEvents } = options;
     const { status } = lease;
     if (stop.aborted || this.calls.signal.aborted) return;
-    // A failure lasts until the checkpoint has passed its event, which may no longer be delivered.
+    // A failure is cleared only when the checkpoint passes the failed event, which may no longer be delivered. So let
+    // the checkpoint advance to the end of the stream.
     const reportsEnd = !this.mayGrow || status.details?.failure !== undefined;
     const feed = new Feed(definition.context, { status, position, batchSize, reportsEnd });
     this.feed = feed;
@@ -162,7 +165,8 @@ export class Epoch<Out, Transaction> {
   private async handle(batch: Batch): Promise<void> {
     const { lease } = this;
     const { definition, handler, options, retries } = this.run;
-    // Events from after the last response may have been read with a filter that has grown since.
+    // If the batch extends past the stream end in the leader's last response, the filter may have grown in the
+    // meantime, so confirm the lease first.
     if (this.mayGrow && counterOf(batch.position) > lease.latest.endCounter) await lease.confirm();
     const { sources, events, position, rejected } = decoded(batch, definition.form, lease.status.details?.skipped);
     if (position !== undefined) {
@@ -208,7 +212,7 @@ export class Epoch<Out, Transaction> {
         runningBatches?.delete(sources);
         for (const timer of timers) clearTimeout(timer);
       };
-      // A hung call never reaches the end of this function.
+      // Also clean up on abort, because a hung callback never reaches the `finally` block.
       const unlink = onAbort([calls.signal], cancel);
       try {
         return await traceBatch(context.stream, name, sources, run);
@@ -230,7 +234,7 @@ export class Epoch<Out, Transaction> {
       if (event === undefined && counter >= firstCounter - 1 && counterOf(endId) > counter)
         await this.checkpoints.advance(endId);
     } catch {
-      // The checkpoint stays valid, and the application may have closed its database already.
+      // Ignore the failure. The old checkpoint stays valid, and the application may have closed its database already.
     }
   }
 }
@@ -243,7 +247,7 @@ interface Decoded<Out> {
   readonly rejected?: { readonly event: Event; readonly error: unknown };
 }
 
-/** Leaves out skipped events, and ends the batch before one that cannot be decoded. */
+/** Decodes a batch. Omits skipped events, and ends the batch before the first event that cannot be decoded. */
 function decoded<Out>(batch: Batch, form: Definition<Out>['form'], skipped: readonly string[] = []): Decoded<Out> {
   const sources = skipped.length === 0 ? batch.events : batch.events.filter(({ id }) => !skipped.includes(id));
   const events: Out[] = [];

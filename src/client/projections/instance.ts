@@ -18,7 +18,7 @@ import { getStatus, PROJECTION, type Status, selectionOf, statusOf } from './pro
 import type { ProjectionHandler, ProjectionRunOptions } from './projection-options.js';
 import { Retries } from './retries.js';
 
-/** One run of a projection, which alternates between standby and active. */
+/** One running copy of a projection. It alternates between standby and active. */
 export class Instance<Out, Transaction> {
   private readonly definition: Definition<Out>;
   private readonly handler: ProjectionHandler<Out, Transaction>;
@@ -84,7 +84,7 @@ export class Instance<Out, Transaction> {
     if (signal?.aborted !== true) throw clientClosed();
   }
 
-  /** Stores the projection and its filter. A lease that this acquires is released at once. */
+  /** Stores the projection and its filter. If the call acquires the lease, the lease is released immediately. */
   async register(): Promise<void> {
     await (await this.acquire())?.release();
   }
@@ -128,7 +128,7 @@ export class Instance<Out, Transaction> {
     await this.standBy(isForOthers ? Number.POSITIVE_INFINITY : delayMs, eventId);
   }
 
-  /** Waits, but only until an operator intervenes or another instance gets past the event. */
+  /** Waits for the delay, or until an operator intervenes or another instance gets past the failed event. */
   private async standBy(delayMs: number, eventId: string | undefined): Promise<void> {
     const { context, name } = this.definition;
     const { signal } = this.stop;
@@ -137,7 +137,7 @@ export class Instance<Out, Transaction> {
     for (let leftMs = delayMs; ; leftMs -= pollMs) {
       await pause(Math.min(leftMs, pollMs), [signal]);
       if (leftMs <= pollMs || signal.aborted) return;
-      // The next attempt to acquire the lease reports a lasting error.
+      // Ignore errors. If one persists, the next attempt to acquire the lease reports it.
       const status = await getStatus(context, name, signal).catch(() => undefined);
       if (status === undefined || selectionOf(status) !== selection) return;
       if (eventId !== undefined && status.checkpoint >= eventId) return;
@@ -149,7 +149,8 @@ export class Instance<Out, Transaction> {
     const { context, name, growFilter } = this.definition;
     const mayGrow = growFilter && (this.status === undefined || this.status.details !== undefined);
     const status = await this.request(mayGrow).catch(async (error: unknown) => {
-      // Before cluster version 5, an unchanged filter still works. That version may also have become active since.
+      // Retry with the opposite setting. Before cluster version 5, a filter cannot grow, but an unchanged filter is
+      // accepted. Conversely, version 5 may have become active since the last response.
       if (!growFilter || !hasCode(error, mayGrow ? 'UPGRADE_NEEDED' : 'ALREADY_EXISTS')) throw error;
       return await this.request(!mayGrow).catch((next: unknown) => {
         throw hasCode(next, 'ALREADY_EXISTS') && mayGrow ? error : next;
@@ -189,7 +190,8 @@ export class Instance<Out, Transaction> {
       await epoch.work();
     } catch (error) {
       if (lease.signal.aborted || error instanceof Superseded || isOutage(error) || stop.aborted) throw error;
-      // A rebuild or seek may already have removed the cause of an error that would end the run.
+      // Confirm the lease first, because a rebuild or seek may already have removed the cause of an error that would
+      // end the run.
       if (!(error instanceof CallbackFailure)) await lease.confirm();
       // The leader detects missing events itself.
       if (!hasCode(error, 'POSITION_REMOVED')) failure = reportOf(error, epoch.uncommitted);

@@ -5,7 +5,10 @@ import type { ClientContext } from '../connection/retry-state.js';
 import { pause } from '../connection/signals.js';
 import { PROJECTION, type Status, statusOf } from './projection-info.js';
 
-/** Another instance has taken over, or the projection was reset. It is no failure, so there is no pause. */
+/**
+ * Another instance has taken over, or the projection was reset. This is not a failure, so the instance does not back
+ * off.
+ */
 export class Superseded extends Error {}
 
 /** The interval between lease renewals, and between a standby's attempts to acquire the lease. */
@@ -26,9 +29,12 @@ export class Lease {
   private readonly lost = new AbortController();
   private readonly closed = new AbortController();
   private validUntilMs = 0;
-  /** Flotilla's checkpoint. */
+  /** The checkpoint as committed to Flotilla. */
   private committed: string;
-  /** Whether even an unchanged checkpoint must be committed, to end the pending state or a failure. */
+  /**
+   * Whether the checkpoint must be committed even if it is unchanged, to clear a pending rebuild or seek, or a reported
+   * failure.
+   */
   private isCommitDue: boolean;
   private wanted: string | undefined;
   private committing: Promise<void> | undefined;
@@ -96,7 +102,10 @@ export class Lease {
     this.committing = undefined;
   }
 
-  /** Continues after a reset, so that no other instance starts the rebuild while this one finishes its batch. */
+  /**
+   * Renews the lease periodically. This continues after a reset, so that no other instance starts the rebuild while
+   * this instance finishes its batch.
+   */
   private async keepRenewing(): Promise<void> {
     for (;;) {
       await pause(pollMsOf(this.leaseMs), [this.closed.signal]);
@@ -119,7 +128,7 @@ export class Lease {
       events: batch.events,
       runningMs: Math.round(sentMs - batch.startedMs),
     };
-    // Without details, the cluster does not accept reports.
+    // A status without `details` comes from a cluster that does not accept these reports.
     const reports = { failure: details && failure, batch: details && running };
     const request = { stream: context.stream, name, instance, epoch, commit, release, ...reports };
     try {

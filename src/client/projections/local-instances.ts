@@ -9,7 +9,7 @@ export interface LocalInstance {
   readonly context: ClientContext;
   readonly name: string;
   readonly store: Pick<CheckpointStore<never>, 'load'> | undefined;
-  /** The incarnation of its stream. Undefined until the cluster has responded. */
+  /** The incarnation of the instance's stream. Undefined until the cluster has responded. */
   incarnation(): string | undefined;
   /** Makes an idle instance check its store now. */
   verify(): void;
@@ -24,7 +24,10 @@ export function stopProjections(context: ClientContext): Promise<unknown> | unde
   return own.length === 0 ? undefined : Promise.allSettled(own.map((each) => each.stop()));
 }
 
-/** Includes those of other clients. One that is still connecting may turn out to belong to another cluster. */
+/**
+ * Returns a projection's instances in this process, including those of other clients. An instance that is still
+ * connecting may turn out to belong to another cluster.
+ */
 export function localInstancesOf(context: ClientContext, { name, incarnation }: Status): LocalInstance[] {
   const keyOf = (stream: string, projection: string): string =>
     `${stream || DEFAULT_STREAM}/${projection}`.toLowerCase();

@@ -19,7 +19,7 @@ export interface ProjectionFailure {
   readonly message: string | undefined;
   /** The event that fails, once retries have narrowed the batch to one. */
   readonly eventId: string | undefined;
-  /** The first and the latest failure in a row. */
+  /** The times of the first and the latest of the consecutive failures. */
   readonly since: Date;
   readonly last: Date;
   readonly attempts: number;
@@ -40,7 +40,10 @@ export interface ProjectionInfo extends FilterInfo {
   readonly checkpoint: string | undefined;
   /** The host name, process id and a random suffix of the active instance, if there is one. */
   readonly instance: string | undefined;
-  /** The number of events, matching or not, from the first unhandled one on. 0 if the projection has caught up. */
+  /**
+   * The number of events, matching or not, from the first unhandled event to the end of the stream. 0 if the projection
+   * has caught up.
+   */
   readonly lag: number;
   /** How long an unhandled event has waited while the checkpoint did not move. */
   readonly stalledMs: number;
@@ -51,7 +54,10 @@ export interface ProjectionInfo extends FilterInfo {
   readonly batch: { readonly firstId: string; readonly events: number; readonly runningMs: number } | undefined;
   /** The ids of the last 100 events that were skipped on request since the last rebuild. */
   readonly skipped: readonly string[];
-  /** The first event that the filter came to match after the checkpoint had passed it. Rebuild to include it. */
+  /**
+   * The first event that the checkpoint had already passed when the filter was widened to match it. Rebuild to include
+   * it.
+   */
   readonly missedEvent: string | undefined;
 }
 
@@ -81,7 +87,7 @@ export async function getStatus(
   );
 }
 
-/** A position after the last removed event. A read accepts any actor in its id. */
+/** Returns the position just after the last removed event. A read accepts this id with any actor. */
 export function positionBefore(firstCounter: number): string {
   return firstCounter <= 1 ? '' : formatEventId({ counter: counter(firstCounter - 1), actor: actorId(1) });
 }
@@ -91,7 +97,10 @@ export function acceptsGap({ details, pending }: Status): boolean {
   return details?.acceptsGap ?? (pending === 'create' || pending === 'rebuild');
 }
 
-/** Changes when an operator or another deployment changes which events the projection handles next. */
+/**
+ * Returns a string that changes when an operator or another deployment changes which events the projection handles
+ * next.
+ */
 export function selectionOf({ generation, filter, details }: Status): string {
   return JSON.stringify([generation, filter, details?.skipped]);
 }
@@ -154,7 +163,7 @@ export async function infoOf(context: ClientContext, status: Status, signal?: Ab
   };
 }
 
-/** Before cluster version 5, the leader reports neither the state nor the lag. */
+/** Estimates the state and the lag, which the leader does not report before cluster version 5. */
 async function estimateHealth(
   context: ClientContext,
   status: Status,

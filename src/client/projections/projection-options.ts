@@ -7,7 +7,7 @@ import { FILTER_KINDS, type FilterOptions } from '../read/filter-options.js';
 export interface ProjectionOptions extends FilterOptions {
   /**
    * If the stored filter lacks some of these namespaces, `run()` adds them and continues from the checkpoint. Only
-   * `setFilter()` removes any, so instances of several deployments can run side by side.
+   * `setFilter()` removes namespaces, so instances of several deployments can run side by side.
    */
   readonly growFilter?: boolean | undefined;
 }
@@ -50,7 +50,7 @@ export interface ProjectionErrorContext {
 }
 
 export interface ProjectionRunOptions<Transaction = undefined> extends CallOptions {
-  /** Commits each batch together with its checkpoint, exactly once. Without it, delivery is at least once. */
+  /** Commits each batch together with its checkpoint, exactly once. Without a store, delivery is at least once. */
   readonly checkpoint?: CheckpointStore<Transaction> | undefined;
   /** Clears the read model. Called before the projection starts from the beginning of the stream. */
   readonly reset?: ((context: ProjectionContext<Transaction>) => unknown) | undefined;
@@ -106,7 +106,8 @@ const checkRunKeys = optionsCheck<ProjectionRunOptions>(
     onError: 'function',
     signal: 'signal',
   },
-  // Ignoring a misplaced store would silently weaken the guarantee.
+  // Reject keys that look like a misplaced checkpoint store. Ignoring one would silently weaken the exactly-once
+  // guarantee.
   { refused: /store|transaction|compareAndSet/i },
 );
 

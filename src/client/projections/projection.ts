@@ -116,7 +116,7 @@ export class Projection<Out = Event> {
 
   /**
    * Stores this handle's filter and keeps the checkpoint. Use it to narrow a filter that has grown, once the instances
-   * with the wider one have stopped.
+   * with the wider filter have stopped.
    * @example
    * await client.projection('totals', { glob: ['/orders/**'], growFilter: true }).setFilter();
    */
@@ -149,7 +149,7 @@ export class Projection<Out = Event> {
     try {
       await send(this.definition.growFilter);
     } catch (error) {
-      // Before cluster version 5, no filter has grown, so replacing it narrows none.
+      // Before cluster version 5, filters cannot grow, so replacing the filter cannot undo any growth.
       if (!this.definition.growFilter || !(error instanceof FlotillaError) || error.code !== 'UPGRADE_NEEDED')
         throw error;
       await send(false);

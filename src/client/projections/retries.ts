@@ -31,14 +31,17 @@ export class Retries {
     this.passed(counter);
   }
 
-  /** Records the events that the handler got in a failed attempt, if any. Returns the pause before the next one. */
+  /**
+   * Records the events that the handler received in a failed attempt, if any. Returns the delay before the next
+   * attempt.
+   */
   failed(events: readonly Event[]): number {
     const last = events.at(-1);
     if (last !== undefined) {
       const size = this.suspect === undefined ? events.length : Math.ceil(events.length / 2);
       this.suspect = { through: last.counter, size };
     }
-    // Narrowing takes a few attempts at most, so it need not back off.
+    // Isolating the failing event takes only a few attempts, so there is no need to back off.
     if (events.length > 1) return LIMITS.projectionRetryMs;
     const { delayMs } = this;
     this.delayMs = Math.min(2 * delayMs, LIMITS.projectionRetryMsMax);

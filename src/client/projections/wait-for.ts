@@ -15,7 +15,10 @@ import {
 } from './projection-info.js';
 import type { ProjectionWaitOptions } from './projection-options.js';
 
-/** The result of a search for the last matching event. If the filter skips later ones, they need not be reached. */
+/**
+ * The result of a search for the last matching event. The checkpoint need not reach later events, which the filter
+ * skips.
+ */
 interface Target {
   /** Empty if no retained event after the counter `after` matches. */
   readonly id: string;
@@ -46,7 +49,7 @@ class Wait {
   private status: Status;
   private deadlineMs: number;
   private target: Target | undefined;
-  /** Why the application's checkpoint was not enough when it was last checked. */
+  /** Why the checkpoint in the application's store did not end the wait when it was last checked. */
   private storeProblem = '';
 
   constructor(
@@ -86,13 +89,13 @@ class Wait {
       if (isDone) return;
       this.requireProspect(position);
       const awaited = this.target?.id || positionBefore(this.needed + 1);
-      // The node holds the request only while its own checkpoint is behind.
+      // The node delays its response only while Flotilla's checkpoint is behind, so otherwise back off here.
       if (checkpoint >= awaited) await pause(backOff.nextMs(), [context.closing, signal]);
       await this.refresh(awaited);
     }
   }
 
-  /** The lowest position that lacks no removed event. */
+  /** The lowest counter from which the projection can resume without missing an event that retention has removed. */
   private get resumable(): number {
     const { status, target } = this;
     return acceptsGap(status) ? 0 : (status.details?.resumableCounter ?? (target?.firstCounter ?? 1) - 1);
@@ -107,7 +110,7 @@ class Wait {
     return counter >= this.last || (this.target !== undefined && counter >= Math.max(this.target.after, this.needed));
   }
 
-  /** Returns false if retention got in the way. */
+  /** Searches for the last matching event. Returns false if retention removed events during the search. */
   private async search(position: string): Promise<boolean> {
     const { context, status, id, last } = this;
     const { firstCounter = 0 } = status.details ?? {};
@@ -135,7 +138,7 @@ class Wait {
   }
 
   /**
-   * Returns how much of Flotilla's copy of the checkpoint the application's database really has. Returns undefined if
+   * Returns the checkpoint that the application's database has reached, capped at Flotilla's copy. Returns undefined if
    * the database cannot be read or is from another generation.
    */
   private async confirmedByStores(copy: string): Promise<string | undefined> {
@@ -161,7 +164,7 @@ class Wait {
   private async positionIn(store: NonNullable<LocalInstance['store']>): Promise<string | undefined> {
     const { status, context } = this;
     const limitMs = Math.min(Math.max(this.deadlineMs - performance.now(), LIMITS.projectionPollMs), context.timeoutMs);
-    // The load can fail for a reason that passes, such as a failed transaction on the same connection.
+    // The load can fail for a transient reason, such as a failed transaction on the same connection.
     const loading = (async () => ({ value: await store.load() }))().catch((error: unknown) => ({ error }));
     const loaded = await withTimeout(limitMs, abortable(loading, this.options.signal, 'CANCELLED'));
     if (loaded === undefined || 'error' in loaded) {
@@ -180,7 +183,8 @@ class Wait {
   }
 
   /**
-   * Throws if waiting is pointless. An instance may still get past a gap or mismatch, and ends its run if it cannot.
+   * Throws if the checkpoint cannot advance because of a gap or mismatch and no instance is running. A running instance
+   * may still get past the problem, and ends its run if it cannot.
    */
   private requireProspect(position: string): void {
     const { name, instance, details } = this.status;

@@ -74,7 +74,8 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
     if (!this.hasStarted) return asked;
     const limit = this.remaining === Number.POSITIVE_INFINITY ? 0 : this.remaining;
     const request = { ...asked, limit, incarnation, latest: asked.latest && !this.hasCurrentState };
-    // With a later end, a namespace that has changed since would be missing from the result.
+    // Keep the original end. With a later end, a namespace that has changed in the meantime would be missing from the
+    // result.
     if (request.latest && !asked.tail) request.endAt ||= endId;
     this.isBounded = this.lacksLast;
     if (this.isFloorRemoved) Object.assign(request, { startAfter: '', startAt: '' });
@@ -127,8 +128,8 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
   }
 
   /**
-   * Whether a tail was interrupted before the first of its `last` events. If so, it reads them up to the original end,
-   * and then resumes tailing.
+   * Whether a tail was interrupted before it delivered any of its `last` events. If so, it reads them up to the
+   * original end, and then resumes tailing.
    */
   private get lacksLast(): boolean {
     return this.initialRequest.tail && this.initialRequest.last > 0 && this.lastId === '' && this.endId !== '';
@@ -171,7 +172,8 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
 
   afterFailure({ code }: FlotillaError): RetryOverride | 'at once' {
     if (code === 'POSITION_REMOVED' && this.initialRequest.backwards && this.hasStarted) {
-      // A backward read skips nothing here: either its lower bound was deleted, or all of its remaining events were.
+      // Retention does not cause a gap in a backward read: it has deleted either the lower bound or all remaining
+      // events.
       if (this.floor > 0 && !this.isFloorRemoved) this.isFloorRemoved = true;
       else this.endReached = true;
       return 'at once';

@@ -51,7 +51,10 @@ export function outsideTrace<Result>(work: () => Result): Result {
   return telemetry === undefined ? work() : telemetry.runIn(ROOT_CONTEXT, work);
 }
 
-/** The parent of a send span. A `for await` loop cannot make the process span active, so a response looks it up. */
+/**
+ * Returns the parent context for a send span. A `for await` loop cannot make the process span active, so an append that
+ * responds to a delivery looks the span up by its event.
+ */
 export function parentOfSend({ active }: Telemetry, cause: object | undefined): Context {
   const processing = cause && PROCESSING.get(cause);
   if (processing === undefined) return active;
@@ -65,7 +68,7 @@ interface Processing {
   readonly parent: Context;
 }
 
-/** A synchronous handler stays synchronous. */
+/** Runs a handler in a process span. A synchronous handler stays synchronous. */
 function traceProcess(telemetry: Telemetry, processing: Processing, handle: (context: Context) => unknown): unknown {
   const { stream, events, parent } = processing;
   const attributes = { ...attributesOf(events), ...processing.attributes };

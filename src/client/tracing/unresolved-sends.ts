@@ -46,7 +46,10 @@ export class UnresolvedSends {
     this.entries = [...this.entries, entry].sort((a, b) => a.call - b.call).slice(-2 * LIMITS.producerBatches);
   }
 
-  /** Removes the retried entry. If the call had different events, it resolved the oldest entry's sequence number. */
+  /**
+   * Removes the entry that a call has resolved. That is the retried entry or, if the call had different events, the
+   * oldest entry, whose sequence number the call used.
+   */
   private resolve(call: number, retried: Unresolved | undefined): void {
     const resolved = retried ?? this.entries.find((entry) => entry.call < call);
     this.entries = this.entries.filter((entry) => entry !== resolved);

@@ -25,7 +25,7 @@ type TemplatesIn<Schemas extends EventSchemas, Scope extends string> = Extract<
   Scope | `${Scope}/${string}`
 >;
 
-/** The scope itself, or a message for the compiler to show. */
+/** Resolves to the scope if it is valid, and otherwise to an error message that the compiler shows. */
 export type CheckedEntityScope<Schemas extends EventSchemas, Scope extends EntityScope> = Scope extends string
   ? [TemplatesIn<Schemas, Scope>] extends [never]
     ? `no defined template starts with ${Scope}`
@@ -45,8 +45,8 @@ export interface AggregateRules<Schemas extends EventSchemas, Scope extends Enti
   /** Creates the state before the first event. It must return a new value each time. */
   readonly initial: () => State;
   /**
-   * One handler per template, which returns the next state. A namespace scope needs one for each event defined in it.
-   * A tag scope selects only the events that have one.
+   * One handler per template, which returns the next state. A namespace scope needs a handler for each event defined in
+   * it. A tag scope selects only the events that have a handler.
    */
   readonly evolve: Scope extends string
     ? HandlersOf<Schemas, TemplatesIn<Schemas, Scope>, NoInfer<State>>
@@ -69,7 +69,7 @@ export class AggregateDefinition<Key extends string, State> {
   /** Returns the state before the first event. */
   readonly initial: () => State;
   private readonly rules: Rules<State>;
-  /** Undefined in a tag scope. */
+  /** Undefined if the aggregate is selected by tags. */
   private readonly template: NamespaceTemplate | undefined;
   /** The kinds of event that have a handler. */
   private readonly form: EventCatalog;
@@ -106,7 +106,8 @@ export class AggregateDefinition<Key extends string, State> {
 
   private scopeOf(params: Readonly<Record<string, string>>): AggregateScope {
     const { kinds } = this.form;
-    // A bare schema refuses values that need escaping, so one of them decides for all.
+    // A definition that is a bare schema rejects values that need escaping, so if there is one, its rule applies to
+    // all.
     const strictest = kinds.find(({ isBare }) => isBare) ?? kinds[0];
     if (this.template !== undefined) return this.template.fill((name) => strictest?.componentOf(params, name) ?? '');
     const tags = Object.entries(params).map(([name, value]) => tagOf(name, value));

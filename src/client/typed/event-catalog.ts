@@ -20,7 +20,8 @@ export class EventCatalog implements EventForm<TypedEvent, EventInput> {
   /** The names of all parameters. */
   readonly parameters: ReadonlySet<string>;
   /**
-   * Whether an undefined namespace belongs to a newer deployment. With bare schemas only, it is invalid, as in 0.2.0.
+   * If true, an event in an undefined namespace is assumed to come from a newer deployment. If all definitions are bare
+   * schemas, this is false and such an event is invalid, as in 0.2.0.
    */
   readonly isStrict: boolean;
   /** The kinds by the last component of their glob, so that a lookup tests only a few. */
@@ -112,7 +113,7 @@ export class EventCatalog implements EventForm<TypedEvent, EventInput> {
     return undefined;
   }
 
-  /** Lists the templates with the same first component before the others. */
+  /** Builds the error message for an undefined namespace. Templates with the same first component are listed first. */
   private undefinedMessage(name: string): string {
     const root = name.slice(0, name.indexOf('/', 1) + 1);
     const templates = [...this.byTemplate.keys()];

@@ -66,7 +66,7 @@ export class EventDefinitions<Schemas extends EventSchemas, IsStrict extends boo
   ): NamespaceOf<Pattern> {
     checkText(pattern, 'pattern');
     checkOptions(params, {}, 'params');
-    // A misnamed key would leave a wildcard in place of the value.
+    // Reject unknown keys, because a misspelled key would leave a wildcard in place of the value.
     for (const name of Object.keys(params))
       if (!pattern.includes(`{${name}}`)) throw invalidArgument(`params.${name}: is not a parameter of ${pattern}`);
     return globOf(this.catalog, pattern, params) as NamespaceOf<Pattern>;

@@ -7,7 +7,9 @@ export interface EventForm<Out, In> {
   decode(event: Event): Out;
   /** Throws INVALID_ARGUMENT naming the invalid event and the problem. */
   encode(inputs: readonly In[]): readonly EventInput[];
-  /** False if the event must wait for a newer deployment of the application. Without this method, none must. */
+  /**
+   * False if the event must wait for a newer deployment of the application. If this method is absent, no event waits.
+   */
   knows?(event: Event): boolean;
   /** False if no definition matches the namespace. Without this method, every event is defined. */
   defines?(event: Event): boolean;

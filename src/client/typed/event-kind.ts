@@ -16,7 +16,7 @@ import { type VersionOptions, Versions } from './versions.js';
 
 const JSON_TYPE = 'application/json';
 
-/** The schema of a definition. One without `data` accepts only undefined. */
+/** The schema of a definition. A definition without `data` accepts only undefined. */
 export type SchemaOrNone<Schema> = Schema extends StandardSchema ? Schema : StandardSchema<undefined>;
 
 /** Defines one kind of event for {@link defineEvents}. */
@@ -54,7 +54,7 @@ const checkDefinition = optionsCheck<EventDefinition>(
     upcast: 'any',
     compatibleSince: 'any',
   },
-  // Ignoring a misnamed key could drop data, tags or a version.
+  // Reject all unknown keys, because ignoring a misspelled key could drop data, tags or a version.
   { refused: /./ },
 );
 
@@ -70,7 +70,10 @@ const NO_DATA: StandardSchema<undefined> = {
 export class EventKind {
   readonly template: NamespaceTemplate;
   readonly versions: Versions;
-  /** Defined by a schema alone, as in 0.2.0. Such events get no default type, and their parameters are not escaped. */
+  /**
+   * True if the event is defined by a schema alone, as in 0.2.0. Such events get no default type, and their parameters
+   * are not escaped.
+   */
   readonly isBare: boolean;
   /** Undefined if each namespace is its own entity. */
   readonly orderKey: string | { readonly tag: string; readonly namespace: string } | undefined;

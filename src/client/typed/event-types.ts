@@ -61,8 +61,8 @@ export type DataArguments<Schema extends StandardSchema> =
     : [data: SchemaInput<Schema>, options?: EventOptions];
 
 /**
- * The glob itself, or a message for the compiler to show if it matches no defined event. Definitions that consist of
- * bare schemas are not strict, because programs written for 0.2.0 must still compile.
+ * Resolves to the glob if it matches a defined event, and otherwise to an error message that the compiler shows.
+ * Definitions that consist of bare schemas are not checked, because programs written for 0.2.0 must still compile.
  */
 export type CheckedGlob<
   Schemas extends EventSchemas,

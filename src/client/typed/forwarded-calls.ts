@@ -14,7 +14,7 @@ import type { ScheduledState } from '../schedule.js';
 import type { Webhook, WebhookInfo } from '../webhook.js';
 import type { UntypedClient } from './untyped-client.js';
 
-/** The members of a typed client that do not depend on its definitions. Each is that of FlotillaClient. */
+/** The methods of a typed client that do not depend on its definitions. Each forwards to FlotillaClient. */
 export abstract class ForwardedCalls extends Administration implements AsyncDisposable {
   /** @internal */
   protected readonly client: UntypedClient;

@@ -32,7 +32,7 @@ export type MaySelect<Glob extends string, Template extends string> = string ext
         ? false
         : MayMatchComponent<Glob, Template>;
 
-/** Whether one path component of a glob can match one of a template. */
+/** Whether a path component of a glob can match a path component of a template. */
 type MayMatchComponent<Part extends string, Other extends string> = string extends Part
   ? true
   : Part extends `${string}${'*' | '?' | '['}${string}` | `{${string}}`
@@ -111,7 +111,9 @@ export function parameterOf(component: string): string | undefined {
   return /^\{([A-Za-z]\w*)\}$/.exec(component)?.[1];
 }
 
-/** Returns one of the {@link Values} that a caller passed. An empty one is refused, because it names no entity. */
+/**
+ * Returns one of the {@link Values} that a caller passed. An empty value is rejected, because it identifies no entity.
+ */
 export function parameterValue(params: unknown, name: string): string {
   checkOptions(params, {}, 'params');
   return textOfValue(Reflect.get(params as object, name), `params.${name}`);

@@ -33,7 +33,8 @@ export function storedData(schema: StandardSchema, value: unknown, contentType: 
     }
   };
 
-  // Class instances can differ in private fields that no comparison sees, so an output with any is not stored.
+  // An output that contains class instances is not stored, because instances can differ in private fields that no
+  // comparison detects.
   const stored =
     attempt(() => (hasInstance(output) ? value : output)) ?? attempt(() => withKeysOf(output, decode(input)));
   return stored ?? { data: input, output, isStable: isDeepStrictEqual(validate(schema, decode(input)), output) };

@@ -5,7 +5,7 @@ import { parameterOf, parameterValue } from './namespace-template.js';
 import { escapeParameter } from './parameter-escaping.js';
 import { type TagValues, tagsOf } from './tag-values.js';
 
-/** The parameter names of a set of definitions, and whether others are an error. */
+/** The parameter names of a set of definitions, and whether using any other name is an error. */
 interface Vocabulary {
   readonly parameters: ReadonlySet<string>;
   readonly isStrict: boolean;
@@ -34,7 +34,7 @@ const GLOB_KEYS = ['glob', 'exclude', 'expectNone', 'anyOf'];
 
 /**
  * Converts the templates and tag values in the options of a filter or a condition to globs and tags. Invalid values are
- * left to the validation of the call.
+ * passed through for the call to reject.
  */
 export function withPlainTerms<Options>(events: Vocabulary, options: unknown): Options {
   if (!isRecord(options)) return options as Options;
@@ -53,7 +53,10 @@ export function withPlainTerms<Options>(events: Vocabulary, options: unknown): O
   });
 }
 
-/** Skipping a missing value would widen the selection, which an erasure could not undo. */
+/**
+ * Converts tag values to tags. A missing value is an error, because skipping it would widen the selection, and an
+ * erasure cannot be undone.
+ */
 function selectedTags(values: Record<string, unknown>): string[] {
   const tags = Object.keys(values).flatMap((name) => {
     const some = tagsOf({ [name]: values[name] } as TagValues, 'tags');

@@ -42,7 +42,10 @@ type GlobOf<Scope extends AggregateScope> = Scope extends string
       : Glob
     : string;
 
-/** The scope itself, or a type that makes the compiler name the part that matches no defined event. */
+/**
+ * Resolves to the scope if it is valid, and otherwise to a type that makes the compiler name the part that matches no
+ * defined event.
+ */
 type CheckedScope<Schemas extends EventSchemas, IsStrict extends boolean, Scope extends AggregateScope> = [
   IsStrict,
 ] extends [true]
@@ -161,7 +164,8 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
     const given = this.catalog.plainTerms((options ?? {}) as ScheduledOptions);
     checkOptions(given, {});
     const form = this.formOf<Glob>();
-    // The listing takes only a few globs, so undefined events are skipped here and must not count towards the limit.
+    // The listing accepts only a few globs, so events without a definition are skipped here and must not count towards
+    // the limit.
     const selectsAll = given.glob === undefined;
     let left = (selectsAll && countOf(given.limit, 'limit')) || Number.POSITIVE_INFINITY;
     for await (const event of this.client.scheduled(selectsAll ? { ...given, limit: undefined } : given)) {
@@ -179,9 +183,10 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
   /**
    * Returns a consumer group for the defined events, or those that match a glob. See {@link FlotillaClient.group}.
    *
-   * A new group delivers the events of each entity in order. If `glob` is omitted or lists templates, the group's
-   * filter grows with each deployment. An event that this program does not know waits for a consumer that does. If an
-   * event has invalid data, the delivery's `event` throws UNEXPECTED_EVENT, so it is redelivered and eventually parked.
+   * A new group delivers the events of each entity in order. If `glob` is omitted or lists templates, the group's filter
+   * grows with each deployment. If this program has no definition for an event, the event waits for a consumer that has
+   * one. If an event has invalid data, the delivery's `event` throws UNEXPECTED_EVENT, so it is redelivered and
+   * eventually parked.
    */
   group<const Glob extends string = string>(
     name: string,
@@ -195,8 +200,9 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
   /**
    * Returns a projection of the defined events, or those that match a glob. See {@link FlotillaClient.projection}.
    *
-   * If `glob` is omitted or lists templates, the projection's filter grows with each deployment. At an event that this
-   * program does not know, an instance gives way to one that does. Invalid data ends the run with UNEXPECTED_EVENT.
+   * If `glob` is omitted or lists templates, the projection's filter grows with each deployment. If an instance reaches
+   * an event for which it has no definition, it releases its lease so that a newer instance can take over. Invalid data
+   * ends the run with UNEXPECTED_EVENT.
    */
   projection<const Glob extends string = string>(
     name: string,

@@ -19,7 +19,10 @@ export type TypedFilter<Options, Schemas extends EventSchemas, IsStrict extends 
 
 export interface Selection<Options> {
   readonly options: Options;
-  /** The selected kinds if the filter was derived from definitions. Undefined if it may select other events too. */
+  /**
+   * The selected event kinds if the filter was derived from definitions. Undefined if the filter may select other
+   * events too.
+   */
   readonly kinds: readonly EventKind[] | undefined;
 }
 
@@ -45,8 +48,9 @@ function selectedKinds(events: EventCatalog, { glob, subtree, templates }: Filte
 }
 
 /**
- * Tells which events an instance of a consumer group or projection must leave to a newer one. A derived filter grows,
- * so it can deliver kinds that this instance did not select.
+ * Returns a predicate that is false for the events that an instance of a consumer group or projection must leave to a
+ * newer deployment. A filter derived from definitions can grow, so it can deliver kinds of event that this instance did
+ * not select.
  */
 export function knowledgeOf(events: EventCatalog, kinds: Selection<never>['kinds']): (event: Event) => boolean {
   if (kinds === undefined) return (event) => events.knows(event);

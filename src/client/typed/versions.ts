@@ -1,7 +1,10 @@
 import { invalidArgument } from '../../base/index.js';
 import type { EventInput } from '../produce/event-input.js';
 
-/** Metadata keys. An event without the first has version 1, and one without the second needs its own version. */
+/**
+ * Metadata keys. An event without VERSION_KEY has version 1. An event without COMPATIBLE_KEY can be read only by a
+ * definition of its own version or later.
+ */
 const VERSION_KEY = 'flotilla-version';
 const COMPATIBLE_KEY = 'flotilla-compatible-since';
 
@@ -11,7 +14,10 @@ export type Upcast<Next = unknown> = { upcast(data: unknown): Next }['upcast'];
 export interface VersionOptions<Data = unknown> {
   /** The version of `data`, which is stored with each event. Default: 1, which also applies to events without one. */
   readonly version?: number | undefined;
-  /** One function per earlier version, oldest first. They run on reading, and `data` validates the last result. */
+  /**
+   * One function per earlier version, oldest first. They run when an event is read, and `data` validates the final
+   * result.
+   */
   readonly upcast?: readonly [...Upcast[], Upcast<Data>] | undefined;
   /**
    * The oldest version whose schema reads this version's data correctly, as it does if fields were only added. Programs
@@ -44,10 +50,10 @@ export class Versions {
     if (compatibleSince < version) this.entries.push([COMPATIBLE_KEY, String(compatibleSince)]);
   }
 
-  /** Sets the version in the metadata of a new event. It replaces one that was copied from another event. */
+  /** Sets the version in the metadata of a new event, replacing any version that was copied from another event. */
   stamp(metadata: EventInput['metadata']): EventInput['metadata'] {
     if (metadata === undefined) return this.entries.length === 0 ? undefined : new Map(this.entries);
-    // Any other value is left to the validation of the append.
+    // Metadata of any other type is passed through for the append to reject.
     if (!(metadata instanceof Map) && (typeof metadata !== 'object' || !metadata || Symbol.iterator in metadata))
       return metadata;
     const given: [string, string][] = metadata instanceof Map ? [...metadata] : Object.entries(metadata);
