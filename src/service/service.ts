@@ -46,7 +46,7 @@ export interface ServiceOptions {
   readonly relay: Relay;
   readonly tokens: Omit<TokenOptions, 'logIn'>;
   readonly observer?: ServiceObserver;
-  /** Identifies one opening of an embedded store. */
+  /** A unique id for the current run of an embedded store, from `open` to `close`. */
   readonly storeRun?: string | undefined;
 }
 

@@ -58,7 +58,7 @@ export interface UncheckedPermission extends Omit<Permission, 'actions'> {
 
 export interface CreatedApiKey {
   readonly apiKey: ApiKey;
-  /** Returned only once. The cluster stores only its hash. */
+  /** The secret is returned only once. The cluster stores only its hash. */
   readonly secret: string;
 }
 
@@ -250,7 +250,10 @@ export class AccessUseCases {
     await this.deleteUserAtLeader(caller, { name });
   }
 
-  /** Never repeats, because it distinguishes an account from an earlier one with the same name. */
+  /**
+   * Returns a creation time that never repeats, because it distinguishes an account from an earlier account with the
+   * same name.
+   */
   private creationTime(): number {
     this.lastCreatedMs = Math.max(Date.now(), this.lastCreatedMs + 1);
     return this.lastCreatedMs;

@@ -11,7 +11,10 @@ import { type Accounts, type ApiKey, accountNamed, type User } from '../../machi
  */
 export type AccountRef = string;
 
-/** Holders of the cluster key, the embedding process, and all callers of an unsecured cluster. It is always valid. */
+/**
+ * The account of cluster key holders, of the embedding process, and of all callers of an unsecured cluster. It is
+ * always valid.
+ */
 export const CLUSTER_ACCOUNT: AccountRef = 'cluster';
 
 const PASSWORD_TAG_LENGTH = 8;
@@ -35,8 +38,8 @@ export function refOfUser(user: User): AccountRef {
 }
 
 /**
- * The caller's account, also for a forwarded call. A 0.2.0 node forwards only the principal, which is then looked up
- * in `accounts`. If it is not found there, the result is never valid.
+ * Returns a reference to the caller's account, including for a forwarded call. A 0.2.0 node forwards only the
+ * principal, which is then looked up in `accounts`. If it is not found there, the result is never valid.
  */
 export function accountRefOf({ accountRef, principal }: Caller, accounts: Accounts): AccountRef {
   if (accountRef !== undefined) return accountRef;

@@ -19,7 +19,7 @@ export interface Credentials {
   readonly hasClusterKey: boolean;
 }
 
-/** A token's claims. RFC 7519 defines `sub` and `exp`. The others are specific to Flotilla. */
+/** A token's claims. RFC 7519 defines `sub` and `exp`. The other claims are specific to Flotilla. */
 export interface TokenClaims {
   /** The account that the token was issued to, as `KIND:NAME`. */
   readonly sub: string;
@@ -61,7 +61,7 @@ export function authenticate(
   return holder;
 }
 
-/** A secret of 256 random bits needs neither a salt nor a slow hash function. */
+/** Hashes an API key's secret. A secret of 256 random bits needs neither a salt nor a slow hash function. */
 export function hashOf(secret: string): string {
   return createHash('sha256').update(secret).digest('hex');
 }

@@ -27,7 +27,7 @@ const ALL_BELOW = '/**';
 /** Detects a glob that can match a path component with a leading dot. */
 const LEADING_DOT = /\/\*?\./;
 
-/** For a call that filters its result by group, or names its group later. */
+/** The target of a call that filters its result by consumer group, or that names its consumer group later. */
 export const ANY_GROUP = Symbol('any consumer group');
 
 /** The consumer group that a call targets. If there is none, permissions limited to consumer groups do not apply. */
@@ -35,8 +35,8 @@ export type GroupTarget = string | typeof ANY_GROUP;
 
 /**
  * Checks the permission that an operation's table entry specifies, for the stream and group that the request names.
- * Returns the caller's namespaces if it is limited to some. The dispatcher calls this before every handler. A method
- * that does work before it dispatches must call it first.
+ * Returns the caller's namespaces if it is restricted to certain namespaces. The dispatcher calls this before every
+ * handler. A method that does work before it dispatches must call it first.
  */
 export function authorizeCall(caller: Caller, operation: Operation, request: object = {}): Scope | undefined {
   const { permission, scoped, group: field } = operation;
@@ -48,7 +48,7 @@ export function authorizeCall(caller: Caller, operation: Operation, request: obj
   return void authorize(caller, permission, names.stream, group);
 }
 
-/** The action for which a handler checks further resources. */
+/** Returns the operation's action, which a handler uses to authorize access to further resources. */
 export function actionOf({ permission }: Operation): Action {
   assert(permission !== 'any' && permission !== 'peer', 'the operation requires an action');
   return permission;
@@ -196,7 +196,8 @@ export function isCovered(glob: string, by: string): boolean {
   if (glob === by) return true;
   const path = by.slice(0, -ALL_BELOW.length + 1);
   if (!by.endsWith(ALL_BELOW) || path !== literalGlob(path) || !glob.startsWith(path)) return false;
-  // A trailing globstar excludes names with a leading dot, and system namespaces unless the path is itself one.
+  // A trailing `**` does not match names with a leading dot. It matches system namespaces only if the path before it is
+  // a system namespace.
   const hasMore =
     (glob.includes('**') && compileGlob(glob).everything) || LEADING_DOT.test(glob.slice(path.length - 1));
   return !hasMore && isSystemNamespace(glob) === isSystemNamespace(path);

@@ -8,7 +8,10 @@ import type { FilterOrigin, StoredFilter } from '../../machine/stream/index.js';
 import { requireCluster, type VersionView } from '../cluster/members.js';
 import { isCoveredBy, type Scope, scopeOf } from './authorize.js';
 
-/** Returns the origin to store with a filter chosen by a caller with this scope. Empty before cluster version 5. */
+/**
+ * Returns the `limitedTo` restrictions to store with a filter chosen by a caller with this scope. Empty before cluster
+ * version 5.
+ */
 export function originOf(scope: Scope | undefined, view: VersionView): FilterOrigin {
   return scope !== undefined && requireCluster(view()).isActive(VERSION_5) ? { limitedTo: scope.globs } : {};
 }

@@ -35,7 +35,8 @@ export class LogInLimit {
 
   private requireAttemptLeft(network: string): void {
     const nowMs = performance.now();
-    // A caller with this many addresses is limited by the speed of hashing instead.
+    // Also reset the counts if too many networks are tracked. A caller with that many addresses is limited by the speed
+    // of password hashing instead.
     if (nowMs - this.sinceMs >= WINDOW_MS || this.failures.size >= LIMITS.logInAddresses) {
       this.failures.clear();
       this.sinceMs = nowMs;

@@ -18,14 +18,17 @@ export function selectsWithin(terms: QueryTerms, scope: Scope): boolean {
   return !terms.ignoreCase && isConfined(terms, (selectors) => areWithin(selectors, scope));
 }
 
-/** Like {@link selectsWithin}, except that a subtree may include names with a leading dot, which no wildcard grants. */
+/**
+ * Like {@link selectsWithin}, but accepts a subtree even though it includes names with a leading dot, which no wildcard
+ * in a permission covers.
+ */
 export function asksWithin(terms: QueryTerms, scope: Scope): boolean {
   return !terms.ignoreCase && isConfined(terms, (selectors) => areWithin(withSubtreeGlobs(selectors), scope));
 }
 
 /**
- * Narrows a filter that will be stored to the caller's scope, where it does not name namespaces itself. The result must
- * still pass {@link selectsWithin}.
+ * Narrows a filter that will be stored to the caller's scope, unless the filter names namespaces itself. The result
+ * must still pass {@link selectsWithin}.
  */
 export function narrowedToScope(terms: FilterTerms, scope: Scope): FilterTerms {
   if (selectsWithin(terms, scope)) return terms;

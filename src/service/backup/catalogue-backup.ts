@@ -15,7 +15,7 @@ export class CatalogueBackup {
     this.view = view;
   }
 
-  /** The result includes credential hashes, so it needs the permission that can also replace any credential. */
+  /** The result includes credential hashes, so this call requires the same permission as replacing any credential. */
   async read(caller: Caller): Promise<CatalogueCopy> {
     authorizeCall(caller, OPERATIONS.readCatalogue);
     const cluster = requireCluster(this.view());

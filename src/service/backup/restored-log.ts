@@ -41,7 +41,7 @@ interface OpenLog {
   readonly group: UnfinishedGroup;
   /** Validates each record, so that none is stored that a node could not apply. */
   readonly machine: ReturnType<typeof STREAM_KIND.initial>;
-  /** The tails of the source log and of the restored log. */
+  /** `copied` is the tail of the source log, and `tail` is the tail of the restored log. */
   copied: LogTail;
   tail: LogTail;
 }
@@ -141,7 +141,7 @@ export class RestoredLog {
  */
 function sealedBehind({ tail, machine }: OpenLog, record: LogRecord): LogRecord {
   if (record.kind === 'configuration') {
-    // The no-op must select the same producer rules as the record that it replaces.
+    // The no-op must select the same producer deduplication rules (legacy or current) as the record that it replaces.
     if (rulesAfter(record) === 'legacy') return noOpAfter(tail, record, LEGACY_RULES_START);
     return noOpAfter(tail, record, machine.isLegacy ? LEGACY_RULES_END : new Uint8Array(0));
   }

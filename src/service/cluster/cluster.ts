@@ -123,7 +123,7 @@ export class ClusterUseCases {
     };
   }
 
-  /** Forms a cluster that is waiting for its founding nodes, without the unresponsive ones at these addresses. */
+  /** Forms a cluster that is waiting for its founding nodes, without the unresponsive nodes at these addresses. */
   async form(caller: Caller, withoutAddresses: readonly string[]): Promise<Founding> {
     authorizeCall(caller, OPERATIONS.formCluster);
     return await this.view().formWithout(withoutAddresses);
@@ -164,7 +164,10 @@ export class ClusterUseCases {
   }
 }
 
-/** Queries only connected members, so that a dead one does not delay its own removal. */
+/**
+ * Finds the members' quarantined replicas. Queries only connected members, so that a dead member does not delay its own
+ * removal.
+ */
 async function findQuarantined(view: ClusterView, askNode: AskNode): Promise<QuarantinedOn> {
   const others = view.members.filter((member) => member.actor !== view.self.actor && view.isLinked(member));
   const asked = others.map(async (member) => (await askNode(member)) ?? unreachable(member));
@@ -206,7 +209,10 @@ export function roleOf({ group }: Stream): Exclude<NodeRole, 'unknown'> {
   }
 }
 
-/** False while the node is catching up on a log that still lists the previous instance of its actor id. */
+/**
+ * Whether the stream's Raft configuration includes this node instance. False while the node is catching up on a log
+ * that still lists the previous instance of its actor id.
+ */
 function isSeated({ group }: Stream, { instance }: NodeInstance): boolean {
   return group.membership.members.some((member) => member.instance === instance);
 }

@@ -70,9 +70,9 @@ export async function addMember(view: MembersView, joiner: Member, predecessor?:
 }
 
 /**
- * Checks that a corrupted member can be replaced. Its lost votes and acknowledgements are harmless, because the others
- * commit its removal without it. That takes majorities of both the old and the new configuration, and any such quorum
- * has every committed entry.
+ * Checks that a corrupted member can be replaced. Its lost votes and acknowledgements are harmless, because the other
+ * members commit its removal without it. That takes majorities of both the old and the new configuration, and any such
+ * quorum has every committed entry.
  */
 function requireDispensable(view: MembersView, predecessor: Member): void {
   const { actor } = predecessor;
@@ -90,7 +90,7 @@ type HasMajority = (stream: string) => Promise<boolean>;
 
 /**
  * Removes a member and resolves with the remaining voters once no Raft group needs it. Rejects with QUORUM_AT_RISK if
- * the others would have no quorum without it.
+ * the other members would have no quorum without it.
  */
 export async function removeMember(
   view: MembersView,

@@ -5,8 +5,8 @@ import { type ClusterState, isHeldBy, mayListMember } from '../../machine/cluste
 export type QuarantinedOn = ReadonlyMap<number, readonly ActorId[]>;
 
 /**
- * Throws QUORUM_AT_RISK if quarantines leave a stream of the leaving member without a majority. The stream could not
- * commit the removal, and may need that member's vote to admit its replacements.
+ * Throws QUORUM_AT_RISK if a stream of the leaving member has no majority because of quarantined replicas. Such a
+ * stream could not commit the removal, and may need that member's vote to admit the replacement replicas.
  */
 export function requireIntactMajorities(
   { members, streams }: ClusterState,

@@ -22,7 +22,7 @@ export interface NewSnapshot extends SnapshotName {
 
 /** Saves and discards aggregate snapshots. A read with `snapshotKey` loads them. */
 export class AggregateUseCases {
-  /** A 0.2.0 leader reports no outcome. */
+  /** The result is undefined if the leader runs 0.2.0, which reports no outcome. */
   readonly saveSnapshot: Call<NewSnapshot, SaveOutcome | undefined>;
   readonly discardSnapshots: Call<{ readonly stream: string }, void>;
 

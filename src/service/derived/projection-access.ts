@@ -13,7 +13,7 @@ export function isVisible({ filter }: Pick<Projection, 'filter'>, scope: Scope |
   return scope === undefined || selectsWithin(filter, scope);
 }
 
-/** Throws the same NOT_FOUND for a missing projection and for one that any of the scopes hides. */
+/** Returns a projection. Throws the same NOT_FOUND whether it is missing or hidden by any of the scopes. */
 export function findProjection(stream: Stream, name: string, ...scopes: (Scope | undefined)[]): Projection {
   checkProjectionName(name, 'name');
   const projection = stream.projections.get(name);

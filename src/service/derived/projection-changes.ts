@@ -43,7 +43,10 @@ export async function reset(context: StreamContext, request: proto.ResetProjecti
   if (findProjection(stream, name, scope).generation < generation) throw changedConcurrently(name);
 }
 
-/** A restricted caller that resubmits the stored filter does not count as choosing it. */
+/**
+ * Returns the `limitedTo` restrictions to store with the filter. A restricted caller that resubmits the stored filter
+ * does not count as choosing it.
+ */
 function originAfter({ scope, view }: StreamContext, found?: Projection, wanted?: StoredFilter): Origin {
   const choosesFilter =
     found === undefined || (wanted !== undefined && (scope === undefined || !isSameFilter(wanted, found.filter)));
@@ -76,7 +79,10 @@ export async function begin(
   return index;
 }
 
-/** A seek back over a skipped event delivers it again. A new projection has no earlier checkpoint that is valid. */
+/**
+ * Returns the fields that survive a seek. Seeking back over a skipped event removes it from `skipped`, so that it is
+ * delivered again. For a new projection, no checkpoint from an earlier generation is valid.
+ */
 function keptBySeek(
   { state }: Stream,
   found: Projection | undefined,
@@ -143,7 +149,8 @@ export async function changeFilter(
   origin = originIn(found),
 ): Promise<void> {
   const { name, epoch, skipped, idle } = found;
-  // The retained part of the idle range was only checked against the old filter.
+  // `idle` is a range known to contain no matching events, but only for the old filter. Keep only the part that
+  // retention has already removed.
   const removed = idle && { idle: { after: idle.after, through: Math.min(idle.through, first.firstCounter - 1) } };
   await projections.change({
     action: 'select',
@@ -159,7 +166,7 @@ export async function changeFilter(
   const added = addedNamespaces(found.filter, filter);
   if (added === undefined || changed.missed !== undefined) return;
   const missed = await projectionMonitor.findMissed(changed, added, found.filter);
-  // The instance starts a new epoch at about this time, so a note can lose the race.
+  // Retry, because the instance starts a new epoch at about this time, and a change for the old epoch is ignored.
   for (let tries = 0; missed !== '' && tries < NOTE_TRIES; tries++) {
     const current = projections.get(name);
     if (current?.generation !== changed.generation || current.missed !== undefined) return;

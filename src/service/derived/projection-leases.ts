@@ -8,7 +8,7 @@ export interface LeaseOptions {
   readonly view: VersionView;
   /** Whether the cluster authenticates its callers. Otherwise leases need no owner. */
   readonly isSecured: boolean;
-  /** Identifies one opening of an embedded store. */
+  /** A unique id for the current run of an embedded store, from `open` to `close`. */
   readonly storeRun?: string | undefined;
 }
 
@@ -19,7 +19,8 @@ export function isTracking(view: VersionView): boolean {
 
 /**
  * The leases of a stream's projections during one call on its leader. A lease belongs to the account that acquired it,
- * and counts as expired once that account is invalid. Every call evaluates this, so a revocation writes nothing.
+ * and counts as expired once that account is invalid. Every call checks the account, so a revocation needs no log
+ * record.
  *
  * Before cluster version 5, only the leader's memory has the owner. A lease with an unknown owner goes to the first
  * account that renews it, and expires early if none does.
@@ -58,7 +59,7 @@ export class Leases {
   /** Whether an instance holds the lease, which prevents other instances from acquiring it. */
   isLeased(projection: Projection): boolean {
     const { host } = projection;
-    // The instance ended when this store was last closed.
+    // The instance ran in this embedded store's process, and ended when the store was last closed.
     if (host !== undefined && host.actor === this.stream.group.self && host.run !== this.options.storeRun) return false;
     const owner = this.ownerOf(projection);
     if (owner !== undefined && this.revoked.includes(owner)) return false;

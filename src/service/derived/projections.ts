@@ -85,7 +85,10 @@ async function acquire(context: LeaseContext, request: proto.AcquireProjectionRe
   return statusFor(context, acquired, instance);
 }
 
-/** Throws NOT_FOUND if the projection was created after `index`, at which an instance knew one of that name. */
+/**
+ * Throws NOT_FOUND if the projection was created after `index`, the log index at which the calling instance saw a
+ * projection with this name. The projection has then been deleted and recreated.
+ */
 function joined(projection: Projection, index = 0): Projection {
   if (index === 0 || (projection.created ?? 0) <= index) return projection;
   throw new FlotillaError('NOT_FOUND', `projection "${projection.name}" was deleted, and another one now has its name`);

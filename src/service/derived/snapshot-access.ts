@@ -15,7 +15,7 @@ export interface SnapshotName {
   readonly stream: string;
   readonly snapshotKey: string;
   readonly globs: readonly string[];
-  /** Replaces `globs`. */
+  /** If set, it is used instead of `globs`. */
   readonly filter?: FilterTerms | undefined;
 }
 
@@ -27,8 +27,9 @@ export interface SnapshotAccess {
 }
 
 /**
- * The stored key of a snapshot. It includes the caller's read restriction, so a caller only gets a state that was built
- * from exactly the events that it can read. It includes the incarnation, because a recovery can lose events.
+ * Derives the stored key of a snapshot. The key includes the caller's read restriction, so a caller only gets a state
+ * that was built from exactly the events that it can read. It also includes the incarnation, because a recovery can
+ * lose events.
  */
 export function snapshotAccess(
   stream: Stream,
@@ -54,7 +55,10 @@ export function snapshotAccess(
   };
 }
 
-/** An exclusive writer is a producer name and not an account, so no snapshot can be attributed to it. */
+/**
+ * Whether the stream has an exclusive writer. That writer is a producer name and not an account, so no snapshot can be
+ * attributed to it.
+ */
 function hasWriter(stream: Stream): boolean {
   return stream.state.validation?.writer !== undefined;
 }
@@ -64,7 +68,8 @@ function mayAppendToAll(caller: Caller, stream: string, filter: FilterTerms): bo
   if (!isPermitted(caller, 'append', stream)) return false;
   const scope = namespacesFor(uncounted(caller), 'append', stream);
   if (scope === undefined) return true;
-  // Every load also looks for names with a leading dot in the aggregate's subtree, which no wildcard grants.
+  // Ignore the globs for names with a leading dot. Every load includes them, but no wildcard in a permission covers
+  // them.
   const globs = filter.globs?.map((glob) => glob.replace(DOTTED_DESCENDANTS, '/**'));
   return asksWithin({ ...filter, globs }, scope);
 }

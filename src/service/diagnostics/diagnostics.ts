@@ -73,7 +73,9 @@ function identified(response: NodeResponse, { actor }: Member, ownClusterId: str
   return actorId === actor ? response : { kind: 'foreign', reason: `node ${actorId} responds there` };
 }
 
-/** Truncates the findings of each check and severity. The last one kept reports how many were omitted. */
+/**
+ * Limits the number of findings per check and severity. The last finding that is kept reports how many were omitted.
+ */
 function shortened(findings: readonly Finding[]): Finding[] {
   const kindOf = ({ check, severity }: Finding): string => `${check} ${severity}`;
   return [...new Set(findings.map(kindOf))].flatMap((kind) => {

@@ -1,7 +1,10 @@
 import { type Finding, type Member, shellCommand } from '../../base/index.js';
 import { isRunning, type NodeReport, type Survey } from './survey.js';
 
-/** Well below the skew at which the cluster stops trusting a clock, and well above the measurement error. */
+/**
+ * The clock skew at which a finding is reported. It is well below the skew at which the cluster stops trusting a clock,
+ * and well above the measurement error.
+ */
 const CLOCK_SKEW_MS = 2000;
 
 const LOOPBACK = /^(localhost|127\.\d+\.\d+\.\d+|\[::1\]):/i;

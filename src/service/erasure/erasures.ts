@@ -37,7 +37,7 @@ interface Holders {
 
 interface ReplicaRequest extends NodeRequest {
   readonly incarnation: string;
-  /** The node waits briefly until it has applied this record. */
+  /** The node waits briefly until it has applied the record at this index. */
   readonly awaitedIndex: number;
 }
 
@@ -67,7 +67,10 @@ export class ErasureUseCases {
     this.askReplica = dispatcher.register(OPERATIONS.getReplicaPurge, (_, request) => localProgress(streams, request));
   }
 
-  /** Waits briefly for the other replicas, because a read by id or a tail is not confirmed by a majority. */
+  /**
+   * Erases events, then waits briefly for the other replicas to apply the erasure. Reads by id and tails are not
+   * confirmed by a majority, so they could otherwise still return the events.
+   */
   async erase(caller: Caller, request: EraseRequest): Promise<ErasureResponse> {
     const { holders, ...response } = await this.eraseAtLeader(caller, request);
     if (request.dryRun !== true)

@@ -30,14 +30,17 @@ export type GroupStart =
   /** Start at the first event appended at or after this log time, in Unix milliseconds. */
   | { readonly sinceMs: number };
 
-/** A leader of release 0.1.0b reports no backlog. */
+/** A consumer group's settings and progress. A leader of release ad8c9e0 reports no backlog. */
 export interface GroupInfo
   extends Pick<ConsumerGroup, 'name' | 'settings' | 'generation' | 'position' | 'acknowledged' | 'redelivered'>,
     Omit<ConsumerGroupStats, keyof BacklogStats | 'declined'>,
     Partial<BacklogStats> {
   /** Absent if the leader is older than 0.2.0. */
   readonly paused?: boolean;
-  /** Unsettled events with a failed attempt, and events that no connected consumer knows. Both are absent if 0. */
+  /**
+   * The number of unsettled events with a failed attempt, and of events for which no connected consumer has a
+   * definition. Each is absent if 0.
+   */
   readonly failing?: number;
   readonly declined?: number;
 }
@@ -131,7 +134,7 @@ export function settingsOf({ filter = {}, ...given }: NewGroupSettings, existing
   return { filter: stored, order, ...numbers, ...orderingKeysOf(given, existing) };
 }
 
-/** Rules that equal the existing ones stay as they are stored. */
+/** Validates the ordering keys. If they are equivalent to the existing rules, the stored form is kept. */
 function orderingKeysOf(
   { order = 'namespace', orderBy = [], derivedOrder }: NewGroupSettings,
   existing: GroupSettings | undefined,

@@ -182,7 +182,8 @@ export class MemberSession {
       deliver: (deliveries) => {
         if (scope === undefined || deliveries.every(({ event }) => scope.matches(event.namespace)))
           return this.send({ kind: 'deliveries', deliveries });
-        // These are replayed events that were parked while the consumer group had a wider filter.
+        // The events outside the scope are replayed events that were parked while the consumer group had a wider
+        // filter.
         this.endWith(new FlotillaError('PERMISSION_DENIED', `group "${group}" has events that the caller may not see`));
         return undefined;
       },

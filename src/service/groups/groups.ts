@@ -51,7 +51,7 @@ export interface GroupName {
 export interface NewGroup extends GroupName {
   readonly settings: NewGroupSettings;
   readonly start: GroupStart;
-  /** See `CreateGroupRequest` in the protocol for these two. */
+  /** For `growFilter` and `derivedOrderBy`, see `CreateGroupRequest` in the protocol. */
   readonly growFilter?: boolean | undefined;
   readonly derivedOrderBy?: readonly OrderRule[] | undefined;
 }
@@ -83,7 +83,9 @@ interface SettleRequest extends GroupName, Omit<Settlement, 'batch'> {
   readonly returnsExpired?: boolean;
 }
 
-/** Every worker calls `create` at startup, so it counts the backlog only if the lag is at most this value. */
+/**
+ * `create` counts the backlog only if the lag is at most this many events, because every worker calls it at startup.
+ */
 const COUNTED_AT_CREATION = 2000;
 
 /** Consumer group operations for consumers and operators. Most run on the stream's leader. */
@@ -223,7 +225,8 @@ async function withDefaultOrder(
 ): Promise<GroupSettings> {
   if (order !== undefined || orderBy !== undefined || derivedOrderBy.length === 0) return wanted;
   try {
-    // This waits for a new cluster, whose first consumer groups would otherwise keep the old default.
+    // In a new cluster, this waits for version 5 to become active. Its first consumer groups would otherwise get the
+    // old default order.
     await requireCluster(view()).requireVersion(VERSION_5, 'an ordering key');
   } catch (error) {
     if (error instanceof FlotillaError && error.code === 'UPGRADE_NEEDED') return wanted;
@@ -233,8 +236,9 @@ async function withDefaultOrder(
 }
 
 /**
- * Adds the caller's new definitions to the stored settings, unless the request conflicts with them otherwise. Returns
- * the id of an event of a new kind that the consumer group has already passed, if it finds one.
+ * Adds the namespaces and ordering keys of the caller's new event definitions to the stored settings, unless the
+ * request conflicts with them in another way. Returns the id of a newly matching event that the consumer group has
+ * already passed, if it finds one.
  */
 async function grow({ stream, scope, view }: StreamContext, request: NewGroup): Promise<string | undefined> {
   const { name, settings } = groupOf(stream, request.name);
@@ -260,7 +264,10 @@ function grownSettings(stored: GroupSettings, request: NewGroup): GroupSettings 
   return isDeepStrictEqual(grown, askedOf(grown, request)) ? grown : undefined;
 }
 
-/** The settings that a request expects. Those that it omits, or derives and finds covered, are the stored ones. */
+/**
+ * Returns the settings that a request expects. The stored value is used for an omitted setting, for a derived order,
+ * and for a growing filter that the stored filter already covers.
+ */
 function askedOf(stored: GroupSettings, { settings, growFilter = false }: NewGroup): GroupSettings {
   const hasDerivedOrder = settings.derivedOrder && stored.derivedOrder;
   const order = hasDerivedOrder && { order: undefined, orderBy: undefined };
@@ -285,7 +292,7 @@ async function change(context: StreamContext, { name, settings }: GroupChanges):
     requireAccess(stream, name, context);
     const before = requireOpenGroup(stream, name);
     const wanted = changedSettings(before.settings, { ...settings, filter });
-    // A restricted caller that resubmits the stored filter does not count as choosing it.
+    // A restricted caller that resubmits the stored filter does not count as choosing it, so `limitedTo` is unchanged.
     const choosesFilter =
       filter !== undefined && (scope === undefined || !isDeepStrictEqual(wanted.filter, before.settings.filter));
     const origin = choosesFilter ? originOf(scope, view) : before.limitedTo && { limitedTo: before.limitedTo };

@@ -17,7 +17,7 @@ export interface JobSelection extends GroupName {
   readonly ids: readonly string[];
 }
 
-/** Shows and repairs the events that a consumer group or webhook has delivered and not yet settled. */
+/** Lists, retries and parks the events that a consumer group or webhook has delivered and not yet settled. */
 export class JobUseCases {
   /** Lists failed and declined events first. */
   readonly list: Call<JobsRequest, readonly Job[]>;

@@ -17,7 +17,7 @@ export interface JoinRequest {
   readonly leaderOnly?: boolean;
   /** The join is rejected if the stream's incarnation differs. */
   readonly incarnation?: string | undefined;
-  /** See `JoinGroup` in the protocol for these three. */
+  /** For `tracksLeases`, `followsChanges` and `consumerName`, see `JoinGroup` in the protocol. */
   readonly tracksLeases?: boolean;
   readonly followsChanges?: boolean;
   readonly consumerName?: string;
@@ -39,9 +39,9 @@ export type MemberAnswer =
       readonly tracksLeases?: boolean;
       readonly followsChanges?: true;
     }
-  /** Sent only to consumers that follow changes. */
+  /** Sent only to consumers that set `followsChanges`. */
   | { readonly kind: 'settings'; readonly settings: GroupSettings }
-  /** Sent only to consumers that track leases. */
+  /** Sent only to consumers that set `tracksLeases`. */
   | { readonly kind: 'expired'; readonly ids: readonly number[] }
   | { readonly kind: 'changed'; readonly ackTimeoutMs: number }
   | { readonly kind: 'deliveries'; readonly deliveries: readonly Delivery[] }

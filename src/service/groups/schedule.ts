@@ -57,7 +57,8 @@ export class ScheduleUseCases {
       const may = (operation: Operation): boolean => isPermitted(caller, actionOf(operation), request.stream);
       if (!may(OPERATIONS.cancelScheduledAsManager)) return await asProducer(caller, request, signal);
       return await asOperator(caller, request, signal).catch((error: unknown) => {
-        // The two permissions may cover different namespaces.
+        // The `manage` and `append` permissions may cover different namespaces, so try `append` if `manage` hides the
+        // event.
         const isHidden = error instanceof FlotillaError && error.code === 'NOT_FOUND' && error.reason === undefined;
         if (!isHidden || !may(OPERATIONS.cancelScheduled)) throw error;
         return asProducer(caller, request, signal);
@@ -77,7 +78,7 @@ async function list(stream: Stream, request: ScheduleRequest, reader: Reader, sc
     reader.withRecords(() => stream.schedule.list({ from, namespaces, limit, hasTime }, reader));
   let { events, next } = await read(parseCursor(after));
   while (events.length === 0 && next !== undefined && hasTime()) ({ events, next } = await read(next));
-  // If possible, the cursor names an event that the caller may see.
+  // If possible, base the cursor on an event that the caller may see, so that it reveals nothing about hidden events.
   const last = events.at(-1);
   if (next !== undefined && last?.deliverAt !== undefined) next = [last.deliverAt, last.id.counter + 1];
   const total = globs.length === 0 && scope === undefined ? (stream.state.schedule?.pending ?? 0) : undefined;
@@ -106,7 +107,7 @@ function notFound(id: EventId): FlotillaError {
 
 async function stateOf(stream: Stream, event: Event, reader: Reader): Promise<ScheduledState> {
   const state = await reader.withRecords(() => stream.schedule.stateOf(event, reader));
-  // Retention may have removed the evidence of a release during the search.
+  // The event may only appear cancelled because retention removed the record of its release during the search.
   if (state === 'cancelled' && event.id.counter < stream.first.firstCounter) throw notFound(event.id);
   return state;
 }

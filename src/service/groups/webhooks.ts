@@ -82,7 +82,10 @@ export interface WebhookInfo
   extends Omit<Webhook, 'secrets' | 'incarnation' | 'headers' | 'createdBy' | 'urlChangedBy'>,
     GroupInfo {
   readonly headerNames?: readonly string[];
-  /** Such as `API key shop`. Absent if it is unknown, or if the caller is neither that account nor an administrator. */
+  /**
+   * The creator, such as `API key shop`. Absent if it is unknown, or if the caller is neither that account nor an
+   * administrator.
+   */
   readonly createdBy?: string;
 }
 
@@ -98,7 +101,7 @@ interface AccountWebhooksRequest extends Pick<GroupName, 'stream'> {
 
 export interface WebhookWithSecret {
   readonly webhook: WebhookInfo;
-  /** Returned only once. */
+  /** The secret is returned only once. */
   readonly secret: string;
 }
 
@@ -295,7 +298,7 @@ function recordedAccount({ caller, view }: StreamContext, isSecured: boolean): A
   return isSecured && cluster.isActive(VERSION_5) ? accountRefOf(caller, cluster.state) : undefined;
 }
 
-/** Only administrators may learn the names of other accounts. */
+/** Describes an account for the caller. Only administrators may learn the names of other accounts. */
 function shownAccount({ caller, view }: StreamContext, ref: AccountRef): string | undefined {
   const { state } = requireCluster(view());
   if (!isPermitted(caller, 'admin') && !isSameAccount(ref, accountRefOf(caller, state))) return undefined;

@@ -41,7 +41,7 @@ export interface NewBatch {
   readonly content: BatchContent;
   /** Enables deduplication of retries. */
   readonly stamp?: ProducerStamp | undefined;
-  /** Of all batches with this key from the caller's account, at most one is appended. */
+  /** Among the batches that the caller's account sends with this key, at most one is appended. */
   readonly idempotencyKey?: string;
   /** The incarnation for which the stamp is valid. If empty, any is accepted. */
   readonly incarnation?: string | undefined;
@@ -91,7 +91,10 @@ export interface Receipt {
   readonly deadLetters: readonly number[];
   /** The number of replicas that had fsynced the batch at its commit. Absent if a 0.1.0 node issued the receipt. */
   readonly replicas?: number;
-  /** Set if an earlier batch with the same idempotency key was stored instead. This is that batch's receipt. */
+  /**
+   * Set if this batch was not stored because an earlier batch had the same idempotency key. The receipt is then that of
+   * the earlier batch.
+   */
   readonly isDuplicate?: true;
   /** The timestamp of the events. It is only reported for some batches with conditions or an idempotency key. */
   readonly timestampMs?: number | undefined;
@@ -162,7 +165,7 @@ interface Stoppable {
   stop(error: FlotillaError): void;
 }
 
-/** Validates and admits appends. At shutdown, rejects new ones and waits for those in flight. */
+/** Validates and admits appends. At shutdown, it rejects new appends and waits for those in flight. */
 export class AppendAdmission {
   readonly window = new AppendWindow(() => this.metrics.budgetRefusals.inc({ budget: 'append_bytes' }));
   private readonly limits: EventLimits;
@@ -206,7 +209,7 @@ export class AppendAdmission {
       propose === undefined
         ? this.propose(caller, stream, valid)
         : this.window.track(stream, plainLengthOf(body.body), propose(valid));
-    // A command needs the timestamp to apply its own events without reading them back.
+    // An aggregate command needs the timestamp to apply its own events without reading them back.
     const isCommand = valid.key !== undefined || (valid.conditions?.length ?? 0) > 0;
     return { body, receipt: this.receiptFor(stream, body, proposal, isCommand && this.storesKeys) };
   }
@@ -325,7 +328,7 @@ export class AppendAdmission {
     }
   }
 
-  /** Stops admitting appends. Resolves once all admitted ones have completed. */
+  /** Stops admitting appends. Resolves once all admitted appends have completed. */
   async drain(error: FlotillaError): Promise<void> {
     this.stopping = error;
     for (const session of this.sessions) session.stop(error);
@@ -341,7 +344,7 @@ export class AppendAdmission {
 function keyOf(caller: Caller, batch: NewBatch, stream: Stream): HashedKey | undefined {
   const { idempotencyKey, stamp, firstSentAfterMs } = batch;
   if (idempotencyKey === undefined) return undefined;
-  // If the batch has a stamp, the age refers to its producer.
+  // If the batch has a producer stamp, `firstSentAfterMs` refers to the producer's first batch and not to this key.
   const hasAge = stamp === undefined && firstSentAfterMs !== undefined;
   return { hash: hashOfKey(caller, idempotencyKey), bornAfter: hasAge ? stream.indexAt(firstSentAfterMs) : undefined };
 }

@@ -43,7 +43,10 @@ export class ProduceSession {
   /** Callbacks to run when the next batch completes. */
   private readonly waiting: (() => void)[] = [];
   private refusal: FlotillaError | undefined;
-  /** Set when a remote session has rejected a batch. That session ends this one once it knows a leader. */
+  /**
+   * Set when a relayed session on another node has rejected a batch. The remote session ends this local one once it
+   * knows a leader.
+   */
   private endsElsewhere = false;
   private stream: Stream | undefined;
   /** Relays for the streams that have no replica on this node. */
@@ -176,7 +179,8 @@ export class ProduceSession {
     try {
       await this.send({ kind: 'receipt', requestId, receipt: await receipt });
     } catch (error) {
-      // Charge only one event, because a 0.2.0 client combines many calls, and resends them in smaller batches.
+      // Refund all but one event to the rate limit, because a 0.2.0 client combines many calls into one batch and
+      // resends them in smaller batches.
       if (error instanceof FlotillaError && error.code === 'CONDITION_FAILED')
         this.options.caller.meter?.events(1 - body.count);
       await this.fail(requestId, withLeader(error, this.options.streams, stream));
@@ -254,8 +258,8 @@ export class ProduceSession {
   }
 
   /**
-   * Repeats the leader hint as a busy notice. Only the leader with the pending batches knows that no node would be
-   * faster.
+   * Repeats the leader hint as a busy notice. Only the leader that has the pending batches does this, because only it
+   * knows that no other node would be faster.
    */
   private async repeatLeader(): Promise<void> {
     const { stream } = this;
@@ -300,7 +304,7 @@ function mightGoInLater({ retryable, code }: FlotillaError): boolean {
   return retryable || code === 'OUTCOME_UNKNOWN';
 }
 
-/** Returns the error for the batches that follow a failed one. It indicates that they were not proposed. */
+/** Returns the error for the batches that follow a failed batch. The error indicates that they were not proposed. */
 function behind(error: FlotillaError): FlotillaError {
   if (error.retryable) return error;
   return new FlotillaError(

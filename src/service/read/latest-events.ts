@@ -18,7 +18,10 @@ export class LatestEvents {
   private readonly range: ReadRange;
   private readonly reader: Reader;
   private readonly backwards: boolean;
-  /** Whether removed events may be skipped. A backward read ends at them, and a tail receives their replacements. */
+  /**
+   * Whether events removed by retention may be skipped. A backward read ends when it reaches them, and a tail later
+   * receives the newer events that replace them.
+   */
   private readonly maySkip: boolean;
   private hasStarted = false;
   /** The counters to read next, in reverse order. */

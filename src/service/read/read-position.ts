@@ -46,7 +46,8 @@ export async function untilCommitted(stream: Stream, sought: number, signal: Abo
   let asking: NodeJS.Timeout | undefined;
   try {
     for (let index = group.commitIndex; (await lastCounterAt(stream, index)) < sought; index = group.commitIndex) {
-      // Under load, the next append brings the commit index. Otherwise asking is faster than the leader's notice.
+      // Under load, the next append from the leader carries the commit index. If none arrives soon, asking for it is
+      // faster than waiting for the leader's commit notice.
       asking ??= setTimeout(() => group.confirmReadIndex().catch(() => undefined), LIMITS.commitRequestMs);
       await stream.arrivals.reached(logIndex(index + 1), signal);
     }

@@ -41,7 +41,7 @@ export class ReadSession {
   private at = logIndex(0);
   /** The counter of the last checkpoint that was sent. */
   private checkpoint = 0;
-  /** The bytes processed since the last time slice check. */
+  /** The bytes processed since the last check of the time slice. */
   private worked = 0;
 
   constructor(options: {
@@ -112,7 +112,8 @@ export class ReadSession {
   private async findSnapshot(access: SnapshotAccess, end: LogIndex): Promise<SnapshotStart> {
     const { reader, stream } = this;
     const snapshots = stream.aggregateSnapshots;
-    // Taken before the lookup, so that a discard in between invalidates the save that follows this read.
+    // Read the generation before the lookup, so that discarding snapshots in between invalidates the snapshot that the
+    // client saves after this read.
     const { generation } = snapshots;
     const stored = await reader.step(() => snapshots.find(access.key, end, reader));
     const found = stored !== undefined && access.isTrusted(stored) ? stored : undefined;
@@ -125,7 +126,7 @@ export class ReadSession {
     const rows = await loadShort(stream, plan, range, end);
     if (rows === undefined) return false;
     if (rows.count === 0) return true;
-    // The rows would wait in memory that no budget accounts for.
+    // If the sink is blocked, use the general path, because the rows would wait in memory that no budget accounts for.
     const open = sink.whenOpen?.();
     open?.catch(() => undefined);
     if (open !== undefined) return false;

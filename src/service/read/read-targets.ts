@@ -41,8 +41,9 @@ export class ReadSpreading {
   }
 
   /**
-   * Returns the local replica. The client has another node to turn to, so this throws NOT_READY instead of forwarding
-   * the read, or serving it without a leader or an index.
+   * Returns the local replica for a spread read. If the replica is missing, has no contact with a leader or has a
+   * lagging index, this throws NOT_READY instead of forwarding or serving the read, because the client can use another
+   * node.
    */
   currentReplica(name: string): Stream {
     const stream = this.localReplica(name);

@@ -3,7 +3,10 @@ import type { Stream } from '../../stream/index.js';
 import { type EventRows, eventsInRows, joinRows, packGathered, splitRows } from '../../wire/index.js';
 import type { ReadPart, ReadPlan, ReadRange } from './read-request.js';
 
-/** A lower limit usually asks for a small part of many matches, and loading them all would be wasted. */
+/**
+ * A read with a lower limit does not use the short path. It usually wants a small part of many matches, so loading them
+ * all would be wasteful.
+ */
 const LIMIT_MIN = 64;
 
 /** Whether a read asks for all matches up to the end of the stream, oldest first, like the load of an aggregate. */

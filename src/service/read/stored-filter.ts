@@ -60,7 +60,8 @@ export function grownFilter(stored: StoredFilter, wanted: StoredFilter): StoredF
   const added = addedNamespaces(stored, wanted);
   if (added === undefined) return stored;
   const [old, more] = [selectorsOf(stored), selectorsOf(added)];
-  // Templates have a higher limit than globs, and match the same names.
+  // If there would be too many globs, store the new ones as templates, which have a higher limit and match the same
+  // names.
   const isFull = old.globs.length + more.globs.length > LIMITS.filterTerms;
   const moved = isFull ? more.globs.filter((glob) => TEMPLATE.test(glob)) : [];
   const globs = [...old.globs, ...more.globs.filter((glob) => !moved.includes(glob))];

@@ -19,7 +19,10 @@ type ScanOptions = Pick<ScanTask, 'backwards' | 'format' | 'incarnation'> & {
 
 const SAMPLED_RECORDS = 8;
 const SAMPLED_NAMES = 16;
-/** Sampling cannot be interrupted, and matching takes time in proportion to a name's length. */
+/**
+ * Limits the sampled text, because sampling cannot be interrupted and matching takes time in proportion to a name's
+ * length.
+ */
 const SAMPLED_CHARACTERS = 4096;
 
 /** Runs the large steps of one read on worker threads. Any remaining work falls back to the event loop. */
@@ -92,13 +95,19 @@ function bytesOf(found: LogMatches): number {
   return found.kind === 'events' ? found.bytes : sum(found.records, plainSizeOf);
 }
 
-/** Packing cannot be interrupted, and its format limits the distance between counters. */
+/**
+ * Whether the events may be packed together. Packing cannot be interrupted, and its format limits the distance between
+ * counters.
+ */
 function canGather(events: readonly Event[]): boolean {
   const distance = (events.at(-1)?.id.counter ?? 0) - (events[0]?.id.counter ?? 0);
   return events.length <= LIMITS.scanGatheredEvents && distance < 2 ** 32;
 }
 
-/** Estimates the share of events in matching namespaces. Skipping the others is cheaper than copying them. */
+/**
+ * Estimates the share of events in matching namespaces. Skipping the other events is cheaper than copying them to a
+ * thread.
+ */
 function matchingShare(records: readonly LogRecord[], namespaces: NamespaceFilter): number {
   const names: string[] = [];
   const stride = Math.ceil(records.length / SAMPLED_RECORDS);

@@ -31,7 +31,7 @@ export type IteratedCall<Request, Part> = (
 export interface CallContext {
   readonly operation: Operation;
   readonly caller: Caller;
-  /** The caller's namespaces if it is limited to some, which only a `scoped` operation allows. */
+  /** The caller's namespaces if its access is restricted. Only a `scoped` operation admits such callers. */
   readonly scope: Scope | undefined;
   readonly signal: AbortSignal | undefined;
   readonly view: VersionView;
@@ -61,7 +61,7 @@ export interface NodeRequest extends StreamRequest {
   readonly actor: ActorId;
 }
 
-/** The handler's context and the request's required fields, by where the operation runs. */
+/** The handler's context and the request's required fields, keyed by where the operation runs. */
 interface Routes {
   'stream-leader': { context: StreamContext; request: StreamRequest };
   'cluster-leader': { context: ClusterContext; request: object };
@@ -90,7 +90,7 @@ interface Done {
  * not forwarded a second time. Requests and responses must be plain data.
  */
 export class Dispatcher {
-  /** Sessions and batches of events have their own relay messages, and use these two directly. */
+  /** Sessions and event batches have their own relay messages, so they use `relayed` and `locator` directly. */
   readonly relayed: RelayedCalls;
   readonly locator: LeaderLocator;
   private readonly streams: Streams;

@@ -69,7 +69,7 @@ interface Remains {
   readonly mayLackVoters: boolean;
 }
 
-/** Removing a quarantined replica takes a majority without it, so at least two voters remain. */
+/** A quarantined replica can only be removed by a majority that does not include it, so at least two voters remain. */
 const FEWEST_VOTERS_AFTER_QUARANTINE = 2;
 
 /** Manages the cluster's list of streams. Changes run on the metadata leader, and any node can read the list. */
@@ -159,8 +159,8 @@ export class Catalogue {
   }
 
   /**
-   * Returns the confirmed number of voters. Undefined if there is no quorum, or if the catalogue already implies its
-   * size.
+   * Returns the stream's number of voters as confirmed by a majority. Returns undefined if there is no quorum, or if
+   * the size of a majority already follows from the catalogue.
    */
   async votersOf(caller: Caller, stream: string): Promise<number | undefined> {
     const placement = this.cluster.streamNamed(stream)?.placement;
@@ -170,7 +170,7 @@ export class Catalogue {
     try {
       return await this.countVoters(caller, { stream }, AbortSignal.timeout(LIMITS.readIndexTimeoutMs));
     } catch (error) {
-      // A stream without a majority must be deletable.
+      // Ignore the failure, because a stream without a majority must still be deletable.
       if (error instanceof FlotillaError) return undefined;
       throw error;
     }

@@ -198,7 +198,7 @@ export class EventUseCases {
         ? await findStream(streams, request.stream)
         : this.spreading.currentReplica(request.stream);
     const plan = planRead(request, stream, scope);
-    // An older replica would ignore `spread`.
+    // List other replicas only from cluster version 5, because an older replica would ignore `spread`.
     const mayList = request.listTargets === true && this.options.view().cluster?.isActive(VERSION_5) === true;
     const targets = mayList ? this.spreading.targetsFor(caller, stream) : undefined;
     const snapshot =

@@ -64,7 +64,10 @@ export async function namespaceChildren(
   return { children, hasMore: false };
 }
 
-/** A leading slash belongs to the first component. */
+/**
+ * Returns the branch directly below `prefix` that contains the namespace, if any. A leading slash belongs to the first
+ * component.
+ */
 function branchOf(namespace: string, prefix: string): string | undefined {
   const slash = namespace.indexOf('/', Math.max(1, prefix.length));
   return slash === -1 ? undefined : namespace.slice(0, slash + 1);

@@ -143,7 +143,8 @@ export class StreamUseCases {
       if (limit < 0) throw invalidArgument(`limit: ${limit} is negative; 0 means no limit`);
       const glob = compileGlob(request.glob || DEFAULT_GLOB);
       const namespaces = scope === undefined ? glob : narrowed(glob, scope);
-      // Catch up with a majority first, because a lagging replica could list namespaces that the others have removed.
+      // Catch up with a majority first, because a lagging replica could list namespaces that other replicas have
+      // removed.
       await committedEnd(stream);
       await reading.lists.take(1, signal);
       try {
