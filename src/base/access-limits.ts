@@ -20,7 +20,7 @@ export const ACCESS_LIMITS = {
   /** Failed logins allowed per address and minute, and the number of addresses tracked. */
   failedLogIns: 10,
   logInAddresses: 10_000,
-  /** A token must fit in the request headers, along with the other headers. */
+  /** The maximum length of a token, which must fit in the request headers along with the other headers. */
   tokenLength: 4096,
   /** How long a call may outlive its token if the node's clock jumps forward. */
   expiryCheckMs: 60_000,
@@ -40,7 +40,7 @@ export const ACCESS_LIMITS = {
   rateLimits: 32,
   /** Token buckets that a node keeps, for the most recent callers. */
   rateBuckets: 10_000,
-  /** The minimum retry delay for a rate-limited caller, so that its bucket has refilled a little when it returns. */
+  /** The minimum retry delay for a rate-limited caller, so that its bucket has refilled a little when it retries. */
   rateLimitWaitMsMin: 250,
   /** Distinct call rejections that a node remembers, to avoid logging them again. */
   rememberedRefusals: 1024,

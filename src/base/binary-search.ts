@@ -1,5 +1,6 @@
 /**
- * Returns the index of the first value that satisfies `holds`, which must be false for a prefix and true for the rest.
+ * Returns the index of the first value that satisfies `holds`. The predicate must be false for a prefix of the values
+ * and true for all later values.
  */
 export function firstWhere<Value>(values: ArrayLike<Value>, holds: (value: Value) => boolean): number {
   let low = 0;

@@ -1,12 +1,13 @@
 /** A holder of budgeted bytes that can be forced to release them. */
 export interface Evictable {
-  /** Must release its bytes and unlist itself before returning. */
+  /** Must release the holder's bytes and remove it from the eviction list before returning. */
   evict(): void;
 }
 
 /**
- * Limits the bytes held at once. Bytes also count against the parent budget, if any. Above the limit, the oldest listed
- * holder is evicted first, because a holder that makes progress does not stay listed for long.
+ * Limits the bytes held at once. Bytes also count against the parent budget, if any. Above the limit, the holder that
+ * has been on the eviction list longest is evicted first, because a holder that makes progress does not stay on the
+ * list for long.
  */
 export class ByteBudget {
   private readonly limitBytes: number;
@@ -29,7 +30,8 @@ export class ByteBudget {
    */
   take(bytes: number): boolean {
     this.held += bytes;
-    // Evict locally first, so that holders of an exceeded child budget go before those of its siblings.
+    // Evict from this budget first, so that the holders of an exceeded child budget are evicted before those of its
+    // siblings.
     const fits = this.makeRoom();
     return (this.parent?.take(bytes) ?? true) && fits;
   }

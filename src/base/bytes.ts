@@ -18,7 +18,8 @@ export function writeUint64(view: DataView, offset: number, value: number): void
 export function readUint64(view: DataView, offset: number): number {
   const low = view.getUint32(offset, true);
   const high = view.getUint32(offset + 4, true);
-  // Floating-point arithmetic would make V8 allocate even a small result, and every number derived from it.
+  // Avoid floating-point arithmetic for small values. It would make V8 allocate the result on the heap, along with
+  // every number derived from it.
   return high === 0 ? low : low + high * TWO_POW_32;
 }
 

@@ -1,6 +1,6 @@
 /**
  * Limits the calls across all connections, since even an idle call uses memory. At the limit, a new call on the busiest
- * connection is rejected, and a new call on any other connection closes the busiest one.
+ * connection is rejected, and a new call on any other connection closes the busiest connection.
  */
 export class CallLimit<Connection extends { destroy(): void }> {
   private readonly max: number;

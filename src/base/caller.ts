@@ -50,7 +50,9 @@ export function namesGroups({ groups }: Pick<Permission, 'groups'>): boolean {
   return groups !== undefined && groups.length > 0;
 }
 
-/** Reads a permission that another process sent. A newer release may have further actions, which are dropped. */
+/**
+ * Parses a permission that another process sent. Unknown actions, which a newer release may have added, are dropped.
+ */
 export function knownPermission(
   sent: Omit<Permission, 'actions'> & { readonly actions: readonly string[] },
 ): Permission {
@@ -67,7 +69,7 @@ export interface Account {
   readonly fingerprint: string;
 }
 
-/** The allowed calls of one action per second, minute or hour. For `append`, it counts events. */
+/** The allowed number of calls of one action per second, minute or hour. For `append`, the limit counts events. */
 export interface RateLimit {
   readonly action: Action;
   readonly amount: number;

@@ -7,10 +7,13 @@ export const CLIENT_LIMITS = {
   clientBatchesInFlight: 16,
   /** Conditional batches in flight, each of which uses a separate producer. */
   clientIndependentInFlight: 256,
-  /** Above these, the client reports that it is not writable. See `FlotillaClient.drained()`. */
+  /**
+   * If more bytes or calls than this are pending, the client reports that it is not writable. See
+   * `FlotillaClient.drained()`.
+   */
   clientBufferBytes: 16 * MiB,
   clientBufferCalls: 65536,
-  /** Above these, `produce()` fails with TOO_MANY_REQUESTS. */
+  /** If more bytes or calls than this are pending, `produce()` fails with TOO_MANY_REQUESTS. */
   clientPendingBytes: 256 * MiB,
   clientPendingCalls: 1048576,
   /** A larger batch is sent alone, so that other events do not fail with it if a node rejects its size. */
@@ -25,11 +28,14 @@ export const CLIENT_LIMITS = {
   multiplexCommands: 64,
   /** A node ends a stream whose client keeps sending commands while this many responses are queued for it. */
   multiplexQueuedAnswers: 8192,
-  /** If a get's event has more data and cannot be sent immediately, the node drops it and reads it again later. */
+  /**
+   * If the event of a get has more data than this and cannot be sent immediately, the node drops it and reads it again
+   * later.
+   */
   multiplexQueuedEventBytes: 4096,
   /** Calls on one stream that have not received their first response. Further calls queue in the client. */
   multiplexUnansweredCalls: 256,
-  /** Each event stream may have this many such calls, even if other event streams have used up the limit. */
+  /** Each event stream may have this many unanswered calls, even if other event streams have used up that limit. */
   multiplexReservedCalls: 8,
   /** Calls of one event stream that may wait in the client. */
   multiplexBacklogCalls: 1_048_576,
@@ -37,7 +43,9 @@ export const CLIENT_LIMITS = {
   multiplexIdleMs: 100,
   /** A client uses plain calls for this long after a node turned out not to support multiplexing. */
   multiplexProbeMs: 60_000,
-  /** A multiplexed producer pauses while this much is unacknowledged. A node queues twice as much for it. */
+  /**
+   * A multiplexed producer pauses while this many bytes are unacknowledged. A node queues up to twice as many for it.
+   */
   multiplexProduceWindowBytes: 1 * MiB,
   /** If this many producers of a multiplexed stream await responses, each sends one small batch at a time. */
   multiplexCrowdedCalls: 8,

@@ -5,8 +5,9 @@ export interface LimitedConnection {
 }
 
 /**
- * Limits open connections by closing an idle one for each that arrives above the limit. Idle connections wait in three
- * queues, and the longest queue loses its oldest, so a flood of one kind displaces only its own kind.
+ * Limits open connections by closing an idle connection for each new one above the limit. Idle connections are kept in
+ * three queues by kind, and the oldest connection of the longest queue is closed. A flood of one kind of connection
+ * therefore displaces only its own kind.
  */
 export class ConnectionLimit<Connection extends LimitedConnection> {
   private readonly max: number;

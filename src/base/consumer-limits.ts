@@ -2,7 +2,10 @@
 export const CONSUMER_LIMITS = {
   /** The memory that a consumer group may use even when others have taken the node's shared budget. */
   groupReserveBytes: 128 * 1024,
-  /** A full consumer group defers its longest namespaces after consumers have been idle for this long. */
+  /**
+   * If a consumer group's buffer is full and its consumers have been idle for this long, it defers the ordering keys
+   * with the most waiting events.
+   */
   groupDeferMs: 100,
   deferredNamespaces: 8192,
   /** The rules in a consumer group's `orderBy`, and their total size. */
@@ -13,7 +16,7 @@ export const CONSUMER_LIMITS = {
   listedJobs: 1000,
   /** A consumer that tracks leases enforces the ack timeout itself. The leader waits this much longer. */
   leaseGraceMs: 500,
-  /** How long a request, a scrape and retention wait for events to be counted. */
+  /** How long an API request, a metrics scrape and retention, respectively, wait for events to be counted. */
   backlogWaitMs: 500,
   backlogScrapeMs: 200,
   skipCountMs: 500,

@@ -84,7 +84,7 @@ export class CounterSet {
     for (const [at, first] of this.firsts.entries()) yield [first, this.lasts[at] ?? first];
   }
 
-  /** Two numbers per range: its distance from the end of the previous one, and its length. */
+  /** Encodes the set as two numbers per range: the distance from the end of the previous range, and the length. */
   encode(): number[] {
     return [...this.ranges()].flatMap(([first, last], at) => [first - (this.lasts[at - 1] ?? 0), last - first + 1]);
   }

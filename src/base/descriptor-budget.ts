@@ -2,7 +2,7 @@ import { LIMITS } from './limits.js';
 
 /** How many of each resource a node may hold, so that all of them together fit into its limit of open files. */
 export interface DescriptorBudget {
-  /** The limit of open files from which the shares were derived. */
+  /** The limit of open files from which these budgets were derived. */
   readonly limit: number;
   /** Open segment databases. The same number of replicas may have their hard state and marker open. */
   readonly databases: number;
@@ -19,13 +19,13 @@ export interface DescriptorBudget {
   readonly httpRequests: number;
   readonly eventStreams: number;
   readonly webSockets: number;
-  /** On each port: connections with a health check in progress. */
+  /** Per port: connections with a health check in progress. */
   readonly probes: number;
-  /** On each port: connections that no request can occupy, so that a new one can always be accepted. */
+  /** Per port: connections that no request can occupy, so that a new connection can always be accepted. */
   readonly spareConnections: number;
 }
 
-/** The current use of one share. */
+/** The current usage of one budget. */
 export interface BudgetUse {
   readonly used: number;
   readonly limit: number;
@@ -44,16 +44,22 @@ export const BUDGET_NAMES = [
 
 export type BudgetName = (typeof BUDGET_NAMES)[number];
 
-/** For Node.js and its threads, listeners, the journal, index merges and files that are open for one operation. */
+/**
+ * Descriptors reserved for Node.js and its threads, listeners, the journal, index merges and files that are open for
+ * one operation.
+ */
 export const RESERVED_DESCRIPTORS = 112;
 
-/** LevelDB's lock, manifest and two logs, one file while it opens or flushes, the hard state and the marker. */
+/**
+ * Each database needs descriptors for LevelDB's lock, manifest and two logs, one more file while it opens or flushes,
+ * the hard state and the marker.
+ */
 export const DESCRIPTORS_PER_DATABASE = 7;
 
-/** An event loop, and source files while the thread starts. */
+/** Each thread needs descriptors for its event loop, and for source files while it starts. */
 export const DESCRIPTORS_PER_THREAD = 8;
 
-/** A lower limit gets the shares of this one, which the node may be unable to use all at once. */
+/** A lower limit of open files is treated as this value, so the node may be unable to use all its budgets at once. */
 export const DESCRIPTOR_LIMIT_MIN = 256;
 
 const DATABASES_MAX = 4096;

@@ -5,7 +5,7 @@ export const ERASURE_LIMITS = {
   /** The ids in one selector. */
   erasureIds: 10_000,
   erasureReasonBytes: 1024,
-  /** The erasures that may wait for an earlier one on a stream's leader. */
+  /** The number of erasures that may queue behind a running erasure on a stream's leader. */
   waitingErasures: 64,
   /** The erasures in one page of a listing. */
   listedErasures: 100,
@@ -17,11 +17,14 @@ export const ERASURE_LIMITS = {
   purgePollMs: 250,
   /** A purge that is pending for longer is reported as overdue. */
   purgeOverdueMs: 60 * 60 * 1000,
-  /** The records that a stream keeps in their purged form until its log is purged. */
+  /**
+   * The size of a stream's cache of records with their erased events removed. It is used until the log itself is
+   * purged.
+   */
   hiddenRecordBytes: 4 * 1024 * 1024,
   /** The rate at which a node reads and rewrites records for a purge. */
   purgeBytesPerSecond: 24 * 1024 * 1024,
-  /** A purge starts after this delay, so that erasures in quick succession share it. */
+  /** A purge starts after this delay, so that one purge covers erasures in quick succession. */
   purgeDelayMs: 500,
   /** The pause after a failed purge. */
   purgeRetryMs: 2000,

@@ -1,8 +1,8 @@
 import { ERROR_REASONS, type ErrorReason, FlotillaError, isErrorCode, isErrorReason } from './errors.js';
 
 /**
- * An error as plain data, which every transport carries in full. Nodes relay it as it is, so its property names are
- * part of the peer protocol. Earlier releases omit and ignore the optional ones on some paths.
+ * An error as plain data, which every transport carries in full. Nodes relay it unchanged, so its property names are
+ * part of the peer protocol. On some paths, earlier releases omit and ignore the optional properties.
  */
 export interface ErrorRecord {
   readonly code: string;
@@ -18,7 +18,10 @@ export function errorToRecord(error: FlotillaError): ErrorRecord {
   return { code, message, leader, retryAfterMs, hadNoEffect, ...(reason !== undefined && { reason }) };
 }
 
-/** Protobuf's defaults count as absent. A code of a later release must not be mistaken for a definite failure. */
+/**
+ * Rebuilds an error from its record. Protobuf's default values count as absent. An unknown code from a later release
+ * becomes OUTCOME_UNKNOWN, so that it is not mistaken for a definite failure.
+ */
 export function errorFromRecord(record: ErrorRecord, cause?: unknown): FlotillaError {
   const { reason = '' } = record;
   return new FlotillaError(isErrorCode(record.code) ? record.code : 'OUTCOME_UNKNOWN', record.message, {
@@ -31,8 +34,8 @@ export function errorFromRecord(record: ErrorRecord, cause?: unknown): FlotillaE
 }
 
 /**
- * Releases before 0.3.0 neither send nor relay a reason, and their clients look for these words, so messages must keep
- * them. A new reason needs no entry here.
+ * The message wording that identifies each reason. Releases before 0.3.0 neither send nor relay a reason, and their
+ * clients look for these words, so messages must keep them. A new reason needs no entry here.
  */
 const LEGACY_WORDING: readonly (readonly [ErrorReason, RegExp])[] = [
   ['MALFORMED_MESSAGE', /^the message is not well-formed protobuf: /],

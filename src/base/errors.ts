@@ -219,7 +219,10 @@ export function isErrorCode(value: string): value is ErrorCode {
   return Object.hasOwn(ERRORS, value);
 }
 
-/** Causes of one code that callers handle differently. Like codes, reasons are a public contract. */
+/**
+ * Reasons distinguish causes that share an error code but that callers handle differently. Like codes, they are a
+ * public contract.
+ */
 export const ERROR_REASONS = {
   MALFORMED_MESSAGE: {
     code: 'INVALID_ARGUMENT',

@@ -39,9 +39,9 @@ export const HTTP_LIMITS = {
   socketLoginMs: 10_000,
   /** The node's memory budget for request bodies and the events parsed from them. */
   httpBodiesBytes: 32 * MiB,
-  /** Bodies up to this size never wait for that budget. */
+  /** Bodies up to this size never wait for `httpBodiesBytes`. */
   httpSmallBodyBytes: 32 * KiB,
-  /** Bodies of any size that may exceed that budget at once. */
+  /** The number of bodies, of any size, that may exceed `httpBodiesBytes` at once. */
   httpOverdrafts: 3,
   /** Default and maximum number of events per page. */
   httpPageEvents: 100,

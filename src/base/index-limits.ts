@@ -3,30 +3,33 @@ const MiB = 1024 * KiB;
 
 /** Limits of the event index. They are part of `LIMITS`. */
 export const INDEX_LIMITS = {
-  /** A memory table is flushed when it uses this much memory, or covers this much of the log. */
+  /** An index's memory table is flushed when it uses this much memory, or covers this much of the log. */
   indexTableBytes: 12 * MiB,
   /** The memory tables of all streams on a node. */
   indexTablesBytes: 32 * MiB,
-  /** The cached inner blocks, and the cached leaves, of all runs on a node. */
+  /** The cache sizes for the inner blocks and for the leaves of all index runs on a node. */
   indexCacheBytes: 24 * MiB,
   indexLeafCacheBytes: 8 * MiB,
-  /** A larger merge runs beside the smaller ones, so that it does not delay them. */
+  /** A merge larger than this runs concurrently with smaller merges, so that it does not delay them. */
   indexLargeMergeBytes: 128 * MiB,
-  /** An index that receives less than this much log per tick merges its runs more thoroughly. */
+  /** If fewer log bytes than this are added per tick, the index merges its runs more thoroughly. */
   indexQuietBytes: 2 * MiB,
-  /** The share of one core that the purge of a large run uses. */
+  /** The share of one CPU core that purging a large index run may use. */
   indexPurgeShare: 1 / 6,
   /** The index files that a node keeps open. */
   indexOpenFiles: 128,
-  /** Background indexing starts when this much of a log is not covered. */
+  /** Background indexing starts when this many bytes of a log are not indexed. */
   indexSmallBytes: 256 * KiB,
-  /** A query waits for an index that is at most this far behind. Otherwise it scans the uncovered range. */
+  /** A query waits for an index that is at most this many events behind. Otherwise it scans the unindexed range. */
   indexWaitEvents: 256 * 1024,
   indexWaitBytes: 64 * MiB,
-  /** The leader delays writes while they are this far ahead of the index, or while it has this many runs. */
+  /**
+   * The leader delays writes while the log is this many bytes ahead of the index, or while the index has more than
+   * `indexRuns` runs.
+   */
   indexDebtBytes: 16 * MiB,
   indexRuns: 48,
-  /** The longest delay of one batch. */
+  /** The longest time for which the leader delays one batch for that reason. */
   indexThrottleMs: 1000,
   /** An unused index frees its memory and files after this time. */
   indexIdleMs: 10_000,

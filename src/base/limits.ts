@@ -24,7 +24,7 @@ export const LIMITS = {
   /** The number of terms in one filter, and their total size. */
   filterTerms: 32,
   filterBytes: 8 * KiB,
-  /** Tags per event or query item, and the size of one. */
+  /** Tags per event or query item, and the size of one tag. */
   tags: 32,
   tagBytes: 256,
   /** Items per query. The other limits apply to all of its items together. */
@@ -71,7 +71,7 @@ export const LIMITS = {
   metadataPairsPerBatch: 262_144,
   /** Fields per request, including nested ones. A decoded field uses many times its encoded size. */
   requestFields: 65_536,
-  /** The same for a request with events. It exceeds the field count of the largest valid batch. */
+  /** Fields per request with events. The limit exceeds the field count of the largest valid batch. */
   batchRequestFields: 2_097_152,
   /** A batch with more fields or a larger body is processed on a worker thread, to avoid blocking the event loop. */
   inlineRequestFields: 8192,
@@ -84,13 +84,18 @@ export const LIMITS = {
   entryBytes: 1 * MiB,
   /** The size of a message's headers and columns, in addition to its event data. */
   messageOverheadBytes: 4 * MiB,
-  /** A compressed batch after decompression. It leaves room to send the plain batch in one message. */
+  /**
+   * The size of a compressed batch after decompression. The limit leaves room to send the plain batch in one message.
+   */
   decompressedBodyBytes: 19 * MiB,
   /** One append message between nodes carries records up to this size (or one larger record). */
   appendMessageBytes: 1 * MiB,
 
   // Producers. These five limits affect a stream's replicated state, so changing one requires a new state version.
-  /** Producers tracked per stream. Above this, the longest idle one is evicted, unnamed producers first. */
+  /**
+   * Producers tracked per stream. Above this, the producer that has been idle longest is evicted, unnamed producers
+   * first.
+   */
   producers: 65_536,
   /** A producer also expires after being idle for this long, in log time. */
   producerIdleMs: 7 * 24 * 60 * 60 * 1000,
@@ -98,7 +103,10 @@ export const LIMITS = {
   producerIdleStepMs: 60 * 60 * 1000,
   /** Recent batches remembered per producer, which is also the most that it may have in flight. */
   producerBatches: 16,
-  /** The idempotency keys that outlive retention. They expire like producers. */
+  /**
+   * The number of idempotency keys that a stream remembers after retention has removed their events. They expire like
+   * producers.
+   */
   recentKeys: 65_536,
   /** The number of samples of the log's end that a node keeps, and their minimum spacing. See `LogPositions`. */
   logPositions: 64,
@@ -123,7 +131,7 @@ export const LIMITS = {
   patternSteps: 3000,
   /** The size of each pattern's cache of matcher states. */
   patternStateBytes: 64 * KiB,
-  /** The data of an event that has a schema. Limited because `JSON.parse` blocks the event loop. */
+  /** The data size of an event that has a schema. It is limited because `JSON.parse` blocks the event loop. */
   schemaDataBytes: 256 * KiB,
   /** Steps to validate one event. Validation also blocks the event loop. */
   schemaSteps: 4_000_000,
@@ -144,7 +152,10 @@ export const LIMITS = {
   groupBytes: 16 * MiB,
   /** A consumer group stops reading ahead at this many deliverable events. Long-lived objects make GC expensive. */
   groupReadyEvents: 2000,
-  /** The same size limit for all consumer groups of a node. An empty group may keep reading up to twice this. */
+  /**
+   * The total size of the events that all consumer groups of a node buffer. A group that holds less than
+   * `groupReserveBytes` may keep reading up to twice this size.
+   */
   groupsBytes: 32 * MiB,
   /** Unacknowledged events per consumer. */
   groupMemberEvents: 1000,
@@ -182,17 +193,17 @@ export const LIMITS = {
   readWaitMs: 10_000,
   /** Log records that a node holds in memory for reads in progress. */
   readRecordsBytes: 48 * MiB,
-  /** A read reserves this much of that budget until it knows the records' size, which limits concurrency. */
+  /** A read reserves this much of `readRecordsBytes` until it knows the records' size, which limits concurrency. */
   readReservationBytes: 8 * MiB,
   /** A reader that consumes nothing for this long releases its records and reads them again later. */
   readStallMs: 250,
   /** Encoded responses of one call that have not been written to its connection yet. */
   unsentBytesPerStream: 4 * MiB,
-  /** The same per connection. With more calls, each gets a smaller share. */
+  /** Unwritten response bytes per connection. With more calls, each gets a smaller share. */
   unsentBytesPerConnection: 24 * MiB,
-  /** The same per principal, or per address for anonymous callers. */
+  /** Unwritten response bytes per principal, or per address for anonymous callers. */
   unsentBytesPerCaller: 36 * MiB,
-  /** The same per node. */
+  /** Unwritten response bytes per node. */
   unsentBytes: 48 * MiB,
   /** While other calls wait for this budget, a call whose client reads nothing for this long is ended. */
   unsentStallMs: 5_000,
@@ -200,7 +211,10 @@ export const LIMITS = {
   namespaceLists: 16,
   /** The size of the names that one listing counts at a time. See `talliedNamespaces`. */
   talliedNamespaceBytes: 4 * MiB,
-  /** A message ends with the batch or delivery that reaches this size. The C allocator releases twice this size. */
+  /**
+   * A response message ends with the batch or delivery that reaches this size. Its buffers take twice this size, which
+   * is small enough for the C allocator to return them to the system.
+   */
   readResponseBytes: 128 * KiB,
   /** The approximate size of a plain event in a message, without its texts and data. */
   readEventOverheadBytes: 64,
@@ -216,9 +230,9 @@ export const LIMITS = {
   // Inbound requests
   /** Request bytes per node: partly received, queued for a handler, or in a unary call that has not completed. */
   inboundBytes: 64 * MiB,
-  /** The same per principal, or per address for anonymous callers. */
+  /** Request bytes per principal, or per address for anonymous callers. */
   inboundBytesPerCaller: 48 * MiB,
-  /** The same per connection. Must exceed the largest message. */
+  /** Request bytes per connection. Must exceed the largest message. */
   inboundBytesPerConnection: 32 * MiB,
   /** A handler gets no further messages while it has this much unprocessed input. */
   handedOverBytes: 256 * KiB,
@@ -233,7 +247,7 @@ export const LIMITS = {
   concurrentStreamsPerConnection: 2048,
   /** Calls in flight across all connections. Each uses about 12 KiB, even when idle. */
   calls: 4096,
-  /** Call starts and ends queued per connection. Further ones run immediately. */
+  /** The call starts and call ends that may be queued per connection. Any beyond this limit run immediately. */
   waitingCalls: 16_384,
   /** Messages per gRPC stream that are queued but not yet written to the connection. */
   unsentMessagesPerStream: 8,
@@ -276,9 +290,9 @@ export const LIMITS = {
   learners: 16,
   /** A peer's term, commit index or boot counter is rejected if it jumps further, so that counters cannot overflow. */
   longestJump: 2 ** 32,
-  /** Control messages queued for one peer. Further ones are dropped, like lost packets. */
+  /** Control messages queued for one peer. Further messages are dropped, like lost packets. */
   peerControlBytes: 1 * MiB,
-  /** The same for appends and forwarded batches. */
+  /** Appends and forwarded batches queued for one peer. Further messages are dropped too. */
   peerBulkBytes: 32 * MiB,
   /** The ping interval of a peer connection, which is also the ping timeout. */
   peerKeepaliveMs: 2_000,
@@ -290,14 +304,19 @@ export const LIMITS = {
   // Storage
   /** The default of --segment-bytes. */
   segmentBytes: 64 * MiB,
-  /** The default is at most this fraction of --max-cache-memory, because LevelDB buffers writes and maps reads. */
+  /**
+   * The default segment size is at most --max-cache-memory divided by this, because LevelDB buffers writes and
+   * memory-maps reads.
+   */
   segmentsPerCache: 8,
   segmentBytesMin: 1 * MiB,
   segmentBytesMax: 1024 * MiB,
   /** The allowed range of --min-free-space. */
   minFreeBytesMin: 1 * MiB,
   minFreeBytesMax: 1024 * 1024 * MiB,
-  /** A segment is at most this fraction of a small disk, so that opening one needs little of its space. */
+  /**
+   * A segment is at most the disk size divided by this, so that opening a segment needs little of a small disk's space.
+   */
   segmentsPerDisk: 32,
   /** The default of --max-cache-memory, which holds the tail of the log. */
   cacheBytes: 64 * MiB,
@@ -305,7 +324,7 @@ export const LIMITS = {
   uncollectedBytes: 48 * MiB,
   cacheBytesMin: 1 * MiB,
   cacheBytesMax: 64 * 1024 * MiB,
-  /** A log is rewritten if that frees at least the first size and copies at most the second. */
+  /** A log is rewritten if that frees at least `reclaimedBytesMin` and copies at most `rewrittenBytes`. */
   reclaimedBytesMin: 512 * KiB,
   rewrittenBytes: 4 * MiB,
   /** The size of one read of uncached records. */
@@ -314,7 +333,7 @@ export const LIMITS = {
   writeGroupBytes: 8 * MiB,
   /** A Raft group's part of a write shares the journal's fsync if it is no larger than this. */
   journaledWriteBytes: 16 * KiB,
-  /** The same while many Raft groups are busy. */
+  /** Replaces `journaledWriteBytes` while many Raft groups are busy. */
   journaledBatchBytes: 128 * KiB,
   /** The journal is drained when its records use this much memory. The limit grows with the number of Raft groups. */
   journalBytes: 32 * MiB,
@@ -330,12 +349,12 @@ export const LIMITS = {
   awakeGroups: 32,
   /** Calls of `persist` that may queue behind the write in progress. */
   pendingPersists: 65536,
-  /** A snapshot, which a follower receives if it needs records before the start of the log. */
+  /** The maximum size of a Raft snapshot, which a follower receives if it needs records before the start of the log. */
   snapshotBytes: 256 * MiB,
   snapshotChunkBytes: 512 * KiB,
   /** Sealed segments that a node keeps open for readers, across all Raft groups. */
   openSealedSegments: 2,
-  /** Raft groups per node that campaign at a time: enough to share fsyncs, too few to delay each other. */
+  /** Raft groups per node that campaign at a time. This is enough to share fsyncs, but too few to delay each other. */
   campaigns: 32,
   /** Raft groups that a node opens or creates at a time, so that the disk can sync their directories together. */
   groupsOpenedAtOnce: 8,
@@ -343,11 +362,11 @@ export const LIMITS = {
   smallLogBytes: 2 * MiB,
   /** How often a node checks its free disk space. */
   spaceCheckMs: 500,
-  /** It checks earlier after writing this many bytes. */
+  /** A node checks its free disk space earlier after writing this many bytes. */
   spaceCheckBytes: 4 * MiB,
   /** The ballast file reserves the space needed to open the largest write-ahead log, in multiples of this. */
   ballastUnitBytes: 256 * KiB,
-  /** How far the ballast may grow ahead of that need. */
+  /** How far the ballast file may grow beyond the space that is currently needed. */
   ballastAheadBytes: 8 * MiB,
   /** Extra ballast for the small writes of a node that starts or runs on a full disk. */
   runningSpareBytes: 512 * KiB,
@@ -355,7 +374,7 @@ export const LIMITS = {
   reportedDamages: 1000,
   /** How often a node checks whether its quarantined data still exists, and which streams depend on it. */
   setAsideCheckMs: 2000,
-  /** The number of those streams whose majority it checks concurrently. */
+  /** The number of streams with quarantined data whose majority a node checks concurrently. */
   setAsideStreamsAsked: 32,
   /** Streams listed in one warning. */
   streamsInWarning: 10,
@@ -380,13 +399,13 @@ export const LIMITS = {
   listedNamespaces: 1024,
 
   // Logs and settings
-  /** Events queued for a node's status log. Further ones are only counted. */
+  /** Events queued for a node's status log. Further events are dropped and counted. */
   statusEvents: 1024,
   /** The size retention of a status log that a node creates. */
   statusLogBytes: 256 * MiB,
   /** Log lines buffered while the reader of stdout is stalled. Further lines are dropped and counted. */
   logBufferBytes: 1 * MiB,
-  /** How long a stopping node waits for such a reader. */
+  /** How long a stopping node waits for a stalled reader of stdout. */
   logFlushMs: 1_000,
   configFileBytes: 256 * KiB,
   configFileAliases: 16,

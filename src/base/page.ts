@@ -11,8 +11,8 @@ export interface Page<Item> {
 }
 
 /**
- * Pages are in the byte order of the names, so that an item created or deleted between two requests moves no other.
- * Without `limit` and `after`, the whole list is returned in its own order.
+ * Returns one page of a list. Pages are in the byte order of the names, so that creating or deleting an item between
+ * two requests does not shift other items. Without `limit` and `after`, the whole list is returned in its own order.
  */
 export function pageOf<Item extends { readonly name: string }>(
   all: readonly Item[],

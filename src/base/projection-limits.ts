@@ -1,4 +1,4 @@
-/** From the most to the least urgent. A projection has the first state that applies. */
+/** The states of a projection, from the most to the least urgent. A projection has the first state that applies. */
 export const PROJECTION_STATES = [
   'mismatched',
   'events-missing',
@@ -13,7 +13,7 @@ export type ProjectionState = (typeof PROJECTION_STATES)[number];
 
 /** Limits of projections and aggregate snapshots. They are part of `LIMITS`. */
 export const PROJECTION_LIMITS = {
-  /** Per stream. All are part of its replicated state. */
+  /** Projections per stream. All are part of the stream's replicated state. */
   projections: 256,
   projectionNameLength: 50,
   projectionLeaseMs: 10_000,
@@ -23,31 +23,40 @@ export const PROJECTION_LIMITS = {
   projectionUnownedLeaseMs: 5000,
   /** Active and standby instances contact the leader at least this often. */
   projectionPollMs: 1000,
-  /** How long a node holds a request for a checkpoint. It must respond before the client tries another node. */
+  /**
+   * How long a node delays a status request that waits for a checkpoint. It must respond before the client tries
+   * another node.
+   */
   projectionWaitMs: 250,
   projectionBatchEvents: 1000,
   projectionBatchEventsMax: 100_000,
   projectionBatchTimeoutMsMax: 86_400_000,
   /** An instance stops reading ahead when this much event data waits for its handler. */
   projectionBatchBytes: 8 * 1024 * 1024,
-  /** The pause after a failed batch doubles from the first value up to the second. */
+  /** The delay after a failed batch, which doubles from `projectionRetryMs` up to `projectionRetryMsMax`. */
   projectionRetryMs: 100,
   projectionRetryMsMax: 10_000,
   /** How long a stopping instance may take to finish its batch and release its lease. */
   projectionStopMs: 5000,
-  /** The part of that time that it spends on checking whether the filter skips all remaining events. */
+  /**
+   * The part of `projectionStopMs` that an instance may spend checking whether the filter skips all remaining events.
+   */
   projectionFinalReadMs: 2000,
   /** How long a batch may continue after its signal is aborted. */
   projectionGraceMs: 5000,
   /**
-   * How long the leader waits for the batch of a reset or deleted projection. It exceeds a poll plus the grace time.
+   * How long the leader waits for the running batch of a projection that was reset or deleted. It exceeds
+   * `projectionPollMs` plus `projectionGraceMs`.
    */
   projectionSupersededMs: 10_000,
   /** An instance warns about a batch that runs for this long. */
   projectionSlowBatchMs: 60_000,
   /** An idle instance checks this often whether the application's database was restored. */
   projectionVerifyMs: 5000,
-  /** The skipped events that a projection remembers. Those behind the checkpoint are forgotten first. */
+  /**
+   * The number of skipped events that a projection remembers. Events that the checkpoint has passed are forgotten
+   * first.
+   */
   projectionSkips: 100,
   projectionErrorLength: 1000,
   /** How long a request or retention waits for the search for a projection's next event. */
@@ -63,7 +72,7 @@ export const PROJECTION_LIMITS = {
   aggregateSnapshotRanges: 64,
   /** By default, a load that applies this many events saves a snapshot. */
   aggregateSnapshotEvents: 50,
-  /** The snapshots that one client saves at a time. Further ones are skipped. */
+  /** The number of snapshots that one client saves at a time. Further saves are skipped. */
   aggregateSnapshotSaves: 64,
   /** How long a load waits for its snapshot to be saved. */
   aggregateSnapshotSaveMs: 2000,

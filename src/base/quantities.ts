@@ -6,7 +6,7 @@ export interface Units {
   readonly printed: readonly (readonly [name: string, factor: number])[];
   /** The units accepted in input, in lower case. The empty name allows a bare number. */
   readonly factors: ReadonlyMap<string, number>;
-  /** Spellings that other tools read in different ways, and why. */
+  /** Spellings that other tools interpret in different ways, each with an explanation for the error message. */
   readonly ambiguous?: readonly [pattern: RegExp, why: string];
 }
 

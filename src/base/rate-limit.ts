@@ -9,7 +9,10 @@ const PERIODS: Readonly<Record<RateLimit['per'], number>> = { s: 1000, m: 60_000
 const TERM = /^(?:([a-z]+) ?= ?)?([^/=]+)\/ ?1?([a-z]+)(:global)?$/i;
 const AMOUNT_MAX = 999_999_999_999;
 
-/** Parses text such as `append=10000/s,1000000/s:global`. A limit without an action uses the previous one's. */
+/**
+ * Parses text such as `append=10000/s,1000000/s:global`. A limit without an action uses the action of the previous
+ * limit.
+ */
 export function parseRateLimits(texts: readonly string[]): RateLimit[] {
   let action: Action | undefined;
   return texts

@@ -38,7 +38,10 @@ function expanded(words: Int32Array, round: number): number {
   return (words[round - 16] ?? 0) + low + (words[round - 7] ?? 0) + high;
 }
 
-/** The first 32 fractional bits of a root of each of the first primes. Integers make it exact on every platform. */
+/**
+ * Returns the first 32 fractional bits of the square or cube root of each of the first `count` primes. Integer
+ * arithmetic makes the result exact on every platform.
+ */
 function rootFractions(count: number, degree: bigint): number[] {
   const primes: bigint[] = [];
   for (let next = 2n; primes.length < count; next++)

@@ -4,7 +4,10 @@ const MiB = 1024 * KiB;
 /** The limits of a node's worker threads. */
 export const THREAD_LIMITS = {
   threadsMax: 64,
-  /** The main thread, which reads the log for all workers, cannot keep many more busy. */
+  /**
+   * The upper limit of the default thread count. The main thread reads the log for all workers, and cannot keep many
+   * more busy.
+   */
   defaultThreadsMax: 8,
   /** The heap of one thread. Decoding the largest batch takes about 200 MiB. */
   threadHeapBytes: 384 * MiB,
@@ -15,7 +18,7 @@ export const THREAD_LIMITS = {
   threadRestartMs: 5_000,
   /** Reads start the first thread after this many large steps in quick succession. */
   threadStartSteps: 8,
-  /** Running and queued scans per thread. The main thread does any further ones. */
+  /** Running and queued scans per thread. Any further scans run on the main thread. */
   scansPerThread: 8,
   /** A step of a read is large if it filters or encodes this many bytes, including the overhead of each event. */
   scanBytesMin: 160 * KiB,

@@ -11,17 +11,23 @@ export const TIME_LIMITS = {
   journalAgeMs: 10_000,
   /** The age at which a journal file is deleted instead of reused. */
   journalFileAgeMs: 60_000,
-  /** Election timeouts that may pass without a sparse heartbeat, as long as the sender's node is alive. */
+  /**
+   * The number of election timeouts that may pass without a heartbeat from a Raft group that sends them at the reduced
+   * rate, as long as the leader's node is alive.
+   */
   missedSparseHeartbeats: 5,
   /** The delay before a follower is notified of a commit that no append has carried. */
   commitNoticeMs: 5,
-  /** The period to which those notices are aligned if many Raft groups are awake. */
+  /** The period to which commit notices are aligned if many Raft groups are awake. */
   commitNoticePeriodMs: 25,
   /** How long a read on a follower waits for a commit that its client knows of, before it asks the leader. */
   commitRequestMs: 3,
   /** How long a former leader waits for the outcome of its proposals. */
   outcomeWaitMs: 2000,
-  /** The same after it stepped down for lack of a quorum, when it is unlikely to learn the outcome. */
+  /**
+   * Replaces `outcomeWaitMs` if the leader stepped down for lack of a quorum, because it is then unlikely to learn the
+   * outcome.
+   */
   outcomeWaitUnheardMs: 250,
   /** A sealed segment without a reader is closed after this time. */
   sealedSegmentIdleMs: 5000,
@@ -49,7 +55,7 @@ export const TIME_LIMITS = {
   streamCreationMs: 10_000,
   /** How long the creation of a stream waits for the members to report their disk usage. */
   diskUsageTimeoutMs: 100,
-  /** How long those reports are cached for further streams. */
+  /** How long disk usage reports are cached for the creation of further streams. */
   diskUsageKnownMs: 5000,
   /** How long the deletion of a stream waits for its replicas to be notified. */
   streamDeletionMs: 5000,
@@ -63,9 +69,12 @@ export const TIME_LIMITS = {
   retentionAgeMs: 600_000,
   /** How long a node caches another node's report of a stream's leader. */
   leaderKnownMs: 500,
-  /** How often it queries the other replicas while one of them does not respond. */
+  /** While one replica does not respond, how often a node asks the other replicas for the stream's leader. */
   leaderAskMs: 200,
-  /** When it accepts their claim that the silent replica leads. By then they would have elected another. */
+  /**
+   * After this time, a node accepts the other replicas' claim that an unresponsive replica is the leader. By then they
+   * would have elected a new leader if it had failed.
+   */
   leaderDoubtMs: 800,
   /** The connect timeout for relaying a read, a producer or a consumer. */
   relayConnectMs: 1000,
@@ -73,13 +82,13 @@ export const TIME_LIMITS = {
   replicaLagMs: 300,
   /** How often a node searches for the addresses of unreachable members. */
   memberSearchMs: 500,
-  /** How often it checks for unreachable members while there are none. */
+  /** How often a node checks for unreachable members while all members are reachable. */
   memberCheckMs: 3000,
   /** The retry delay for reconciling the cluster state or a Raft configuration. */
   memberRetryMs: 100,
   /** How often a leader checks whether a stream's preferred leader can take over. */
   leaderReturnCheckMs: 1000,
-  /** The minimum time for which it leads before transferring the stream back. */
+  /** The minimum time for which a node leads a stream before transferring it back to its preferred leader. */
   leaderReturnMs: 5000,
   /** How often the leader of group 0 checks which members are connected. */
   awayCheckMs: 1000,
@@ -103,7 +112,10 @@ export const TIME_LIMITS = {
   clockReadingMs: 10_000,
   /** A measurement's error grows by this fraction of its age, which is far above real oscillator drift. */
   clockDriftRate: 0.001,
-  /** Clocks further apart than this disagree. It is far above a synchronized clock's error and below any retention. */
+  /**
+   * Clocks that differ by more than this are considered to disagree. It is far above a synchronized clock's error and
+   * below any retention period.
+   */
   clockToleranceMs: 10_000,
   /** The longest time that an unconfirmed clock must run steadily before it may expire events or reset log time. */
   clockTrustMs: 3_600_000,
@@ -118,7 +130,10 @@ export const TIME_LIMITS = {
    * partitioned node costs little more than a dead one.
    */
   clientOverdueMs: 800,
-  /** If responses are slow, that timeout is temporarily raised. This limits both its value and the duration. */
+  /**
+   * If responses are slow, `clientOverdueMs` is temporarily raised. This limits both the raised value and how long it
+   * applies.
+   */
   clientOverdueMsMax: 10_000,
   /** How often a leader sends busy notices to a waiting producer. It is well below the client's timeout. */
   busyNoticeMs: 500,
@@ -132,7 +147,10 @@ export const TIME_LIMITS = {
   /** How long a client waits for another replica to start a read, and how long it then avoids that replica. */
   clientSpreadMs: 400,
   clientSpreadPauseMs: 10_000,
-  /** A client makes no further attempt if less than this is left of a call's timeout. A healthy node is faster. */
+  /**
+   * A client makes no further attempt if less than this is left of a call's timeout. A healthy node responds faster
+   * than this.
+   */
   clientAnswerMs: 200,
   /** The timeout of one attempt to open a producer. */
   clientOpenAttemptMs: 3000,
@@ -141,7 +159,7 @@ export const TIME_LIMITS = {
   /** A client's ping interval and ping timeout on a silent connection, which detect a paused node. */
   clientKeepaliveTimeMs: 3000,
   clientKeepaliveTimeoutMs: 3000,
-  /** The same for a connection with an open read, which may be silent for a long time. */
+  /** The ping interval and timeout on a connection with an open read, which may be silent for a long time. */
   clientReadKeepaliveTimeMs: 300,
   clientReadKeepaliveTimeoutMs: 700,
   /** How long a leader waits for another node to accept non-durable events. */

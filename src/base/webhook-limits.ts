@@ -1,6 +1,6 @@
 /** Limits of webhooks. They are part of `LIMITS`. */
 export const WEBHOOK_LIMITS = {
-  /** Per stream. Every checkpoint stores each webhook's recent attempts, with the start of each response. */
+  /** Webhooks per stream. Every checkpoint stores each webhook's recent attempts, with the start of each response. */
   webhooks: 32,
   webhookAttempts: 1000,
   webhookAnswerBytes: 1024,
@@ -15,12 +15,15 @@ export const WEBHOOK_LIMITS = {
   webhookEvents: 16,
   /** Concurrent requests across all webhooks of a node. */
   webhookRequests: 256,
-  /** The idle timeout of a connection to a target. Many servers close theirs after 5 s. */
+  /** The idle timeout of a connection to a target. Many servers close idle connections after 5 s. */
   webhookIdleMs: 4000,
   webhookRedirects: 5,
   /** The highest rate limit of a webhook: one request per millisecond. */
   webhookPerMinuteMax: 60_000,
-  /** Must stay below the 30 s for which a client waits for the result of a webhook test. */
+  /**
+   * The maximum timeout of a webhook request. It must stay below the 30 s for which a client waits for the result of a
+   * webhook test.
+   */
   webhookTimeoutMsMax: 25_000,
   /** The timeout for the response body, after the target has sent its status. */
   webhookAnswerMs: 1000,
