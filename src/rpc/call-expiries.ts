@@ -5,7 +5,10 @@ import { whenExpired } from './server-security.js';
 
 type OpenCall = Pick<InboundStream, 'caller' | 'credentials' | 'session'>;
 
-/** Reports the calls whose token has expired. A client can renew the token of open calls, to keep its deliveries. */
+/**
+ * Reports the calls whose token has expired. A client can renew the token of its open calls, so that a consumer does
+ * not lose its deliveries.
+ */
 export class CallExpiries<Call extends OpenCall = InboundStream> {
   private readonly timers = new Map<Call, () => void>();
   private readonly onExpired: (call: Call) => void;

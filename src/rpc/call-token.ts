@@ -34,10 +34,10 @@ export class CallToken {
       if (this.token === undefined || this.token.authorization === next.authorization) return;
       renew(this.token.authorization).then(
         () => {
-          // A copy, so that `next` stays cached if the node did not renew this call and ends it.
+          // Use a copy, so that `next` stays cached even if the node did not renew this call and later rejects it.
           this.token = { ...next, wasAccepted: true };
         },
-        // The call ends when its token expires, and the client reconnects.
+        // Ignore the failure. The call ends when its token expires, and the client then reconnects.
         () => undefined,
       );
     });

@@ -234,7 +234,7 @@ export class RpcClient<Service extends RpcService> {
     return this.cluster.tokens && new CallToken(this.cluster.tokens);
   }
 
-  /** Moves this connection's open calls to the current token. Any call can carry the header. */
+  /** Moves this connection's open calls to the current token. Any method can carry the renewal header. */
   private async renew(previous: string): Promise<void> {
     const options = { timeoutMs: LIMITS.clientTimeoutMs, metadata: { [RENEWS_HEADER]: previous } };
     await this.unaryOf(proto.ClusterServiceDefinition, 'listMembers', {}, options);

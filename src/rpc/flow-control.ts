@@ -167,7 +167,8 @@ export class UnsentResponses {
 
   /** Returns undefined if a response may be sent now, or a promise that resolves when it may. */
   whenOpen(signal: () => AbortSignal): Promise<void> | undefined {
-    // A reader checks again after waiting. If it then queued behind the others, none would ever make progress.
+    // Queue only if the budget is exhausted. A reader checks again after waiting, and if it then queued behind the
+    // other readers, none would ever make progress.
     const waiting = this.capacity.isExhausted ? this.capacity.take(0, signal()) : undefined;
     if (waiting === undefined) return this.outer?.whenOpen(signal);
     return this.endStalledDuring(waiting).then(() => this.outer?.whenOpen(signal));
@@ -180,7 +181,7 @@ export class UnsentResponses {
     this.outer?.changed(sender, bytes);
   }
 
-  /** Records that a call with unsent responses has just made progress, or has just queued its first one. */
+  /** Records that a call with unsent responses has just made progress, or has just queued its first response. */
   progressed(sender: Sender): void {
     this.senders.delete(sender);
     this.senders.set(sender, performance.now());
@@ -192,7 +193,7 @@ export class UnsentResponses {
     this.outer?.emptied(sender);
   }
 
-  /** Ends stalled calls while `waiting` is pending. Otherwise a few of them could block all others forever. */
+  /** Ends stalled calls while `waiting` is pending. Otherwise a few of them could block all other calls forever. */
   private async endStalledDuring(waiting: Promise<void>): Promise<void> {
     const timer = setInterval(() => this.endStalled(), LIMITS.unsentStallMs / 5);
     try {
@@ -237,7 +238,10 @@ export class ResponseSender<Message> {
     this.outgoing = new Outgoing(options.sink, () => this.bytes < this.unsent.bytesPerCall);
   }
 
-  /** Returns undefined if a response can be sent now, or a promise. One produced earlier would only occupy memory. */
+  /**
+   * Returns undefined if a response can be sent now, or otherwise a promise to await. A response that is produced
+   * earlier would only occupy memory.
+   */
   whenOpen(): Promise<void> | undefined {
     return this.unsent.whenOpen(this.options.signal);
   }

@@ -8,7 +8,7 @@ import {
 } from './port-connections.js';
 
 export interface ConnectionBudgetOptions {
-  /** Default: the shares of a process with no limit of open files. */
+  /** Default: the budget of a process with no limit of open files. */
   readonly budget?: DescriptorBudget | undefined;
   readonly onBudgetExhausted?: OnBudgetExhausted | undefined;
 }
@@ -34,11 +34,13 @@ export class GrpcConnections {
   }
 
   /**
-   * Counts a call until the returned function is called. A client above its share gets TOO_MANY_REQUESTS. Peers and
-   * probes are never rejected. Above their shares, they only lose the protection from eviction.
+   * Counts a call until the returned function is called. A client call that exceeds the clients' share of connections
+   * gets TOO_MANY_REQUESTS. Peers and health checks are never rejected. If they exceed their shares, their connections
+   * only lose the protection from eviction.
    */
   admit(connection: PortConnection, kind: CallKind | 'forwarded', caller: Caller): () => void {
-    // A forwarded read or producer has a separate connection, and their number depends on clients.
+    // Each forwarded read or producer has a separate connection, and the number of these connections depends on the
+    // clients.
     if (kind === 'forwarded')
       return this.admit(connection, this.shares.peer.has(connection) ? 'peer' : 'client', caller);
     const share = this.shares[kind];

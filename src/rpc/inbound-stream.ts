@@ -36,7 +36,7 @@ const PIECE_OVERHEAD_BYTES = 256;
 const PLACEHOLDER = Buffer.alloc(PREFIX_BYTES);
 const EMPTY = Buffer.alloc(0);
 
-/** A fully received message, or an empty one with the reason why it was rejected. */
+/** A fully received message, or an empty message with the reason why it was rejected. */
 export interface InboundMessage {
   readonly bytes: Buffer;
   readonly compression: Compression | undefined;
@@ -103,7 +103,10 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
   private wanted = false;
   private giving = false;
   private listed = false;
-  /** `ended`: the caller has finished, or further input is ignored. `told`: grpc-js has been notified of the end. */
+  /**
+   * `ended`: the caller has finished sending, or further input is ignored. `told`: grpc-js has been notified of the
+   * end.
+   */
   private state: 'open' | 'ended' | 'told' | 'closed' = 'open';
 
   // The partly received message: first its prefix, then its body.

@@ -50,9 +50,9 @@ const STREAM_HEADER = 'flotilla-inbound-stream';
 const PING_MS = 100;
 
 const HEALTH_CHECK = '/grpc.health.v1.Health/Check';
-/** Calls that use another share of the connections than the rest of their service. */
+/** Methods that count against a different connection share than the rest of their service. */
 const SPECIAL_SHARES: ReadonlyMap<string, 'probe' | 'forwarded'> = new Map([
-  // Nodes request it from each other, and operators need it most when a node is at its limit.
+  // Nodes call GetStatus on each other, and operators need it most when a node is at its connection limit.
   ['/flotilla.v1.ClusterService/GetStatus', 'probe'],
   [`/${proto.PeerServiceDefinition.fullName}/Relay`, 'forwarded'],
 ]);

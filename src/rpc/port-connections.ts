@@ -27,7 +27,7 @@ export class ConnectionShare implements BudgetUse {
     return this.calls.has(connection);
   }
 
-  /** The part that one caller may hold. Callers without an account cannot be told apart. */
+  /** The number of connections that one caller may hold. Callers without an account cannot be told apart. */
   limitFor(caller: Caller): number {
     if (caller === UNAUTHENTICATED_CALLER) return Math.ceil((2 * this.limit) / 3);
     return caller.account === undefined ? this.limit : Math.ceil((3 * this.limit) / 4);
@@ -80,8 +80,9 @@ export class PortConnection implements LimitedConnection {
 }
 
 /**
- * Limits the sockets of a port from the moment they are accepted until they are closed. Only a claim on a share
- * protects one, and the shares add up to less than the limit, so there is always room for a new connection.
+ * Limits the sockets of a port from the moment they are accepted until they are closed. A socket is protected from
+ * eviction only while it holds a claim on a {@link ConnectionShare}. The shares add up to less than the limit, so there
+ * is always room for a new connection.
  */
 export class PortConnections {
   private readonly limit: ConnectionLimit<PortConnection>;
@@ -93,7 +94,7 @@ export class PortConnections {
   }
 
   watch(server: Server): void {
-    // The server's own listeners look the connection up.
+    // Run before the server's own listeners, because they look the connection up.
     server.prependListener('connection', (socket) => this.accepted(socket));
     server.prependListener('secureConnection', (socket: Socket) => {
       this.of(socket).secure = socket;
@@ -107,7 +108,7 @@ export class PortConnections {
 
   private accepted(socket: Socket): void {
     const key = addressesOf(socket);
-    // The HTTP server announces a socket again after declining an upgrade.
+    // The HTTP server emits `connection` for a socket again after declining an upgrade.
     if (socket.destroyed || this.byAddress.get(key)?.socket === socket) return;
     const connection = new PortConnection(socket, this.limit);
     this.byAddress.set(key, connection);

@@ -56,7 +56,10 @@ export interface ServerStream<Response> {
 }
 
 export interface ResponseStream<Response> extends ServerStream<Response> {
-  /** Returns undefined if a message can be sent now, or a promise. One produced earlier would only occupy memory. */
+  /**
+   * Returns undefined if a message can be sent now, or otherwise a promise to await. A message that is produced earlier
+   * would only occupy memory.
+   */
   whenOpen(): Promise<void> | undefined;
 }
 

@@ -107,7 +107,7 @@ export interface LargeRequest {
 
 /**
  * Decodes requests that would take too much time or memory on the event loop, and supplies substitutes for invalid
- * ones.
+ * requests.
  */
 export interface LargeRequests {
   /** Whether it handles requests of this method. */

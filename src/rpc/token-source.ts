@@ -6,7 +6,10 @@ export const RENEWS_HEADER = 'flotilla-renews';
 /** A token is renewed after this share of its remaining lifetime, unless less than the minimum remains. */
 const RENEWAL_SHARE = 0.75;
 const LIFETIME_MIN_MS = 200;
-/** A function that caches its token may return it a little longer than the nodes accept it. */
+/**
+ * A token function that has its own cache may return a token for a short time after the nodes have stopped accepting
+ * it.
+ */
 const STALE_GRACE_MS = 5000;
 const TIMER_MAX_MS = 2 ** 31 - 1;
 
@@ -34,9 +37,12 @@ export class TokenSource {
   private fetching: Promise<IssuedToken> | undefined;
   private renewAtMs = Number.POSITIVE_INFINITY;
   private timer: NodeJS.Timeout | undefined;
-  /** Until a node has accepted a token, failures suggest a wrong configuration and are reported quickly. */
+  /**
+   * Whether a node has ever accepted a token. Until then, failures suggest a wrong configuration and are reported
+   * quickly.
+   */
   private hasWorked = false;
-  /** The first of the new tokens that were rejected in a row. */
+  /** The first token in the current series of newly issued tokens that were all rejected. */
   private firstRejected: { readonly token: IssuedToken; readonly atMs: number } | undefined;
 
   constructor(supply: () => string | Promise<string>, timeoutMs: number) {
@@ -80,7 +86,7 @@ export class TokenSource {
   }
 
   private renewEarly(): void {
-    // The current token is still valid, and another attempt follows.
+    // Ignore the failure, because the current token is still valid and the renewal is retried.
     this.fetch().catch(() => undefined);
   }
 
@@ -127,7 +133,10 @@ export class TokenSource {
   }
 }
 
-/** Reads the `exp` claim. If it is absent or has passed by this machine's clock, only a node can judge the token. */
+/**
+ * Reads the token's `exp` claim. If the claim is absent or has passed by this machine's clock, the expiry counts as
+ * unknown, because only a node can tell whether the token is valid.
+ */
 function expiryOf(token: string): number {
   const claims = Buffer.from(token.split('.')[1] ?? '', 'base64url').toString();
   try {

@@ -27,7 +27,10 @@ export function raiseStreamWindows(server: Server): void {
   });
 }
 
-/** Throws if they cannot be found, because the node would run without authentication and request limits. */
+/**
+ * Returns the HTTP/2 servers inside a grpc-js server. Throws if they cannot be found, because the node would then run
+ * without authentication and request limits.
+ */
 export function http2ServersOf(server: Server): Http2Server[] {
   const http2Servers: unknown = Reflect.get(server, 'http2Servers');
   assert(http2Servers instanceof Map && http2Servers.size > 0, 'unsupported grpc-js version: no HTTP/2 servers found');

@@ -8,7 +8,10 @@ type Listener = Parameters<GrpcCall['start']>[1];
 
 interface Message {
   readonly bytes: Buffer;
-  /** Provides backpressure: a sender waits for this before it queues much more. */
+  /**
+   * Called when the receiver has taken the message. A sender waits for this before it queues much more, which provides
+   * backpressure.
+   */
   readonly taken: (() => void) | undefined;
 }
 
@@ -100,7 +103,7 @@ export class CallPipe implements GrpcCall {
     this.cancelWithStatus(GrpcStatus.INVALID_ARGUMENT, 'in-process calls do not carry credentials');
   }
 
-  /** For the server: see `DuplexStream.receive`. */
+  /** Server side. See `DuplexStream.receive`. */
   receive(onMessage: OnMessage<Buffer>): Promise<void> {
     return new Promise((resolve, reject) => {
       this.receiver = { onMessage, resolve, reject, isBusy: false };
@@ -108,13 +111,13 @@ export class CallPipe implements GrpcCall {
     });
   }
 
-  /** For the server: call it at most once, before the first response. */
+  /** Server side. Sends the response headers. Call it at most once, before the first response. */
   sendHeaders(headers: Metadata): void {
     this.headers = headers;
     this.schedule();
   }
 
-  /** For the server: queues a response. */
+  /** Server side. Queues a response. */
   respond(bytes: Uint8Array, taken?: () => void): void {
     if (this.status !== undefined) return;
     this.responses.push({ bytes: Buffer.from(bytes), taken });

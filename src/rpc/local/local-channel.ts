@@ -6,7 +6,7 @@ import { CallPipe } from './call-pipe.js';
 import type { LocalServer } from './local-server.js';
 
 interface LocalRoute {
-  /** Stands in for the caller's IP address and port. */
+  /** Used in place of the caller's IP address and port. */
   readonly from: string;
   readonly address: string;
   /** Looks up the server for each call. Returns undefined if it is not running, or the error that calls fail with. */
@@ -65,7 +65,7 @@ class LocalChannel implements ChannelInterface {
   private server(): LocalServer | FlotillaError {
     const server = this.route.target();
     if (server instanceof FlotillaError || server?.isClosed === false) return server;
-    // Peers take CONNECTION_REFUSED as proof that a node is down, and start an election early.
+    // Peers treat CONNECTION_REFUSED as proof that a node is down, and start an election early.
     return new FlotillaError(
       'UNREACHABLE',
       `${this.route.address}: can't be reached: the node is stopped (ECONNREFUSED)`,

@@ -12,12 +12,15 @@ const HOST_PROCESS = unrestricted('the host process');
 interface IncomingCall {
   readonly path: string;
   readonly metadata: Metadata;
-  /** Stands in for the caller's IP address and port. */
+  /** Used in place of the caller's IP address and port. */
   readonly from: string;
   readonly sentAfterMs: number;
 }
 
-/** Serves the methods of an `RpcServer` to its own process. Such callers own the data, so they have all permissions. */
+/**
+ * Serves the methods of an `RpcServer` to callers in the same process. Such callers own the data, so they have all
+ * permissions.
+ */
 export class LocalServer {
   /** Increases whenever a message is delivered. */
   traffic = 0;
