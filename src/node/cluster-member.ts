@@ -156,7 +156,10 @@ export class ClusterMember {
     return this.options.data.directory.identity.migration !== undefined && leader === undefined && tail.index <= 1;
   }
 
-  /** The node is ready once this Raft group has a leader. A quarantined `default` must not hold up other streams. */
+  /**
+   * The Raft group that must have a leader for the node to be ready. It is that of the stream `default`, or group 0 if
+   * `default` is quarantined, so that it does not hold up other streams.
+   */
   get readinessGroup(): HostedGroup {
     return this.quarantined.has(DEFAULT_GROUP) ? this.replication.cluster.group : this.stream.group;
   }
@@ -195,7 +198,10 @@ export class ClusterMember {
     ];
   }
 
-  /** Only a warning, because the node still serves its other streams and forwards calls for remote ones. */
+  /**
+   * Reports the streams without a leader. This is only a warning, because the node still serves its other streams and
+   * forwards calls for remote streams.
+   */
   private get leaderlessStreams(): string[] {
     const { streams, cluster } = this.replication;
     const names = [...streams.all]
@@ -352,13 +358,14 @@ function initialMembers({ self, founded, data }: ClusterMemberOptions): Construc
   return told.members.length === 0 ? { ...told, members: [self] } : told;
 }
 
-/** Creates this node's replication layer, which stays idle until it is started. */
+/** Combines several listeners into one function that calls them in order. */
 function notifying<Args extends unknown[]>(listeners: readonly ((...args: Args) => void)[]): (...args: Args) => void {
   return (...args) => {
     for (const listener of listeners) listener(...args);
   };
 }
 
+/** Creates this node's replication layer, which stays idle until it is started. */
 function createReplication(
   links: PeerLinks,
   options: ClusterMemberOptions,
@@ -414,7 +421,10 @@ function createReplication(
   return replication;
 }
 
-/** A new replica serves once it has caught up. A departing replica serves for as long as its Raft group needs it. */
+/**
+ * Whether the stream is served locally. A new replica serves once it has caught up. A replica that is being moved away
+ * serves for as long as its Raft group needs it.
+ */
 function isServedBy(replica: Stream | undefined, entry: CatalogueEntry, self: ActorId): boolean {
   if (replica === undefined || entry.placement === undefined) return isHeldBy(entry, self);
   const { votes, isReplaying, isParticipating: takesPart } = replica.group.members;

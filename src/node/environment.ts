@@ -10,7 +10,9 @@ export interface NodeEnvironment {
   readonly openVolume: (config: ServerConfig, logging: Logging) => Promise<Volume>;
   /** If false, the gRPC services are only available in this process. */
   readonly bindsPort: boolean;
-  /** Identifies one opening of an embedded store. Its in-process clients end with it. */
+  /**
+   * A unique id for the current run of an embedded store, from `open` to `close`. In-process clients end with the run.
+   */
   readonly storeRun?: string;
   /** Replaces the network for calls to other nodes. */
   readonly channel?: ChannelSecurity;

@@ -30,7 +30,8 @@ export class KnownCluster {
     if (clusterId === '') return this.members;
     const isMember = this.isAmong(members);
     if (isMember || vouchers.length > this.vouchers.length) this.vouchers = vouchers;
-    // If both lists have an actor, the newer entry wins. While this node catches up, its own list is the newer one.
+    // If an actor is in both lists, the newer entry wins. While this node catches up, its own list is newer than the
+    // replayed state.
     const [older, newer] = isMember ? [this.members, members] : [members, this.members];
     const all = [...new Map([...older, ...newer].map((member) => [member.actor, member])).values()];
     this.members = isMember ? members.map(({ actor, instance, address }) => ({ actor, instance, address })) : all;
@@ -43,8 +44,9 @@ export class KnownCluster {
 }
 
 /**
- * The instances that were removed as of the last configuration known to be committed. Those that a later configuration
- * removes are excluded: only a leader knows whether it is committed, and one of them may be that leader.
+ * Returns the instances that were removed as of the last configuration known to be committed. Instances that a later
+ * configuration removes are excluded, because only a leader knows whether that configuration is committed, and one of
+ * them may be that leader.
  */
 export function removedInstances({ memberships, commitIndex }: RecoveredGroup): string[] {
   const instancesOf = ({ membership }: IndexedMembership): string[] =>

@@ -13,8 +13,8 @@ export interface NodeSecurity {
   readonly channel: ChannelSecurity;
   readonly tokens: TokenKeys;
   /**
-   * Issues a new certificate and reloads the operator's, for new connections. If the operator's is unusable, it throws
-   * and changes nothing.
+   * Issues a new node certificate and reloads the operator's certificate, for new connections. If the operator's
+   * certificate is unusable, it throws and changes nothing.
    */
   readonly renewCertificates: () => void;
 }

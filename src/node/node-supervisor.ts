@@ -180,11 +180,14 @@ export class NodeSupervisor {
     return this.aborting;
   }
 
-  /** Closes the files immediately, because LevelDB's background work could otherwise touch those of a new owner. */
+  /**
+   * Handles the loss of the data directory. Closes the files immediately, because LevelDB's background work could
+   * otherwise touch the files of the directory's new owner.
+   */
   private directoryLost(loss: FlotillaError): void {
     this.run.node?.fail(loss);
     this.settle({ error: loss });
-    // Closing fails for the same reason, which is already reported.
+    // Ignore the error. Closing fails because the directory is lost, which is already reported.
     this.abort().catch(() => undefined);
   }
 

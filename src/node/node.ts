@@ -135,7 +135,10 @@ export class FlotillaNode implements NodeBackend {
     this.end({});
   }
 
-  /** Transfers group 0 last, because its election would compete for the disks with those that producers wait for. */
+  /**
+   * Transfers the leadership of all Raft groups. Group 0 goes last, because its election would compete for the disks
+   * with the stream elections that producers are waiting for.
+   */
   private async transferAllLeadership(): Promise<void> {
     const groups = [...(this.member?.replication.groups.all ?? [])];
     const { electionTimeoutMs } = this.parts.config;
@@ -205,7 +208,10 @@ export class FlotillaNode implements NodeBackend {
     metrics.close();
   }
 
-  /** Formation writes to the directory, which is about to be unlocked. It may also be waiting for a silent peer. */
+  /**
+   * Waits for cluster formation to end, because it writes to the directory that is about to be unlocked. The wait is
+   * limited, because formation may be waiting for an unresponsive peer.
+   */
   private async finishJoining(): Promise<void> {
     if (this.joining !== undefined) await withTimeout(LIMITS.closeMs, this.joining);
   }

@@ -169,7 +169,10 @@ export function collectMemberMetrics(
   });
 }
 
-/** Totals cover all streams. Only the cluster's oldest streams get per-stream metrics, so all nodes pick the same. */
+/**
+ * Totals cover all streams. Only the cluster's oldest streams get per-stream metrics, so all nodes pick the same
+ * streams.
+ */
 function mirrorStreams(
   { streams, cluster }: Replication,
   metrics: Metrics,

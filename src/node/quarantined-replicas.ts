@@ -18,7 +18,7 @@ export function quarantinePolicy(directory: NodeDirectory, metrics: Metrics, log
     allows: (corrupt, intact) => {
       // Older releases ignore replica ids and would mistake the replacement for its predecessor.
       if (!isMember() || directory.requiredVersion < VERSION_4) return false;
-      // A single node has nothing to serve without its catalogue, or without any stream.
+      // A single-node cluster has nothing to serve if its catalogue or all of its streams are corrupt.
       return !directory.isAlone || (!corrupt.includes(CLUSTER_GROUP) && intact.some((id) => id !== CLUSTER_GROUP));
     },
     missing: (stored) => (isMember() ? missingGroups(stored) : []),
@@ -68,7 +68,7 @@ export class QuarantinedReplicas {
     return this.replication.streams.get(group)?.group.members.isAdmitted === false;
   }
 
-  /** Throws DATA_LOSS if the quarantined replica was the stream's only one. */
+  /** Throws DATA_LOSS if the quarantined replica was the stream's only replica. */
   requireOtherCopy(entry: CatalogueEntry): void {
     const note = this.quarantine.notes.get(entry.group);
     if (note !== undefined && this.isOnlyCopy(entry))

@@ -131,7 +131,7 @@ export class StatusLog {
     }
   }
 
-  /** Requeues events ahead of newer ones. */
+  /** Puts events back in the queue, ahead of newer events. */
   private putBack(waiting: Map<string, PendingEvent>, leftOut: number): void {
     const since = this.waiting;
     this.waiting = waiting;

@@ -31,7 +31,8 @@ export async function openHostVolume(config: ServerConfig, logging: Logging): Pr
   const onUsed = (): void =>
     logger.warn({}, 'disk full; shrinking the ballast file to open data files. Free up disk space');
   const guard = new DirectoryGuard();
-  // The ballast measures the disk before it resizes its file, which may belong to a new owner.
+  // The ballast measures the disk before it resizes its file. Check the directory at that point, because the file may
+  // belong to a new owner by now.
   const measure: typeof diskSpaceOf = async (path) => {
     guard.check();
     return await diskSpaceOf(path);

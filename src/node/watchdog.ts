@@ -32,8 +32,8 @@ export interface WatchdogData extends WatchdogOptions {
  * returning to its event loop. A hung node handles no requests or signals, and can block clients and peers until it is
  * killed.
  *
- * The watchdog runs on a separate thread, logs where the other one hangs and raises SIGABRT. On restart, the node
- * verifies its data as after any crash.
+ * The watchdog runs on a separate thread, logs where the watched thread hangs and raises SIGABRT. On restart, the
+ * node verifies its data as after any crash.
  */
 export class Watchdog {
   private readonly worker: Worker;

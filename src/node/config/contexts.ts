@@ -51,7 +51,7 @@ const ALIASES = { maxAliasCount: LIMITS.configFileAliases };
 function documentOf(text: string): Document {
   const { isMap, LineCounter, parseDocument } = yaml();
   const lines = new LineCounter();
-  // The default schema would read the stream 007 as the number 7.
+  // Read all scalars as strings, because the default schema would read the stream name 007 as the number 7.
   const strings = { schema: 'failsafe', customTags: ['null' as const] };
   const document = parseDocument(text, { ...strings, lineCounter: lines, prettyErrors: false });
   const [problem] = [...document.errors, ...document.warnings];

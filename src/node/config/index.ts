@@ -18,7 +18,8 @@ export const loadContexts = () => import('./contexts.js');
  * const resolution = await resolveConfig({ flags: { port: '3000' }, env: process.env, readFile });
  */
 export async function resolveConfig(input: ConfigInput): Promise<Resolution> {
-  // Imported lazily, because it takes longer to load than a client command takes to run. Those need only the options.
+  // Imported lazily, because this module takes longer to load than a client command takes to run. Client commands need
+  // only the option table.
   const { resolveSettings } = await import('./resolve.js');
   return resolveSettings(input);
 }

@@ -156,7 +156,10 @@ function strayVariables(environment: Environment): string[] {
   );
 }
 
-/** Kubernetes sets FLOTILLA_PORT to a tcp:// URL for a service named flotilla, which is not a mistake. */
+/**
+ * Warns about variables that lack the `_SERVER` part of the prefix. A tcp:// URL is ignored, because Kubernetes sets
+ * FLOTILLA_PORT to one for a service named flotilla.
+ */
 function unprefixedWarnings(environment: Environment): string[] {
   return OPTION_NAMES.map(environmentName).flatMap((name) => {
     const short = name.replace('_SERVER', '');

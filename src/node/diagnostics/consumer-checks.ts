@@ -55,7 +55,7 @@ function countText(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }
 
-/** Omits the URL and the response, which the monitor permission does not cover. */
+/** Describes a webhook's last failure. Omits the URL and the response, which the monitor permission does not cover. */
 function lastFailureOf({ attempts = [] }: ConsumerGroup): string | undefined {
   const last = attempts.at(-1);
   if (last === undefined || (last.status >= 200 && last.status < 300)) return undefined;

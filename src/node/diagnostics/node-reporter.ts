@@ -57,7 +57,7 @@ export class NodeReporter {
 
   private async checkNode(member: ClusterMember | undefined): Promise<Finding[]> {
     const { directory, space, security } = this.parts;
-    // These two budgets can be exhausted in normal operation.
+    // Skip the database and append budgets, because they can be exhausted in normal operation.
     const { databases: _databases, append_bytes: _appends, ...connections } = this.node.budgets();
     const ofDisk =
       directory.disk.isOfHost === true

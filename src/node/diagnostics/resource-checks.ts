@@ -29,7 +29,7 @@ export async function checkSpace(
   { pressure, freeBytes, thresholdBytes }: SpaceGuard,
   path: string,
 ): Promise<Finding[]> {
-  // The fsync check reports a disk that fails or hangs.
+  // Ignore a disk that fails or hangs, because the fsync check reports it.
   const { totalBytes = 0 } = (await withTimeout(HUNG_DISK_MS, diskSpaceOf(path)).catch(() => undefined)) ?? {};
   const lowBytes = Math.max(2 * thresholdBytes, Math.min(LOW_SPACE_BYTES_MAX, LOW_SPACE_SHARE * totalBytes));
   if (pressure === 'ok' && freeBytes >= lowBytes) return [];

@@ -29,7 +29,10 @@ const FLAG_OF = {
   peers: 'peer-addr',
 } as const satisfies Record<Exclude<keyof OpenOptions, 'flags'>, OptionName>;
 
-/** The watchdog would end the host process, and a configuration file could contradict the options. */
+/**
+ * Flags that an application cannot set. Some have a dedicated option, the watchdog would end the host process, and a
+ * configuration file could contradict the options.
+ */
 const RESERVED: readonly OptionName[] = [...Object.values(FLAG_OF), 'watchdog-timeout', 'config'];
 
 /** The advertised address of a node without a port. Names under `.invalid` never resolve. */

@@ -34,7 +34,7 @@ function moved(result: unknown, views: readonly Uint8Array[]): unknown {
 
 let collectGarbage: (() => void) | undefined;
 
-/** V8 would let the garbage of several large batches accumulate. */
+/** Forces a garbage collection, because V8 would let the garbage of several large batches accumulate. */
 function freeMemory(): void {
   const { used_heap_size: heapBytes, external_memory: otherBytes } = getHeapStatistics();
   if (heapBytes + otherBytes <= LIMITS.threadKeptBytes) return;
