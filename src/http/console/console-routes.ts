@@ -21,7 +21,7 @@ const HEADERS = {
     "base-uri 'none'",
     "form-action 'none'",
     "frame-ancestors 'none'",
-    // With no policy allowed, the browser rejects every attempt to parse a string as HTML.
+    // Require Trusted Types and allow no policy, so that the browser rejects every attempt to parse a string as HTML.
     "require-trusted-types-for 'script'",
     "trusted-types 'none'",
   ].join('; '),
@@ -52,7 +52,7 @@ async function load(name: string, contentType: string): Promise<RouteResponse> {
     const body: RouteResponse['body'] = contentType === FONT_TYPE ? async (send) => send(bytes) : bytes.toString();
     return { status: 200, contentType, headers: HEADERS, body };
   } catch (cause) {
-    // `packageFile` asserts that the file exists, and a failed assertion would stop the node.
+    // This also catches the assertion in `packageFile` that the file exists, which would otherwise stop the node.
     throw new FlotillaError('NOT_FOUND', `cannot read the console's ${name}; rebuild or reinstall Flotilla`, { cause });
   }
 }

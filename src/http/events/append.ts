@@ -136,7 +136,10 @@ export function conditionsIn(headers: IncomingHttpHeaders): ConditionTerms[] {
   );
 }
 
-/** Until the cluster can store keys, a key is treated as a producer with a single batch. */
+/**
+ * Returns the fields that deduplicate a request with an idempotency key. Until the cluster can store keys, a key is
+ * treated as a producer with a single batch.
+ */
 function deduplicationOf(
   events: EventUseCases,
   idempotencyKey: unknown,

@@ -43,7 +43,8 @@ export async function tailAcrossGaps(
       return await events.readInto(caller, { ...rest }, { ...sink, send, encoded }, signal);
     } catch (error) {
       if (!(error instanceof FlotillaError) || error.code !== 'POSITION_REMOVED' || !hasPosition) throw error;
-      // A forwarded read returns only the code and the message. In every release, that ends with the first id.
+      // Take the first id from the message, because a forwarded read returns only the error's code and message. In
+      // every release, the message ends with the first retained id.
       await onGap({ code: error.code, firstId: /\d{25}$/.exec(error.message)?.[0] ?? null });
       Object.assign(rest, { startAfter: '', fromNow: false, last: 0 });
       hasPosition = false;

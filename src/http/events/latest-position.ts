@@ -2,7 +2,7 @@ import { type EventId, formatEventId, parseEventId } from '../../event/index.js'
 import type { ReadRequest } from '../../service/index.js';
 
 /**
- * The id after which a tail with `latest` resumes, without `latest`, once it has caught up. Resuming after the last
+ * Returns the id after which a `latest` tail resumes as a plain tail once it has caught up. Resuming after the last
  * event received could return older events that the read left out. Undefined means the start of the stream.
  */
 export function caughtUpPosition({ startAfter = '' }: ReadRequest, endId: EventId | undefined): string | undefined {

@@ -157,7 +157,7 @@ async function sendPage(
       lastId = page.at(-1)?.id ?? lastId;
       return list.addEncoded(eventsToText('json', page));
     },
-    // Events after the page are only counted.
+    // If a total is requested, do not accept pre-encoded events, because events after the page must only be counted.
     encoded: total
       ? undefined
       : {
@@ -259,7 +259,10 @@ function eventStream(events: EventUseCases, request: Request, query: ReadQuery):
 /** The position of a reader that started with `fromNow` on an empty stream. */
 const NO_EVENT = '0';
 
-/** Marks a position inside the current state of a `latest` read. After any other position, every event follows. */
+/**
+ * An SSE id suffix that marks a position inside the current state that a `latest` read sends first. A read that resumes
+ * from an id without this suffix receives every later event.
+ */
 const IN_STATE = '-latest';
 
 function resumed(begin: ReadRequest, position: string): ReadRequest {
@@ -268,7 +271,10 @@ function resumed(begin: ReadRequest, position: string): ReadRequest {
   return { ...begin, startAfter: id === NO_EVENT ? '' : id, last: 0, fromNow: false, latest };
 }
 
-/** The mark is a separate message without data, so that the event keeps its plain id. */
+/**
+ * Encodes an event of the current state. The suffixed id goes in a separate message without data, so that the event
+ * keeps its plain id.
+ */
 function messageOfState(event: Event): string {
   return `${eventsToText('sse', [event])}id: ${formatEventId(event.id)}${IN_STATE}\n\n`;
 }

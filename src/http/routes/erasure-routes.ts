@@ -9,7 +9,7 @@ import { apiRoute, json, type Route } from './route.js';
 
 const ERASURES = '/v1/streams/{stream}/erasures';
 
-/** The selector is often personal, so it goes in the body, which proxies do not log. */
+/** The selector often contains personal data, so it goes in the body, which proxies do not log. */
 const ERASE = {
   type: 'object',
   properties: {
@@ -96,7 +96,7 @@ export function erasureRoutes({ erasures }: Service): Route[] {
   ];
 }
 
-/** An empty list would not narrow the selection. */
+/** Rejects empty lists, because an empty list would not narrow the selection. */
 function requireEntries(lists: Readonly<Record<string, readonly unknown[] | undefined>>): void {
   for (const [field, list] of Object.entries(lists))
     if (list?.length === 0) throw invalidArgument(`${field}: must not be an empty list`);

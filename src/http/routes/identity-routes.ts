@@ -18,7 +18,8 @@ export function identityRoutes(): Route[] {
       'GET',
       '/v1/identity',
       {
-        // gRPC has no equivalent. Like this call, the route is open to every authenticated caller.
+        // This route has no gRPC equivalent. It is logged as ListMembers, which is also open to every authenticated
+        // caller.
         call: 'ClusterService/ListMembers',
         id: 'getIdentity',
         summary: "Get the caller's account and permissions",

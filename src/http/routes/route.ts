@@ -52,7 +52,7 @@ export interface Operation {
   /** The operation id. Default: derived from `call`. */
   readonly id?: string;
   readonly summary: string;
-  /** Also accepts callers without a credential, as `NOBODY`. */
+  /** Also accepts callers without a credential, as `UNAUTHENTICATED_CALLER`. */
   readonly isOpen?: true;
   /** Marks a WebSocket route, which OpenAPI cannot describe. */
   readonly isSocket?: true;

@@ -5,7 +5,7 @@ const LIMIT_MESSAGE = 'this node has reached its memory limit for HTTP request b
 
 /**
  * A memory budget for request bodies. A buffered body frees nothing until it is complete, so bodies that share a budget
- * could deadlock. To prevent that, a few may overdraw it until their responses are sent.
+ * could deadlock. To prevent that, a few bodies may exceed the budget until their responses are sent.
  */
 interface Budget {
   readonly bytes: WeightedSemaphore;
@@ -19,7 +19,10 @@ function budgetOf(bytes: number, overdrafts: number): Budget {
   };
 }
 
-/** Limits the memory of all request bodies. One principal gets at most half of it, and one overdraft. */
+/**
+ * Limits the memory of all request bodies. One principal gets at most half of the budget, and may exceed it with only
+ * one body at a time.
+ */
 export class BodyMemory {
   private readonly bytes: number;
   private readonly all: Budget;

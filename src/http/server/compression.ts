@@ -50,7 +50,8 @@ export function decoded(request: IncomingMessage): Decoded {
   const encoding = ENCODINGS.get(name);
   if (encoding === undefined && name !== 'identity')
     throw invalidArgument(`content-encoding: must be ${[...ENCODINGS.keys()].join(' or ')}, or omitted`);
-  // Otherwise, the first error would destroy the connection before the error response is sent.
+  // Keep the request open when iteration stops. Otherwise, the first error would destroy the connection before the
+  // error response is sent.
   const pieces: AsyncIterableIterator<Buffer> = request.iterator({ destroyOnReturn: false });
   if (encoding === undefined) return { pieces, windowBytes: 0, close: () => undefined };
   let decoder: Decoder | undefined;
@@ -76,7 +77,7 @@ async function* decodeWhole(input: AsyncIterable<Buffer>, decoder: Decoder): Asy
     }
   }
   const source = counted();
-  // Without `return`, the source stays open if the decoder ends early.
+  // This iterator has no `return` method, so that the source stays open if the decoder ends early.
   const borrowed = { [Symbol.asyncIterator]: () => ({ next: () => source.next() }) };
   // Errors surface when the decoder is read.
   pipeline(Readable.from(borrowed), decoder, () => undefined);

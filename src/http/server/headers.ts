@@ -14,7 +14,7 @@ export function weightsIn(header = ''): Map<string, number> {
   return weights;
 }
 
-/** The offer that the header names with the highest weight above zero. Earlier offers win ties. */
+/** Returns the offered value to which the header gives the highest weight above zero. Earlier offers win ties. */
 export function preferred(header: string | undefined, offers: readonly string[]): string | undefined {
   const weights = weightsIn(header);
   const highest = Math.max(...offers.map((offer) => weights.get(offer) ?? 0));
@@ -37,7 +37,10 @@ export function forwardedPrefix({ 'x-forwarded-prefix': header }: IncomingHttpHe
   throw invalidArgument(`x-forwarded-prefix: ${excerpt(String(header))} is not a path such as /flotilla`);
 }
 
-/** If one of these is repeated, Node.js drops the later values or joins all of them into a new one. */
+/**
+ * Headers that must have a single value. If one is repeated, Node.js drops the later values or joins all of them into a
+ * new value.
+ */
 const SINGLE = /^(?:authorization$|content-type$|idempotency-key$|last-event-id$|ce-)/;
 
 /** Headers that restrict a write and that no route evaluates. */

@@ -39,7 +39,10 @@ export class HttpConnections {
     throw budgetExhausted(kind, this.shares[kind]);
   }
 
-  /** Serves health, metrics or a static file. These are never rejected, but above their share they can be evicted. */
+  /**
+   * Serves a health check, metrics or a static file. These requests are never rejected, but above their share of
+   * connections they can be evicted.
+   */
   async probe(socket: Socket, serve: () => Promise<unknown>): Promise<void> {
     const release = this.probes.claim(this.port.of(socket));
     await serve().finally(release);

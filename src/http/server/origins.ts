@@ -23,7 +23,7 @@ export class Origins {
     if (method !== 'OPTIONS' || headers['access-control-request-method'] === undefined) return false;
     response.writeHead(204, {
       'Access-Control-Allow-Methods': 'GET, POST, PATCH, DELETE',
-      // Routes look at what they know, and CloudEvents have headers of any name.
+      // Allow all requested headers, because routes ignore unknown ones and CloudEvents can have headers of any name.
       'Access-Control-Allow-Headers': headers['access-control-request-headers'] ?? '',
       'Access-Control-Max-Age': PREFLIGHT_MAX_AGE_S,
     });
@@ -44,7 +44,9 @@ export class Origins {
     );
   }
 
-  /** A reverse proxy may forward its own name in `Host`. */
+  /**
+   * Throws PERMISSION_DENIED unless `Host` names an allowed origin. A reverse proxy may forward its own name in `Host`.
+   */
   private requireNamedHost(host: string | undefined): void {
     const name = nameOf(host);
     if (this.allowed.some((origin) => URL.canParse(origin) && new URL(origin).hostname === name)) return;
@@ -57,8 +59,9 @@ export class Origins {
 }
 
 /**
- * A page cannot set `Sec-Fetch-Site`, and can set `X-Forwarded-Host` only after a preflight that it would fail. Either
- * one identifies the node's own pages behind a proxy that rewrites `Host`.
+ * Whether a request comes from the node's own pages. Behind a proxy that rewrites `Host`, `Sec-Fetch-Site` or
+ * `X-Forwarded-Host` identifies them. A page cannot set the former, and can set the latter only after a preflight that
+ * it would fail.
  */
 function isOwnOrigin(origin: string, headers: IncomingHttpHeaders): boolean {
   if (!/^https?:/.test(origin) || !URL.canParse(origin)) return false;
@@ -72,7 +75,7 @@ function isOwnOrigin(origin: string, headers: IncomingHttpHeaders): boolean {
 }
 
 const LOOPBACK = /^(?:::ffff:)?127\.|^::1$/;
-/** Names that public DNS cannot serve. Containers reach their host by the last two, under Docker and Podman. */
+/** Names that public DNS cannot serve. Docker and Podman containers reach their host by the two `.internal` names. */
 const RESERVED_NAME = /\.localhost$|^host\.(?:docker|containers)\.internal$/;
 
 /**

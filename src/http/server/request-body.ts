@@ -128,7 +128,8 @@ export class RequestBody {
     if (request.headers.expect !== undefined) response.writeContinue();
     const isEndless = bytesMax === Number.POSITIVE_INFINITY;
     const { late, end } = isEndless ? NO_TIMEOUT : bodyTimeout(LIMITS.httpBodyMs);
-    // Corruption shows only at the end, so a compressed upload of up to one batch is decoded before any of it is used.
+    // Corrupt compressed data is detected only at its end, so a compressed upload of up to one batch is fully decoded
+    // before any of it is used.
     let isVerifying = isEndless && windowBytes > 0 && 'content-length' in request.headers;
     const waiting: Uint8Array[] = [];
     const hold = (bytes: number) =>

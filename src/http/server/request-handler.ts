@@ -93,7 +93,10 @@ export class RequestHandler {
     this.origins = new Origins(options.origins);
   }
 
-  /** Treats later requests as sent after now. The time that they spent in OS buffers cannot be measured. */
+  /**
+   * Records that a connection is ready for a request. Later requests count as sent after this time, because the time
+   * that they spent in OS buffers cannot be measured.
+   */
   connected(socket: Socket): void {
     this.freeSinceMs.set(socket, performance.now());
   }
@@ -199,7 +202,10 @@ export class RequestHandler {
     return call.caller;
   }
 
-  /** A WebSocket cannot change its credential, or its subscriptions could outlive the revocation of the first one. */
+  /**
+   * Authenticates a WebSocket after it has connected. It cannot change its credential later, or its subscriptions could
+   * outlive the revocation of the first credential.
+   */
   private admitLater(call: Call, credential: string): Caller {
     const { authorization, caller } = call;
     if (authorization !== undefined)

@@ -116,7 +116,10 @@ export class JsonSocket {
     return this.messages.send(JSON.stringify(message));
   }
 
-  /** Sends an error message. `about` identifies the failed request or subscription. Returns like {@link send}. */
+  /**
+   * Sends an error message. `about` identifies the failed request or subscription. The return value is the same as for
+   * {@link send}.
+   */
   fail(error: FlotillaError, about: Readonly<Record<string, unknown>>): Promise<void> | undefined {
     return this.send({ op: 'error', ...about, ...problemOf(error) });
   }

@@ -59,7 +59,7 @@ export interface SocketSessionOptions {
   readonly stream: string;
   /** IP:PORT of the caller. */
   readonly address: string;
-  /** `NOBODY` if the caller has not authenticated yet. */
+  /** `UNAUTHENTICATED_CALLER` if the caller has not authenticated yet. */
   readonly caller: Caller;
   /** Throws UNAUTHENTICATED if the credential is invalid. */
   readonly authenticate: (credential: string) => Caller;
@@ -145,7 +145,7 @@ export class SocketSession {
 
   private async publish({ ref }: Message<'publish'>, text: string): Promise<void> {
     const { service, stream, socket } = this.options;
-    // Parsing has rounded the numbers in the events' data.
+    // Take the events from the original text, because `JSON.parse` has rounded the numbers in their data.
     const events = elementTexts(valueText(text, 'events') ?? '[]');
     const { content, isDurable } = contentOf(events.map((each, at) => sentEventFromJson(each, `events[${at}]`)));
     const outcome = await this.audited(isDurable ? 'EventService/Append' : 'EventService/Publish', async () =>
