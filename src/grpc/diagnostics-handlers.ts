@@ -3,7 +3,7 @@ import { type ChannelSecurity, type Handlers, isUnknownMethod, RpcClient } from 
 import type { DiagnosticsUseCases, NodeReports } from '../service/index.js';
 import { findingFromProto, findingToProto, proto } from '../wire/index.js';
 
-/** Longer than a node waits for its disk while it prepares a report. */
+/** This timeout is longer than the time for which a node waits for its disk while it prepares a report. */
 const REPORT_TIMEOUT_MS = 4000;
 
 /** Implements proto/flotilla/v1/diagnostics_service.proto. */

@@ -66,7 +66,7 @@ export function groupHandlers(groups: GroupUseCases): Handlers<typeof proto.Grou
             return onRequest(requestFromProto(message, call));
           }),
         answer: (answer) => {
-          // A handler that blocks its process cannot respond to pings, but its lease is still valid.
+          // A consumer whose handler blocks its process cannot respond to pings, but its lease is still valid.
           if (answer.kind === 'joined') call.allowSilence?.(answer.group.settings.ackTimeoutMs);
           if (answer.kind === 'changed') call.allowSilence?.(answer.ackTimeoutMs);
           const response = consumeResponseToProto(answer, isPacked);
@@ -174,7 +174,10 @@ function requestFromProto(
   };
 }
 
-/** A settlement is checked on the event loop, which decompressing a large batch would block. */
+/**
+ * Rejects a compressed batch in a settlement. Settlements are checked on the event loop, and decompressing a large
+ * batch would block it.
+ */
 function uncompressed(append: proto.AppendRequest): proto.AppendRequest {
   if (append.packed === undefined || !isCompressed(append.packed.body)) return append;
   throw invalidArgument('packed.body: only Append and Produce accept a compressed batch');

@@ -26,8 +26,9 @@ export function legacyReleaseOf(call: ClientTraits, foundedByA8c31cb: boolean): 
 }
 
 /**
- * Whether a zero on the wire is a value, as in the `optional` fields of 0.1.0a. Most encoders write a zero only for
- * such a field. protobuf.js, which Node programs commonly use, writes every zero that it is given.
+ * Whether an encoded zero from this caller is an explicit value, as in the `optional` fields of a8c31cb. Most encoders
+ * write a zero only for such a field, but protobuf.js, which Node programs commonly use, writes every zero that it is
+ * given.
  */
 export function sendsOptionalZeros(call: ClientTraits, release: LegacyRelease | undefined): boolean {
   if (release === undefined) return false;

@@ -3,10 +3,16 @@ import { CHECKPOINT_FORMATS, type proto } from '../../wire/index.js';
 
 type LogStream = Parameters<Handlers<typeof proto.BackupServiceDefinition>['readLog']>[1];
 
-/** Every checkpoint starts like this, with a one-digit format, so relabelling keeps its length. */
+/**
+ * Every checkpoint starts with its format number. The number has one digit, so replacing it does not change the
+ * checkpoint's length.
+ */
 const LEGACY_START = `{"format":${CHECKPOINT_FORMATS.legacy},`;
 
-/** Relabels the checkpoint in a `ReadLog` response. A restore recognizes the layout of its state by content. */
+/**
+ * Replaces the format number of the checkpoint in a `ReadLog` response. A restore recognizes the layout of the state by
+ * its content.
+ */
 export function withLegacyCheckpoint(stream: LogStream): LogStream {
   let isRelabelled = false;
   return {

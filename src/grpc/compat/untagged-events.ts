@@ -57,7 +57,8 @@ export function untaggedDeliveries(message: proto.ConsumeResponse): proto.Consum
 }
 
 /**
- * A projection's instance reads with the stored filter, and a 0.2.0 client would drop the terms that it does not know.
+ * Keeps a 0.2.0 client from running a projection whose filter has newer terms. An instance reads with the stored
+ * filter, and such a client would drop the terms that it does not know.
  */
 export function refusingQueries(handlers: ProjectionHandlers): ProjectionHandlers {
   return {

@@ -23,7 +23,7 @@ export class CreditedCall implements ResponseStream<proto.ReadResponse> {
     if (this.cancellation !== undefined) return this.cancellation;
     const response = encodeMessage(proto.ReadResponse, message);
     this.creditBytes -= response.byteLength;
-    // The events of a small read follow `started` closely, and one message is cheaper than two.
+    // Delay `started`, because the events of a small read follow it closely and one message is cheaper than two.
     const isUrgent = message.content?.$case !== 'started';
     const blocked = this.answers.add({ callId: this.id, response, done: false, failure: undefined }, isUrgent);
     return blocked === undefined ? this.whenCredited() : blocked.then(() => this.whenCredited());

@@ -41,7 +41,7 @@ export class MultiplexProduceSession implements ProduceCarrier {
     this.options = options;
     // Receipts bypass the budget for unsent responses, so that slow readers cannot delay them.
     const responses = { send: options.stream.send, whenOpen: () => undefined };
-    // `receive` reports a broken stream.
+    // Send errors are ignored here, because `receive` reports a broken stream.
     this.answers = new ResponseQueue(
       responses,
       () => RESPONSE_BYTES,
@@ -142,8 +142,8 @@ export class MultiplexProduceSession implements ProduceCarrier {
   }
 
   /**
-   * The stream's status may imply that unacknowledged batches were not proposed, so calls with an unknown outcome must
-   * end first.
+   * Ends all calls before the stream fails. The stream's status may imply that unacknowledged batches were not
+   * proposed, so calls with an unknown outcome must report it first.
    */
   private async abort(error: unknown): Promise<void> {
     this.failure = error;

@@ -22,7 +22,10 @@ type Start = Extract<proto.CallCommand['action'], { $case: 'get' | 'read' }>;
 /** The audit log records a multiplexed call under the name of the equivalent plain method. */
 const METHODS = { get: '/flotilla.v1.EventService/Get', read: '/flotilla.v1.EventService/Read' } as const;
 
-/** Reads that start together finish together. Staggering them lets the client work while the node does. */
+/**
+ * The number of reads that start per event loop turn. Reads that start together also finish together, so staggering
+ * them lets the client and the node work in parallel.
+ */
 const READS_PER_TURN = 16;
 
 /** An upper estimate of the encoded size of a `CallAnswer`, excluding its response and error message. */
@@ -65,7 +68,9 @@ class MultiplexSession {
   private readonly nested: NestedCalls<proto.MultiplexResponse>;
   private readonly answers: ResponseQueue<proto.CallAnswer>;
   private readonly calls = new Map<number, CreditedCall>();
-  /** Controllers of calls that succeeded. Creating an AbortSignal is a large part of the cost of a get. */
+  /**
+   * Controllers of calls that succeeded, kept for reuse. Creating an AbortSignal is a large part of the cost of a get.
+   */
   private readonly spareControllers: AbortController[] = [];
   private readonly repeats = new SerialQueue();
   private lastId = 0;
@@ -164,7 +169,10 @@ class MultiplexSession {
     return open === undefined;
   }
 
-  /** Dropped gets are retried one at a time, or most would be dropped again. The rate limit counts each call once. */
+  /**
+   * Retries a get whose event was dropped. Such gets are retried one at a time, or most would be dropped again. The
+   * rate limit counts each call once.
+   */
   private repeatGet(call: CreditedCall, request: proto.GetRequest, context: ReadContext): Promise<void> {
     return this.repeats.run(async () => {
       do {

@@ -1,7 +1,7 @@
 import { LIMITS } from '../../base/index.js';
 import type { ResponseStream } from '../../rpc/index.js';
 
-/** How long a non-urgent response waits for others to share its message. */
+/** How long a non-urgent response waits for other responses to share its message. */
 const LINGER_MS = 5;
 
 /** Packs the responses of one event loop iteration into as few messages as possible, in order, with flow control. */
