@@ -25,7 +25,10 @@ export interface AppendCondition extends Query {
   readonly afterCounter: number;
 }
 
-/** An event of a batch that has tags, or is the last with its namespace and type. */
+/**
+ * An event of a batch that append conditions are checked against: one that has tags, or the last one with its namespace
+ * and type.
+ */
 export interface LastEvent {
   readonly namespace: string;
   /** Empty if the event has no type. */

@@ -1,7 +1,10 @@
 import { asciiText, viewOf } from '../base/index.js';
 import { BATCH_HEADER_BYTES } from './batch-header.js';
 
-/** The namespace of a blank, which keeps the place of an erased event in its batch. No read returns a blank. */
+/**
+ * The namespace of a blank: a placeholder that keeps the position of an erased event in its batch. No read returns a
+ * blank.
+ */
 export const ERASED_NAMESPACE = '/$erased';
 
 /** The flag of a batch without events that ends a purged record. Its body is a JSON array of {@link OriginalDigest}. */

@@ -127,7 +127,7 @@ function textLength(text: string, field: string, part: string): number {
   return bytes;
 }
 
-/** The most that a tag's length and index take in a batch. */
+/** The maximum number of bytes that a tag's length and index take in a batch. */
 const TAG_OVERHEAD_BYTES = 7;
 
 /** Returns the approximate size of an event's strings and data. */

@@ -45,7 +45,7 @@ export function compileGlob(pattern: string, field = 'glob'): Glob {
   checkGlobText(pattern, field);
   const path = DOTTED_BELOW.exec(pattern)?.[1];
   if (path === undefined) return compileNow(pattern, field);
-  // Every aggregate reads with two such patterns, and few names have a leading dot, so they are compiled on demand.
+  // Compile on demand, because every aggregate reads with two such patterns and few names have a leading dot.
   let compiled: Glob | undefined;
   const matches = (namespace: string): boolean => {
     if (!namespace.includes('/.')) return false;

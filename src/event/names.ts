@@ -97,7 +97,7 @@ export function checkAccountName(name: string, field: string): void {
   checkName(name, LIMITS.accountNameLength, 'the name of an API key or a user', field);
 }
 
-/** Also checks the names of projection instances and aggregate snapshots. Throws INVALID_ARGUMENT. */
+/** Validates the name of a projection, a projection instance or an aggregate snapshot. Throws INVALID_ARGUMENT. */
 export function checkProjectionName(name: string, field: string): void {
   checkName(name, LIMITS.projectionNameLength, 'a name', field);
 }

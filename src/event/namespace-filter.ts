@@ -15,7 +15,10 @@ export interface NamespaceSelectors {
   readonly globs?: readonly string[] | undefined;
   /** Each selects a namespace and everything below it, including components with a leading dot. */
   readonly subtrees?: readonly string[] | undefined;
-  /** Globs in which every component is literal or `*`. Hundreds of them cost little more to match than one. */
+  /**
+   * Globs in which every component is literal or `*`. Matching hundreds of templates costs little more than matching
+   * one.
+   */
   readonly templates?: readonly string[] | undefined;
 }
 

@@ -13,11 +13,11 @@ export interface OrderRule {
 
 export interface OrderedEvent {
   readonly namespace: string;
-  /** Sorted. */
+  /** In sorted order. */
   readonly tags?: readonly string[] | undefined;
 }
 
-/** Starts a key that is a tag. No namespace contains this character. */
+/** The prefix of an ordering key that is a tag. No namespace contains this character. */
 const TAG_MARK = '\0';
 const PARAMETER = /^\{[A-Za-z]\w*\}$/;
 const ANY = '*';
@@ -68,7 +68,10 @@ function newBranch(): Branch {
   return { children: new Map(), tags: [], isKey: false };
 }
 
-/** `length` characters of the namespace lead to `branch`. It is -1 at the root. */
+/**
+ * Finds the longest match at or below `branch`. `length` is the number of namespace characters that lead to `branch`,
+ * or -1 at the root.
+ */
 function longestMatch(branch: Branch, event: OrderedEvent, length: number): Match | undefined {
   const { namespace } = event;
   if (length < namespace.length && branch.children.size > 0) {
@@ -91,7 +94,7 @@ function partsOf(template: string | undefined): string[] {
   return template?.split('/').map((part) => (PARAMETER.test(part) ? ANY : part)) ?? [];
 }
 
-/** Rules with the same shape apply to the same namespaces. */
+/** Returns a rule's template without its parameter names. Rules with the same shape apply to the same namespaces. */
 function shapeOf({ namespace }: OrderRule): string {
   return partsOf(namespace).join('/');
 }
@@ -147,7 +150,8 @@ export function areSameRules(one: readonly OrderRule[] = [], other: readonly Ord
 }
 
 /**
- * Adds the rules for templates that have none yet. Existing rules never change, so old callers cannot undo new ones.
+ * Adds the wanted rules for templates that have no rule yet. Existing rules never change, so a caller with older
+ * definitions cannot undo newer rules.
  */
 export function grownRules(stored: readonly OrderRule[], wanted: readonly OrderRule[]): readonly OrderRule[] {
   const shapes = new Set(stored.map(shapeOf));
@@ -155,7 +159,10 @@ export function grownRules(stored: readonly OrderRule[], wanted: readonly OrderR
   return added.length === 0 ? stored : [...stored, ...added];
 }
 
-/** Returns one of the keys whose events may differ between two lists of rules. It errs on the side of finding one. */
+/**
+ * Returns one of `keys` whose events may get a different key if the rules change from `before` to `after`. It is
+ * conservative, and may return a key that is not affected.
+ */
 export function findRegroupedKey(
   keys: readonly string[],
   before: readonly OrderRule[] = [],

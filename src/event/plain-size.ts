@@ -8,7 +8,10 @@ import { DIGESTS_FLAG, originalDigestsIn } from './erased.js';
 export const PLAIN_LENGTH_OFFSET = 4;
 export const PLAIN_CHECKSUM_OFFSET = 8;
 export const COMPRESSED_PREFIX_BYTES = 12;
-/** The MessagePack header of a short binary. A plain body has its version number here. */
+/**
+ * The MessagePack header of a short binary, which identifies a compressed body. A plain body has its version number at
+ * this position.
+ */
 const BINARY = 0xc4;
 
 /** Offsets in a batch header. */

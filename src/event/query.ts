@@ -111,7 +111,8 @@ function checkQuery(terms: QueryTerms, path: string): void {
   checkLimit(`${path}anyOf`, anyOf.length, LIMITS.queryItems, 'items');
   checkTags(terms.tags ?? NO_TAGS, `${path}tags`);
   for (const [at, item] of anyOf.entries()) checkItem(item, `${path}anyOf[${at}]`);
-  // Every load and command passes here several times, usually without items, and `flatMap` is slow.
+  // Avoid `flatMap` if there are no items. It is slow, and every aggregate load and command runs this check several
+  // times.
   const all = (key: keyof QueryItem): readonly string[] =>
     anyOf.length === 0 ? (terms[key] ?? []) : [terms, ...anyOf].flatMap((item) => item[key] ?? []);
   const patterns = [...all('globs'), ...all('subtrees')];
