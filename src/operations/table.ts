@@ -162,7 +162,7 @@ export const OPERATIONS = {
     effect: 'read',
   },
   writeStatusEvents: { relayName: 'status.write', permission: 'admin', runsOn: 'stream-leader', effect: 'write' },
-  /** The calls inside these two are authorized individually. */
+  /** The calls inside `multiplex` and `multiplexProduce` are authorized individually. */
   multiplex: { rpc: 'MultiplexService/Multiplex', permission: 'any', runsOn: 'local', effect: 'read' },
   multiplexProduce: { rpc: 'MultiplexService/MultiplexProduce', permission: 'any', runsOn: 'local', effect: 'write' },
 
@@ -744,7 +744,7 @@ export const OPERATIONS = {
     effect: 'write',
     audit: true,
   },
-  /** A follower rejects these two with a leader hint instead of forwarding them. */
+  /** A follower rejects `removeMember` and `transferLeadership` with a leader hint instead of forwarding them. */
   removeMember: {
     rpc: 'ClusterService/RemoveMember',
     permission: 'admin',
@@ -846,7 +846,7 @@ export const OPERATIONS = {
     requires: [PAUSING_WEBHOOKS],
     audit: true,
   },
-  /** These two also accept a user's password instead of a credential. */
+  /** `changePassword` and `createToken` also accept a user's password instead of a credential. */
   changePassword: {
     rpc: 'AccessService/ChangePassword',
     permission: 'any',
