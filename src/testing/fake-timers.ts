@@ -1,7 +1,10 @@
 import { type FlotillaError, invalidArgument } from '../base/index.js';
 import type { FlotillaClient } from '../client/index.js';
 
-/** The fakes of Jest, Vitest and Sinon have a `clock` property. Those of `node:test` are bound private methods. */
+/**
+ * Whether a timer function is a fake. The fakes of Jest, Vitest and Sinon have a `clock` property. The fakes of
+ * `node:test` are bound private methods.
+ */
 function isFake(timer: { readonly name: string }): boolean {
   return 'clock' in timer || timer.name.startsWith('bound #');
 }
@@ -10,12 +13,15 @@ function fakeTimersError(): FlotillaError {
   return invalidArgument('a test cluster needs real timers; turn off fake timers and use cluster.advanceTime()');
 }
 
-/** With fake timers, every change of the cluster would hang. */
+/** Throws if timers are faked, because every change to the cluster would then hang. */
 export function requireRealTimers(): void {
   if (isFake(setTimeout) || isFake(setImmediate)) throw fakeTimersError();
 }
 
-/** Makes appends and reads fail instead of hanging. They need only `setImmediate` unless they have to retry. */
+/**
+ * Makes appends and reads fail instead of hanging if `setImmediate` is faked. They need no other timer unless they have
+ * to retry.
+ */
 export function withTimerCheck(client: FlotillaClient): FlotillaClient {
   for (const name of ['append', 'produce', 'publish', 'get', 'read', 'tail'] as const) {
     const method = client[name];

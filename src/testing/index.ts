@@ -12,21 +12,23 @@ export interface TestClusterOptions {
 }
 
 /**
- * A cluster in memory. Its asynchronous methods run in call order. Those that cause or repair a fault resolve once
- * every stream that still has a majority has a leader.
+ * A cluster in memory. Its asynchronous methods run in call order. The methods that cause or repair a fault resolve
+ * once every stream that still has a majority has a leader.
  */
 export interface TestCluster extends AsyncDisposable {
   /** A client for the stream `default`. */
   readonly client: FlotillaClient;
   /** Creates another client, which closes with the cluster. */
   connect(options?: Omit<ClientOptions, 'hosts' | 'ca' | 'apiKey' | 'token' | 'identity'>): FlotillaClient;
-  /** The actor id of a stream's leader, or undefined if no leader can reach a majority. Default: `default`. */
+  /**
+   * The actor id of a stream's leader, or undefined if no leader can reach a majority. `stream` defaults to `default`.
+   */
   leader(stream?: string): number | undefined;
   /** Stops a node without warning. It keeps its data. */
   kill(actorId: number): Promise<void>;
   /** Starts a node again with its data. A running node is killed first. */
   restart(actorId: number): Promise<void>;
-  /** Separates these nodes from all others. They still reach each other, and clients reach every running node. */
+  /** Separates these nodes from all other nodes. They still reach each other, and clients reach every running node. */
   partition(actorIds: readonly number[]): Promise<void>;
   /** Removes all partitions. */
   heal(): Promise<void>;

@@ -10,7 +10,10 @@ interface Alarm {
 interface SkippingClockOptions {
   /** The clock for stream timers, which also provides the wall-clock time. */
   readonly streamClock?: Clock;
-  /** The clock stops while a timer is this late, so it does not count time in which the process is blocked. */
+  /**
+   * The clock stops while a timer is overdue by this much, so that it does not count time in which the process is
+   * blocked.
+   */
   readonly latenessMs?: number;
 }
 

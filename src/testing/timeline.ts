@@ -11,7 +11,10 @@ const BUSY_TURNS = 1000;
 const BUSY_TURNS_IN_ELECTION = 40;
 /** The real time that handlers get to settle a delivery before the clock advances anyway. */
 const HANDLER_WAIT_MS = 500;
-/** After this many steps that append nothing, only periodic checks are running, and the steps grow. */
+/**
+ * After this many consecutive clock steps in which nothing is appended, only periodic checks are running, so the steps
+ * get longer.
+ */
 const EXACT_STEPS = 200;
 const COMMIT_ROUNDS = 6;
 const RECONNECT_ROUNDS = 6;
@@ -27,7 +30,10 @@ export class Timeline {
   private readonly network: MemoryNetwork;
   /** The value of `records` when a wait for handlers last timed out. */
   private stuckAt: number | undefined;
-  /** Halves with each timeout in one advance, because a hung handler blocks every redelivery too. */
+  /**
+   * How long to wait for handlers. It halves after each timeout within one `advance`, because a hung handler blocks
+   * every redelivery too.
+   */
   private handlerWaitMs = HANDLER_WAIT_MS;
   /** Whether the last wait for an idle cluster reached its limit. */
   private isBusy = false;
@@ -65,7 +71,7 @@ export class Timeline {
       const { records } = this;
       if (records !== quiet.records) quiet = { records, steps: 0, ms: 0 };
       const leastMs = quiet.steps++ < EXACT_STEPS ? 0 : quiet.ms / 100;
-      // Under continuous load each step is slow, so their length doubles.
+      // Under continuous load each step takes a long time, so double the step length.
       const loadMs = this.isBusy ? ms - leftMs : 0;
       const stepMs = Math.min(leftMs, Math.ceil(Math.max(streamClock.idleMs, leastMs, loadMs)));
       leftMs -= stepMs;
@@ -108,7 +114,10 @@ export class Timeline {
     this.raftClock.stop();
   }
 
-  /** Clients back off in real time, and a worker must not miss the skipped period because of that. */
+  /**
+   * Waits for interrupted clients to reconnect. They back off in real time, and a worker would otherwise miss the
+   * skipped period.
+   */
   private async awaitReconnects(): Promise<void> {
     for (let round = 0; round < RECONNECT_ROUNDS && !this.isInterrupted; round++) {
       await this.idle();
@@ -118,7 +127,7 @@ export class Timeline {
     }
   }
 
-  /** Also waits for running handlers, whose leases would otherwise expire in the next step. */
+  /** Like {@link idle}, but also waits for running handlers, whose leases would otherwise expire in the next step. */
   private async settle(): Promise<void> {
     let wait = { records: -1, untilMs: 0 };
     const limitMs = performance.now() + 10 * this.handlerWaitMs;
