@@ -35,7 +35,7 @@ export function checkHeaders(headers: Headers): void {
   }
 }
 
-/** Masking shorter values would garble responses and protect nothing. */
+/** Shorter header values are not masked, because that would garble responses and protect nothing. */
 const SECRET_LENGTH_MIN = 4;
 
 /** Masks header values that the receiver echoes, before its response is stored. */

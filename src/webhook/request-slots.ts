@@ -1,12 +1,13 @@
 interface Usage {
   running: number;
-  /** Limited by the number of events that a webhook has in flight. */
+  /** The length of this queue is limited by the number of events that a webhook has in flight. */
   readonly waiting: (() => void)[];
 }
 
 /**
- * Limits the concurrent requests of a node's webhooks. Each webhook can always send one, so unresponsive targets cannot
- * starve it. Further requests share the slots, and a free slot goes to the webhook with the fewest in flight.
+ * Limits the concurrent requests of a node's webhooks. Each webhook can always send one request, so unresponsive
+ * targets of other webhooks cannot starve it. Further requests share the slots, and a free slot goes to the webhook
+ * with the fewest requests in flight.
  */
 export class RequestSlots {
   private readonly usages = new Map<unknown, Usage>();

@@ -144,7 +144,7 @@ export class WebhookSender implements WebhookTransport {
     try {
       return { request: sent, response: await answered };
     } catch (error) {
-      // Retry on a new connection, because the target may have just closed the keep-alive one.
+      // Retry on a new connection, because the target may have just closed the keep-alive connection.
       if (!sent.reusedSocket || signal.aborted) throw error;
       return await this.exchange(url, post, signal, true);
     }
