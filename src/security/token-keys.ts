@@ -9,12 +9,15 @@ const ALGORITHM = 'HS256';
 
 /**
  * Signs and verifies a cluster's tokens, which are JSON Web Tokens (RFC 7519) with HMAC-SHA-256. There is no public
- * key, so only holders of the cluster key can do either.
+ * key, so only holders of the cluster key can sign or verify.
  */
 export class TokenKeys {
   /** Loaded here, so that a node without a cluster key starts faster. */
   private readonly jwt: typeof Jwt = createRequire(import.meta.url)('jsonwebtoken');
-  /** Not Buffers, which the library would first try to parse as public keys on every call. */
+  /**
+   * The keys are KeyObjects and not Buffers, because the library would first try to parse a Buffer as a public key on
+   * every call.
+   */
   private readonly newest: KeyObject;
   private readonly all: readonly KeyObject[];
 
