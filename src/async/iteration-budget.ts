@@ -15,7 +15,7 @@ export class IterationBudget {
   hasTime(nowMs: number): boolean {
     if (this.sinceMs === undefined) {
       this.sinceMs = nowMs;
-      // Runs before any work that is deferred to the next iteration from now on.
+      // Scheduled now, so that the reset runs before any work that is later deferred to the next iteration.
       this.loop.soon(this.reset);
     }
     return nowMs - this.sinceMs < this.budgetMs;

@@ -1,4 +1,4 @@
-/** Limits the number of concurrent actions. Further ones wait in FIFO order. */
+/** Limits the number of concurrent actions. Further actions wait in FIFO order. */
 export class Semaphore {
   private free: number;
   private readonly waiting = new Set<() => void>();

@@ -38,8 +38,8 @@ export class WeightedSemaphore {
   }
 
   /**
-   * Resumes one waiter per callback, so that its microtasks run before the next one is considered. It may take more
-   * than it requested, and that amount must not be granted twice.
+   * Resumes one waiter per callback, so that its microtasks run before the next waiter is considered. A resumed waiter
+   * may take more than it requested, and that amount must not be granted twice.
    */
   private readonly next = (): void => {
     const [first] = this.waiting;
