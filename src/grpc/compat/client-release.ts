@@ -26,7 +26,7 @@ export function legacyReleaseOf(call: ClientTraits, foundedByA8c31cb: boolean): 
 }
 
 /**
- * Whether an encoded zero from this caller is an explicit value, as in the `optional` fields of a8c31cb. Most encoders
+ * Whether an encoded zero from this caller is an explicit value, as in the `optional` fields of 0.1.0a. Most encoders
  * write a zero only for such a field, but protobuf.js, which Node programs commonly use, writes every zero that it is
  * given.
  */

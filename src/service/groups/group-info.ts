@@ -30,7 +30,7 @@ export type GroupStart =
   /** Start at the first event appended at or after this log time, in Unix milliseconds. */
   | { readonly sinceMs: number };
 
-/** A consumer group's settings and progress. A leader of release ad8c9e0 reports no backlog. */
+/** A consumer group's settings and progress. A leader of release 0.1.0b reports no backlog. */
 export interface GroupInfo
   extends Pick<ConsumerGroup, 'name' | 'settings' | 'generation' | 'position' | 'acknowledged' | 'redelivered'>,
     Omit<ConsumerGroupStats, keyof BacklogStats | 'declined'>,
