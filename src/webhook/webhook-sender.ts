@@ -122,14 +122,14 @@ export class WebhookSender implements WebhookTransport {
     const refusal = isIP(host) === 0 ? undefined : this.options.guard.rejectionOf(host);
     if (refusal !== undefined) throw new Error(refusal);
     const exchange = await this.exchange(url, post, signal);
-    const { statusCode: status = 0, headers: said } = exchange.response;
+    const { statusCode: status = 0, headers } = exchange.response;
     const isRedirect = status >= 300 && status < 400;
     return {
       status,
       error: '',
       answer: await readBodyPrefix(exchange),
-      retryAfterMs: retryAfterMs(said['retry-after']),
-      location: isRedirect ? said.location : undefined,
+      retryAfterMs: retryAfterMs(headers['retry-after']),
+      location: isRedirect ? headers.location : undefined,
     };
   }
 

@@ -23,8 +23,8 @@ export function parseContexts(text: string): Contexts {
   const byName = new Map<string, Context>();
   const { [CURRENT]: current, contexts, ...others } = recordIn(documentOf(text).toJS(ALIASES) ?? {}, 'the file');
   requireNone(others, [CURRENT, 'contexts']);
-  for (const [name, said] of Object.entries(recordIn(contexts ?? {}, 'contexts')))
-    byName.set(name, contextIn(said, `contexts.${name}`));
+  for (const [name, definition] of Object.entries(recordIn(contexts ?? {}, 'contexts')))
+    byName.set(name, contextIn(definition, `contexts.${name}`));
   if (current === undefined || current === null) return { current: undefined, byName };
   if (typeof current !== 'string' || !byName.has(current))
     throw new Error(`${CURRENT} does not name a defined context`);
@@ -61,8 +61,8 @@ function documentOf(text: string): Document {
   return document;
 }
 
-function contextIn(said: unknown, place: string): Context {
-  const record = recordIn(said, place);
+function contextIn(definition: unknown, place: string): Context {
+  const record = recordIn(definition, place);
   const known = CONTEXT_OPTIONS.flatMap((option) => {
     const { [option]: value = undefined } = record;
     if (value === undefined) return [];

@@ -76,12 +76,12 @@ type Values = { readonly [Name in OptionName]: ReturnType<(typeof READERS)[Name]
 
 /** Implements `resolveConfig`. */
 export async function resolveSettings(input: ConfigInput): Promise<Resolution> {
-  const said = explicitSettings(input);
-  const path = said.get('config')?.value;
+  const explicit = explicitSettings(input);
+  const path = explicit.get('config')?.value;
   // Imported lazily, because few nodes have a configuration file and the YAML parser uses memory.
   const file =
     typeof path === 'string' ? (await import('./config-file.js')).settingsOfFile(path, input.readFile) : undefined;
-  const settings: Settings = new Map([...(file?.settings ?? []), ...said]);
+  const settings: Settings = new Map([...(file?.settings ?? []), ...explicit]);
   const problems = [...(file?.problems ?? [])];
   const values = valuesOf(settings, problems);
   // Check combinations of settings only if each setting is valid.

@@ -134,10 +134,11 @@ export class MemberSession {
     if (this.joined === undefined) throw invalidArgument('join: must be the first message');
     if (settlement === undefined && credit === 0) throw invalidArgument('request: expected a settlement or credit');
     if (settlement !== undefined) this.openSettlements++;
-    const said = this.joined.say(request);
+    const blocked = this.joined.say(request);
     // Stop reading from a consumer that does not read its responses.
     return (
-      said ?? (this.openSettlements > LIMITS.groupMemberEvents ? this.answeredBut(LIMITS.groupMemberEvents) : undefined)
+      blocked ??
+      (this.openSettlements > LIMITS.groupMemberEvents ? this.answeredBut(LIMITS.groupMemberEvents) : undefined)
     );
   }
 
@@ -254,8 +255,8 @@ export class MemberSession {
     const relay = dispatcher.relayed.open(to, caller, call, { isLasting: true, probesOften: stream === undefined });
     const leaving = new AbortController();
     // Ignore send failures, because the receive loop reports a broken relay.
-    const send = (said: PassedOnRequest, bytes = 0): Promise<void> | undefined =>
-      relay.send(said, bytes)?.catch(() => undefined);
+    const send = (message: PassedOnRequest, bytes = 0): Promise<void> | undefined =>
+      relay.send(message, bytes)?.catch(() => undefined);
     this.joined = {
       say: (request) => this.passOn(request, send),
       leave: () => {
@@ -292,7 +293,7 @@ export class MemberSession {
   /** Forwards a request to the leader. Its batch is validated and encoded here, on the receiving node. */
   private passOn(
     { settlement, credit }: MemberRequest,
-    send: (said: PassedOnRequest, bytes?: number) => Promise<void> | undefined,
+    send: (message: PassedOnRequest, bytes?: number) => Promise<void> | undefined,
   ): Promise<void> | undefined {
     const grant = (): Promise<void> | undefined => (credit === 0 ? undefined : send({ credit }));
     if (settlement === undefined) return grant();
@@ -357,7 +358,7 @@ export function relayedMember(relay: InboundRelay): MemberStream {
     address,
     receive: async (onRequest) => {
       await onRequest({ join: request, credit: 0 });
-      await relay.receive((said) => onRequest(arrivedRequest(said as PassedOnRequest, relay)));
+      await relay.receive((message) => onRequest(arrivedRequest(message as PassedOnRequest, relay)));
     },
     answer: (answer) => relay.send(passedOnAnswer(answer)),
   };

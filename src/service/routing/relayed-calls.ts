@@ -22,7 +22,7 @@ export interface OutboundCall extends Pick<OutboundRelay, 'receive' | 'cancel' |
    * Forwards another client message, which contains `bytes` bytes of events. See `OutboundRelay.send`. Throws
    * TOO_MANY_REQUESTS if too much unsent data is queued.
    */
-  send(said: unknown, bytes: number): Promise<void> | undefined;
+  send(payload: unknown, bytes: number): Promise<void> | undefined;
 }
 
 export interface NewCall {
@@ -105,14 +105,14 @@ export class RelayedCalls {
       this.unsentBytes += bytes;
     };
     return {
-      send: (said, bytes) => {
+      send: (payload, bytes) => {
         if (bytes > 0 && this.unsentBytes > 0 && this.unsentBytes + bytes > LIMITS.relayedBytes)
           throw new FlotillaError(
             'TOO_MANY_REQUESTS',
             'too many requests are waiting for the leader; nothing was done: try again',
           );
         count(bytes);
-        return relay.send(said, () => count(-bytes));
+        return relay.send(payload, () => count(-bytes));
       },
       hasGoneOut: () => relay.hasGoneOut(),
       cancel: () => relay.cancel(),

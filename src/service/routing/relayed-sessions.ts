@@ -7,12 +7,12 @@ import type { NoLocalReplicaError } from '../streams/streams.js';
 import type { Dispatcher } from './dispatcher.js';
 import { asRetryable, type OutboundCall } from './relayed-calls.js';
 
-interface Said {
+interface RelayedRequest {
   readonly requestId: string;
   readonly batch: RelayedBatch;
 }
 
-type Answered =
+type RelayedResponse =
   | Exclude<ProduceAnswer, { kind: 'failure' }>
   | { readonly kind: 'failure'; readonly requestId: string; readonly failure: ErrorRecord };
 
@@ -53,8 +53,8 @@ export class RelayedProducer {
     const { admission, relay } = this.options;
     if (this.isOver) throw new FlotillaError('NOT_LEADER', 'the leader was lost; nothing was proposed: send it again');
     const passedOn = admission.toRelayed(batch);
-    const said: Said = { requestId, batch: passedOn };
-    const sent = relay.send(said, passedOn.content.packed.body.byteLength);
+    const message: RelayedRequest = { requestId, batch: passedOn };
+    const sent = relay.send(message, passedOn.content.packed.body.byteLength);
     this.open.push(requestId);
     // Ignore send failures, because the receive loop reports a broken relay.
     return sent?.catch(() => undefined);
@@ -65,8 +65,8 @@ export class RelayedProducer {
     const { relay, onAnswer } = this.options;
     let reason: unknown = new FlotillaError('NOT_LEADER', 'the leader ended the call; retry the request');
     try {
-      await relay.receive((said) => {
-        const answer = answerFromPlain(said as Answered);
+      await relay.receive((message) => {
+        const answer = answerFromPlain(message as RelayedResponse);
         if (answer.kind !== 'leader') this.open.splice(this.open.indexOf(answer.requestId), 1);
         return onAnswer(answer);
       });
@@ -83,7 +83,7 @@ export class RelayedProducer {
   }
 }
 
-function answerFromPlain(answer: Answered): ProduceAnswer {
+function answerFromPlain(answer: RelayedResponse): ProduceAnswer {
   return answer.kind === 'failure' ? { ...answer, failure: errorFromRecord(answer.failure) } : answer;
 }
 
@@ -91,13 +91,14 @@ function answerFromPlain(answer: Answered): ProduceAnswer {
 export function relayedProducer(relay: InboundRelay): ProducerStream {
   return {
     receive: (onBatch) =>
-      relay.receive((said) => {
-        const { requestId, batch } = said as Said;
+      relay.receive((message) => {
+        const { requestId, batch } = message as RelayedRequest;
         return onBatch({ requestId, batch: arrivedBatch(batch, relay) });
       }),
     answer: (answer) => {
-      const said: Answered = answer.kind === 'failure' ? { ...answer, failure: errorToRecord(answer.failure) } : answer;
-      return relay.send(said);
+      const message: RelayedResponse =
+        answer.kind === 'failure' ? { ...answer, failure: errorToRecord(answer.failure) } : answer;
+      return relay.send(message);
     },
   };
 }
