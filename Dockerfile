@@ -35,7 +35,8 @@ COPY --from=build /build/dist dist
 COPY package.json LICENSE ./
 COPY cli/flotilla.cjs cli/
 COPY proto proto
-COPY docs/protocol.html docs/
+# Errors and log lines name pages of the manual.
+COPY docs docs
 # A new volume inherits the owner of its mount point.
 RUN ln -s "/opt/flotilla/$(node -p 'require("./package.json").bin.flotilla')" /usr/local/bin/flotilla \
     && mkdir -m 0700 /data \

@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import * as v from 'valibot';
 import { parse } from 'yaml';
+import { missingPages } from '../support/named-pages.js';
 
 const ROOT = resolve(fileURLToPath(new URL('../..', import.meta.url)));
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
@@ -127,7 +128,7 @@ test('Dockerfile: every copied path exists and is allowed by .dockerignore', () 
   }
 });
 
-test('Dockerfile: the files copied into the image are enough to run the CLI', async (t) => {
+test('Dockerfile: the image has the files that the CLI needs, and every page that the code names', async (t) => {
   const image = mkdtempSync(join(tmpdir(), 'flotilla-image-'));
   t.after(() => rmSync(image, { recursive: true }));
   for (const [, from, paths = '', to = ''] of lastStage().matchAll(/^COPY (?:--from=(\S+) )?(.+) (\S+)$/gm)) {
@@ -144,6 +145,7 @@ test('Dockerfile: the files copied into the image are enough to run the CLI', as
   );
   const { stdout } = await promisify(execFile)(process.execPath, [join(image, bin.flotilla), '--version']);
   assert.match(stdout, /^\d+\.\d+\.\d+\n$/);
+  assert.deepEqual(missingPages(image), []);
 });
 
 test('Dockerfile: uses a non-root user, only production dependencies and a health check', () => {

@@ -1,13 +1,18 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { PROTOCOL_DOCS, protocolDocs } from '../../scripts/protocol-docs.js';
+import { protocolDocs } from '../../scripts/protocol-docs.js';
 
-test('docs/protocol.html matches the files in proto/ (regenerate it with npm run docs)', () => {
-  const page = readFileSync(PROTOCOL_DOCS, 'utf8');
-  assert.equal(page, protocolDocs());
-  for (const [, name = ''] of page.matchAll(/href="#([^"]+)"/g)) assert.ok(page.includes(`id="${name}"`), name);
-  assert.match(page, /Appends one batch atomically\./);
+test('the gRPC reference matches the files in proto/ (regenerate it with npm run docs)', () => {
+  const files = protocolDocs();
+  for (const [path, text] of Object.entries(files)) {
+    assert.equal(readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8'), text, path);
+    assert.match(text, /Appends one batch atomically\./);
+  }
+  const html = files['proto/reference.html'] ?? '';
+  const ids = [...html.matchAll(/ id="([^"]+)"/g)].map(([, id]) => id);
+  assert.equal(new Set(ids).size, ids.length, 'two headings have the same anchor');
+  for (const [, name] of html.matchAll(/href="#([^"]+)"/g)) assert.ok(ids.includes(name), name);
 });
 
 test('every proto file sets go_package', () => {

@@ -4,6 +4,7 @@ import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import * as v from 'valibot';
+import { missingPages } from '../support/named-pages.js';
 import { packedPackage, ROOT, run } from './packed-package.js';
 
 const manifest = v.parse(
@@ -47,6 +48,11 @@ test('the package contains only the expected files', async () => {
   );
   const strange = files
     .filter((path) => !/\.(c?js|d\.c?ts|proto|binpb|md|html|json)$|^LICENSE$/.test(path))
+    .filter((path) => !/^docs\/images\/[\w-]+\.(png|svg)$/.test(path))
     .filter((path) => !/^dist\/console\/(licenses\/.*|[\w-]+\.(css|svg|woff2))$/.test(path));
   assert.deepEqual(strange, []);
+});
+
+test('the package contains every page of the manual that the code names', async () => {
+  assert.deepEqual(missingPages((await packedPackage()).installed), []);
 });

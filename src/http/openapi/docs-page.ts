@@ -49,7 +49,8 @@ export function docsRoutes(): Route[] {
     contentType: 'text/javascript; charset=utf-8',
     body: SELECT_SERVER + (await readFile(createRequire(import.meta.url).resolve('rapidoc'), 'utf8')),
   });
-  const protocol = async (): Promise<RouteResponse> => page(await readFile(packageFile('docs/protocol.html'), 'utf8'));
+  const protocol = async (): Promise<RouteResponse> =>
+    page(await readFile(packageFile('proto/reference.html'), 'utf8'));
   return [
     { method: 'GET', path: '/v1/docs', run: async () => page(PAGE) },
     { method: 'GET', path: '/v1/protocol', run: protocol },
