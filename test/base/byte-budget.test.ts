@@ -45,7 +45,7 @@ test('can evict the holder that requested the bytes', () => {
   assert.equal(budget.heldBytes, 0);
 });
 
-test('never evicts unlisted bytes, and reports failure if they exceed the budget', () => {
+test('never evicts bytes that have no registered holder, and fails if they exceed the budget', () => {
   const budget = new ByteBudget(100);
   assert.equal(budget.take(100), true);
   assert.equal(budget.take(1), false);

@@ -10,7 +10,7 @@ class Connection {
   }
 }
 
-test('at the limit, the busiest connection gets no new calls and is closed to admit another', () => {
+test('at the call limit, the busiest connection is refused and is closed when another needs a slot', () => {
   const limit = new CallLimit<Connection>(5);
   const [busy, other, third] = [new Connection(), new Connection(), new Connection()];
   assert.deepEqual(

@@ -7,7 +7,7 @@ import {
   RESERVED_DESCRIPTORS,
 } from '../../src/base/index.js';
 
-test('every share of file descriptors is nonzero, and their total fits within the limit', () => {
+test('each category of file descriptors gets a nonzero share, and the shares fit within the limit', () => {
   for (const wanted of [256, 257, 512, 1024, 4096, 20_000, 2 ** 20]) {
     const { limit, ...shares } = descriptorBudget(wanted);
     const { databases, threads, peerConnections, probes, spareConnections, ...single } = shares;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError } from '../../src/base/index.js';
 
-test('an error is an instance of every copy of its class, and of no other class', async () => {
+test('instanceof works across separately loaded copies of an error class, and only for that class', async () => {
   const copy = await import(`${import.meta.resolve('../../src/base/errors.js')}?copy`);
   const [own, others] = [new FlotillaError('NOT_FOUND', 'gone'), new copy.FlotillaError('NOT_FOUND', 'gone')];
   assert.notEqual(copy.FlotillaError, FlotillaError);

@@ -42,7 +42,7 @@ test('a duration is the sum of its parts in every notation', () => {
   );
 });
 
-test('any text is rejected or parses to an integer, and trailing junk is never ignored', () => {
+test('arbitrary text is either rejected or parsed to an integer, and trailing junk is rejected', () => {
   const text = fc.string({ unit: fc.constantFrom(...'0159.,_ -ehmskbPT'), maxLength: 6 });
   fc.assert(
     fc.property(text, fc.constantFrom(SIZE_UNITS, DURATION_UNITS, COUNT_UNITS), (each, units) => {

@@ -222,7 +222,7 @@ test('produce exits 4 with OUTCOME_UNKNOWN if it times out after sending its eve
   await mute.kill();
 });
 
-test('produce exits 4 after the acknowledged ids if its producer expires during a retry', async () => {
+test('produce prints the acknowledged ids and exits 4 if its producer expires during a retry', async () => {
   let batches = 0;
   node.onBatch = () => {
     batches++;
@@ -256,7 +256,7 @@ test('consume warns but succeeds if a majority did not confirm the end of the st
   assert.match(result.stderr, /^warning: .*could not be confirmed/);
 });
 
-test('Ctrl-C exits a tail with 0, and a produce with 130 and a progress report', needsPosix('signals'), async () => {
+test('on Ctrl-C, a tail exits 0, and produce exits 130 with a progress report', needsPosix('signals'), async () => {
   log.append(packBody([{ namespace: '/t', data: Buffer.from('first') }]), 1);
   const tail = startCli(at('consume', '-t'));
   let shown = '';

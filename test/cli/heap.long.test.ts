@@ -33,7 +33,7 @@ for (const halfMiB of [4, 16]) {
   });
 }
 
-it('collects garbage twice after a burst even under steady load, and never for steady load alone', () => {
+it('collects garbage twice after a burst of load, but never under steady load alone', () => {
   const collectionsAt = (shares: readonly number[]): number[] => {
     const bursts = new BurstDetector();
     return shares.flatMap((share, at) => (bursts.sample(share, 0) ? [at] : []));

@@ -19,7 +19,7 @@ function fakeCluster() {
   return { client, members, replicas, stream, findings, check, reasons };
 }
 
-test('a member is safe to stop if the others are up and caught up, whatever its own state', async () => {
+test('a member in any state is safe to stop if the other members are up and caught up', async () => {
   const { members, replicas, findings, check } = fakeCluster();
   members[0].reachable = false;
   replicas[0].lag = 500;
@@ -27,7 +27,7 @@ test('a member is safe to stop if the others are up and caught up, whatever its 
   assert.deepEqual(await check.run(), { reasons: [], interruptedStreams: [] });
 });
 
-test('another member that is down, unlinked, copying or quarantined blocks the stop', async () => {
+test('a stop is unsafe while another member is down, disconnected, catching up or quarantined', async () => {
   const faults: Record<string, (cluster: ReturnType<typeof fakeCluster>) => unknown> = {
     'actor 2 is unreachable': ({ members }) => Object.assign(members[1], { reachable: false }),
     'actor 3 is replacing a quarantined replica': ({ members }) => members[2].quarantinedReplicas.push({}),
@@ -52,7 +52,7 @@ test('a stalled replica blocks the stop however small its lag is', async () => {
   }
 });
 
-test('a replica of a busy stream has caught up once it keeps pace with a small lag', async () => {
+test('a replica of a busy stream counts as caught up once its lag stays small', async () => {
   const { replicas, stream, reasons } = fakeCluster();
   const counts = [];
   for (const lag of [900, 400, 3, 5, 900]) {

@@ -70,7 +70,7 @@ for (const [outcome, refuse] of Object.entries(DECLINING_COMMANDS))
     assert.deepEqual(reads(), [LOCAL, DEFAULT]);
   });
 
-test('a command that declines on current state is confirmed by a read and not run again', async (context) => {
+test('if a command returns no events, a confirmed read checks its state, and it is not run again', async (context) => {
   const { counter, reads } = await start();
   const decide = context.mock.fn(() => []);
   assert.equal(await counter.change(decide), undefined);
@@ -78,7 +78,7 @@ test('a command that declines on current state is confirmed by a read and not ru
   assert.deepEqual(reads(), [LOCAL, DEFAULT]);
 });
 
-test('a conflict is followed by a confirmed read', async () => {
+test('after a conflict, a command reloads its state with a confirmed read', async () => {
   const { counter, increment, loseFirst, reads, states } = await start();
   loseFirst(2);
   await counter.change(increment);

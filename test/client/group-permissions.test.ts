@@ -6,7 +6,7 @@ import { RpcServer } from '../../src/rpc/server.js';
 import { proto } from '../../src/wire/index.js';
 import { freePort } from '../support/processes/free-ports.js';
 
-test('a key is revoked if a new node answers the version check and an old one creates it', async (context) => {
+test('revokes a new API key if an older node created it without its consumer group restriction', async (context) => {
   const server = new RpcServer({ onInternalError: assert.ifError });
   const [cluster, access] = [proto.ClusterServiceDefinition, proto.AccessServiceDefinition];
   const { createApiKey, revokeApiKey } = access.methods;

@@ -55,7 +55,7 @@ test('warns once about a harmless unknown key, and never about the keys of an ev
   assert.match(String(warnings), /"remark" is ignored/);
 });
 
-test('one object can configure a group and its worker, and unused features can be switched off', async (context) => {
+test('group() and run() accept the same options object, and tls: false only causes a warning', async (context) => {
   const warnings = captureWarnings(context);
   const client = new FlotillaClient({ tls: false } as never);
   await client.close();
@@ -83,7 +83,7 @@ test('rejects a value that would be lost in encoding, and reports its path', () 
   assert.equal(String(data), '{"at":"1970-01-01T00:00:00.000Z"}');
 });
 
-test('typed events are stored without stripped keys and with defaults, but untransformed', () => {
+test("typed events are stored with the schema's defaults and key stripping, but not its transforms", () => {
   const stored = (schema: StandardSchema, data: unknown): string =>
     String(defineEvents({ '/a': schema }).encode([{ namespace: '/a', data }])[0]?.data);
   const id = v.optional(v.string(), () => randomUUID());

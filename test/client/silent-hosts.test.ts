@@ -66,7 +66,7 @@ test('reads and writes fail with UNREACHABLE if all hosts are unresponsive', asy
   ]);
 });
 
-test('a read allows time for an election on the first node, but not on the next', async (context) => {
+test('a read waits long enough for an election on the first node only', async (context) => {
   const hosts = await Promise.all([1, 2, 3, 4, 5].map(() => addressOf(context, createHttp2Server())));
   const client = new FlotillaClient({ hosts, connectTimeoutMs: 30_000 });
   context.after(() => client.close());

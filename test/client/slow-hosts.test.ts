@@ -43,7 +43,7 @@ test('every kind of first call reaches slow hosts within connectTimeoutMs', asyn
   assert.deepEqual((await Promise.all(outcomes)).flat(), []);
 });
 
-test('every first call to an unresponsive host fails at connectTimeoutMs and reports it', async (context) => {
+test('the first call of any kind to an unresponsive host fails after connectTimeoutMs', async (context) => {
   const hosts = await proxiesTo(context, 1, (proxy) => proxy.cut());
   const publish: Call = (client) => client.publish([{ namespace: '/a' }]);
   await Promise.all(

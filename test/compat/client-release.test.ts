@@ -23,7 +23,7 @@ test('a client without a version header is assumed to be from the release that c
   assert.deepEqual(releasesOf(client(NODE, 8, '0.2.0')), [undefined, undefined]);
 });
 
-test('a zero counts as an explicit value unless the client is current or may encode absent fields as zeros', () => {
+test('zeros count as explicit values only from old clients that omit unset fields', () => {
   assert.equal(sendsOptionalZeros(client(PYTHON, 4), 'ad8c9e0'), true);
   assert.equal(sendsOptionalZeros(client(NODE, 8), 'a8c31cb'), true);
   assert.equal(sendsOptionalZeros(client(NODE, 1), 'ad8c9e0'), false);

@@ -4,7 +4,7 @@ import { areSameRules, checkedOrderRules, findRegroupedKey, Ordering, tagOfKey }
 
 const rules = (...templates: string[]) => templates.map((namespace) => ({ namespace }));
 
-test('the longest template that yields a key wins', () => {
+test('the longest matching template determines the ordering key', () => {
   const ordering = new Ordering([
     ...rules('/shops/{s}', '/shops/{s}/orders/{id}', '/config'),
     { namespace: '/shops/{s}/payments', tag: 'order:' },
@@ -35,7 +35,7 @@ test('parameter names and the order of templates do not matter', () => {
   assert.ok(!areSameRules([{ tag: 'a' }, { tag: 'b' }], [{ tag: 'b' }, { tag: 'a' }]));
 });
 
-test('a new template regroups only the keys that it overlaps', () => {
+test('adding a template changes the ordering key only for namespaces that it overlaps', () => {
   const before = rules('/orders/{id}');
   assert.equal(findRegroupedKey(['/orders/7'], before, rules('/orders/{id}', '/carts/{id}')), undefined);
   assert.equal(findRegroupedKey(['/orders/7'], before, rules('/orders/{id}', '/orders/{id}/notes')), '/orders/7');

@@ -196,7 +196,7 @@ test('a stream leader that lags in group 0 does not remove a member that it does
   assert.deepEqual([stateOn(cluster, lagging).members.length, group.membership.voters], [4, [1, 2, 3, 4]]);
 });
 
-test('a leader of group 0 that has not joined a stream keeps members that the stream needs', async () => {
+test('a leader of group 0 that is not yet in a stream does not remove members that the stream needs', async () => {
   const cluster = await founded([4]);
   const leader = await led(cluster);
   cluster.loses = (letter) => letter.message !== undefined && letter.group === STREAM && letter.to === 4;

@@ -114,7 +114,7 @@ async function create(cluster: TestCluster, name: string, replicas: number, unre
   return group;
 }
 
-test('a member stays in group 0 while a stream that the group 0 leader lacks still needs it', async () => {
+test('a leaving member stays in group 0 while needed by a stream that is not on the group 0 leader', async () => {
   const cluster = new TestCluster({ reconciles: true, segmentRecords: 100 });
   await create(cluster, 'on-2', 1, [1, 3]);
   const stream = await create(cluster, 'on-1', 1, [2, 3]);
@@ -131,7 +131,7 @@ test('a member stays in group 0 while a stream that the group 0 leader lacks sti
   assert.deepEqual(cluster.stream(3, stream).group.members.committed.voters, [3]);
 });
 
-test('a member stays in group 0 until the leader has created the replica that replaces its own', async () => {
+test('a leaving member stays in group 0 until the leader has created the replacement replica', async () => {
   const cluster = new TestCluster({ founders: [1, 2], reconciles: true, segmentRecords: 100 });
   await create(cluster, 'on-2', 1, [1]);
   cluster.node(1).storage.createGroup = () => Promise.reject(new FlotillaError('DISK_NEARLY_FULL', 'not now'));

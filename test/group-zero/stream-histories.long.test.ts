@@ -92,7 +92,7 @@ async function firstSeedThatShows({ mock }: TestContext, { mistakes, showsAs }: 
 }
 
 for (const [name, planted] of Object.entries(PLANTED))
-  test(`planted: ${name}`, async (context) => {
+  test(`detects a planted bug: ${name}`, async (context) => {
     const seed = await firstSeedThatShows(context, planted);
     context.diagnostic(`found with seed ${seed}`);
     context.mock.restoreAll();

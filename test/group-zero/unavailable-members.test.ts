@@ -151,7 +151,7 @@ test('a new leader restarts the replacement timer for an unreachable member', as
   assert.equal(heldBy(cluster, gone), 0);
 });
 
-test('a member marked as away clears that mark if it is the leader of group 0', async () => {
+test('a leader of group 0 that is marked as away clears the mark and gets replicas again', async () => {
   const cluster = await begun();
   const { group } = leaderOf(cluster) ?? assert.fail();
   const { instance } = memberOf(group.self);

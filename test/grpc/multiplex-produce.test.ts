@@ -91,7 +91,7 @@ test('a call with an in-flight batch gets OUTCOME_UNKNOWN before the gRPC stream
   await assert.rejects(exchange(), /call_id: /);
 });
 
-test('a new producer is timed from its own start, not from the start of the shared gRPC stream', async (context) => {
+test("a multiplexed producer's start time is that of its own call, not of the shared gRPC stream", async (context) => {
   const { exchange, seen } = await start(context);
   const beforeMs = performance.now();
   await exchange(open(3));

@@ -87,7 +87,7 @@ const IMPORTS: Readonly<Record<string, readonly [content: string, rule: string]>
   'test/raft-group/lag.test.ts': ["export { lag } from '../../src/raft-group/lagging.js';\n", 'group-stands-alone'],
   'src/wire/asks-nobody.ts': ["export { nothing } from './nowhere.js';\n", 'no-unresolvable-import'],
 };
-test('the import rules detect each planted import', async () => {
+test('the import rules detect each deliberately added violation', async () => {
   const companions = {
     'src/wire/hen.ts': "export { egg as hen } from './egg.js';\n",
     'src/storage/segment/sealed.ts': 'export const sealed = true;\n',

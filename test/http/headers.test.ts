@@ -86,7 +86,7 @@ test('the WebSocket credential is found on either side of the subprotocol', () =
   );
 });
 
-test('names and queries are decoded without loss', () => {
+test('path parameters and query strings are decoded without loss', () => {
   fc.assert(
     fc.property(text, fc.array(fc.tuple(text, text)), (name, pairs) => {
       const target = decodeTarget(['/', String(new URLSearchParams(pairs))], { name: encodeURIComponent(name) }, {});

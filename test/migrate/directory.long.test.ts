@@ -46,7 +46,7 @@ for (const [name, events] of [
 }
 
 for (const state of ['unmigrated', 'migrated'] as const) {
-  test(`recovers the ${state} survivor that never reached a majority, and adds a node`, async (context) => {
+  test(`a single ${state} survivor recovers as a new cluster and accepts a new node`, async (context) => {
     const fixture = new Unpacked(context, 'a8c31cb/cluster');
     const { dataDir } = fixture;
     if (state === 'migrated') await migrateDirectory({ path: join(dataDir, 'node-1'), actor });

@@ -47,7 +47,7 @@ async function closeFiles(node: RunningNode, group: number): Promise<void> {
   await Reflect.get(storage.group(groupId(group)), 'files').close();
 }
 
-test('a running leader replaces a replica that it cannot write, and then its cluster metadata', async (context) => {
+test('a running leader replaces its unwritable stream replica, then its group 0 replica', async (context) => {
   const { nodes, client, path } = await startCluster(context);
   const leader = await until('a node leads', () =>
     [...nodes.values()].find(({ streams }) => streams?.get(groupId(1))?.group.role === 'leader'),

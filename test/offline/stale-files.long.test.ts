@@ -80,7 +80,7 @@ test('a single node with outdated files', async (t) => {
     assert.ok(existsSync(join(node.dataDir, 'node-1/groups/2.quarantined')));
   });
 
-  await t.test('serves everything with an old identity, member list, ballast and quarantine note', async (t) => {
+  await t.test('serves all events with an outdated identity, member list, ballast and quarantine note', async (t) => {
     const { dataDir } = await changed('identity', 'known-members', 'ballast');
     const note = join(dataDir, 'node-1/groups/2.quarantined');
     await replaceCheckedFile(nodeDisk, note, { reason: 'corrupt', path: '', atMs: 0 });

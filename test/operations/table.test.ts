@@ -76,7 +76,7 @@ test('reads are audited only if they copy all data or concern accounts', () => {
   );
 });
 
-test('only an operation that runs on a leader confirms leadership', () => {
+test('only operations that run on the leader confirm leadership', () => {
   assert.deepEqual(
     namesWhere(({ confirmsLeadership, runsOn }) => confirmsLeadership && !runsOn.endsWith('-leader')),
     [],

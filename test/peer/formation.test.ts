@@ -151,7 +151,7 @@ test('a node that lists only one peer is included if the cluster is still formin
   assert.deepEqual((await clusterOf([one, two, three])).membership.voters, [1, 2, 3]);
 });
 
-test('no node promises while a founder is missing, and each reports its address', async (context) => {
+test('formation waits while a founder is missing, and each node reports its address', async (context) => {
   const [p1 = 0, p2 = 0, p3 = 0] = await freePorts(3);
   const { logger, lines } = recordingLogger('info');
   const one = await start(context, { actor: 1, port: p1, peers: [`127.0.0.1:${p2}`, `127.0.0.1:${p3}`] }, logger);
@@ -171,7 +171,7 @@ test('no node promises while a founder is missing, and each reports its address'
   assert.deepEqual(one.formation.waitingFor, []);
 });
 
-test('a founder that restarts after its promise rejoins the same cluster', async (context) => {
+test('a founder that restarts after its founding promise rejoins the same cluster', async (context) => {
   const [p1 = 0, p2 = 0] = await freePorts(2);
   const instance = randomBytes(16).toString('hex');
   const store = new MemoryStore();

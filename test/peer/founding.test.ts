@@ -37,17 +37,17 @@ const round = (changes: Partial<Round>): Round => ({
   ...changes,
 });
 
-test('a node promises once all nodes have reported the same set for a full round', () => {
+test('a node promises to found the cluster once all nodes report the same founders for a full round', () => {
   assert.deepEqual(nextStep(round({})), { kind: 'promise', founders: [ONE, TWO] });
 });
 
-test('a node waits while another node reports a larger set', () => {
+test('a node waits while another node reports a larger set of founders', () => {
   // Node 3 has just contacted node 2. A promise of only nodes 1 and 2 would conflict with node 2's set.
   const step = nextStep(round({ nodes: [node(TWO, [ONE, TWO, THREE])] }));
   assert.equal(step.kind, 'wait');
 });
 
-test('a node waits until it has itself reported the set for a full round', () => {
+test('a node waits until it has itself reported the set of founders for a full round', () => {
   // Node 2 may have seen the larger set that this node reported earlier, and may be about to promise it.
   assert.equal(nextStep(round({ told: [ONE, TWO, THREE] })).kind, 'wait');
   assert.equal(nextStep(round({ told: [ONE] })).kind, 'wait');
@@ -60,7 +60,7 @@ test('a node waits for a silent address and reports it', () => {
   });
 });
 
-test('a node promises without a silent address that is marked as optional', () => {
+test('a node promises to found the cluster without an unresponsive address that is optional', () => {
   const promise = { kind: 'promise', founders: [ONE, TWO] };
   assert.deepEqual(nextStep(round({ silent: [SILENT_THREE], without: ['node3:1'] })), promise);
   const told = { ...node(TWO, [ONE, TWO]), without: ['node3:1'] };
@@ -84,7 +84,7 @@ test('a cluster never forms unless the reachable nodes outnumber the silent ones
   assert.ok(step.kind === 'wait' && /do not outnumber the 2/.test(step.reasons.join()));
 });
 
-test('marking an address as optional does not cancel an existing promise', () => {
+test('marking an address as optional does not cancel an existing founding promise', () => {
   const all = [ONE, TWO, THREE];
   const step = nextStep(
     round({ promised: all, nodes: [node(TWO, all, all)], silent: [SILENT_THREE], without: ['node3:1'] }),
@@ -92,18 +92,18 @@ test('marking an address as optional does not cancel an existing promise', () =>
   assert.deepEqual(step, { kind: 'wait', reasons: ['node 3 (node3:1) does not answer'] });
 });
 
-test("a node adopts another node's promise that includes it, even while an address is silent", () => {
+test("a node adopts another node's founding promise that includes it, even if a peer is silent", () => {
   const all = [ONE, TWO, THREE];
   const step = nextStep(round({ nodes: [node(TWO, all, all)], silent: [SILENT_THREE] }));
   assert.deepEqual(step, { kind: 'promise', founders: all });
 });
 
-test("a node waits if another node's promise does not include it", () => {
+test("a node waits if another node's founding promise does not include it", () => {
   const step = nextStep(round({ nodes: [node(TWO, [TWO, THREE], [TWO, THREE])] }));
   assert.ok(step.kind === 'wait' && /is forming a cluster without this node/.test(step.reasons.join()));
 });
 
-test('a promise that names a lost data directory fails with FOREIGN_NODE and instructions', () => {
+test('a founding promise that names a lost data directory fails with FOREIGN_NODE and instructions', () => {
   const lost = member(1, 'a'.repeat(32));
   assert.throws(() => nextStep(round({ nodes: [node(TWO, [lost, TWO], [lost, TWO])] })), {
     code: 'FOREIGN_NODE',
@@ -111,7 +111,7 @@ test('a promise that names a lost data directory fails with FOREIGN_NODE and ins
   });
 });
 
-test('a node that has promised waits until every founder has promised', () => {
+test('a node that has promised to found the cluster waits until every founder has promised', () => {
   const all = [ONE, TWO, THREE];
   const step = nextStep(round({ promised: all, nodes: [node(TWO, all, all), node(THREE, all)] }));
   assert.deepEqual(step, { kind: 'wait', reasons: ['node 3 (node3:1) has not agreed to the founding members yet'] });
@@ -119,7 +119,7 @@ test('a node that has promised waits until every founder has promised', () => {
   assert.deepEqual(done, { kind: 'found', founded: foundedBy(all) });
 });
 
-test('conflicting promises never form a cluster, and the node explains how to recover', () => {
+test('conflicting founding promises never form a cluster, and the node explains how to recover', () => {
   const step = nextStep(
     round({
       promised: [ONE, TWO, THREE],

@@ -6,7 +6,7 @@ import { NodeKey } from '../../src/wire/index.js';
 
 const [first, second] = [NodeKey.generate(), NodeKey.generate()];
 
-test('only the first key of a migrated member is accepted, until the cluster state pins another', () => {
+test('trusts the first key that a migrated member presents, until the cluster state pins another key', () => {
   const saved: unknown[] = [];
   const keys = new MigratedKeys({ pins: { old: UNPINNED }, onChange: (pins) => saved.push(pins) });
   const accepted = (): boolean[] => [first, second].map(({ publicKey }) => keys.accept('old', publicKey));

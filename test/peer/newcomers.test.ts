@@ -54,7 +54,7 @@ async function isRefused(
   await node.kill();
 }
 
-test('accepts a newcomer with a voucher and keeps its link when it becomes a member', async (context) => {
+test('accepts a new node with a join voucher and keeps its link when it becomes a member', async (context) => {
   const [one, two, three] = await makeMembers(3);
   assert.ok(one !== undefined && two !== undefined && three !== undefined);
   const a = await startNode(context, { members: [one, two], self: one });
@@ -71,7 +71,7 @@ test('accepts a newcomer with a voucher and keeps its link when it becomes a mem
   await until(() => newcomer.links.states().get(one.actor) !== 'open', 'it is disconnected after its removal');
 });
 
-test('rejects a newcomer with a missing or forged voucher', async (context) => {
+test('rejects a new node with a missing or forged join voucher', async (context) => {
   const [one, two, three, four] = await makeMembers(4);
   assert.ok(one !== undefined && two !== undefined && three !== undefined && four !== undefined);
   const { lines, logger } = refusalLogger();
@@ -106,7 +106,7 @@ test('rejects a newcomer with a missing or forged voucher', async (context) => {
   }
 });
 
-test('a newcomer replaces the member with its actor id, which is then rejected', async (context) => {
+test('a new node replaces the member with its actor id, and the old member is then rejected', async (context) => {
   const [one, two, three] = await makeMembers(3);
   assert.ok(one !== undefined && two !== undefined && three !== undefined);
   const replaced: Member = { ...three, instance: newInstance() };
@@ -155,7 +155,7 @@ test('a newcomer replaces the member with its actor id, which is then rejected',
   );
 });
 
-test('rejects a newcomer whose voucher predates the last member added locally', async (context) => {
+test('rejects a new node whose join voucher predates the last member added locally', async (context) => {
   const [one, two, three, four] = await makeMembers(4);
   assert.ok(one !== undefined && two !== undefined && three !== undefined && four !== undefined);
   const { lines, logger } = refusalLogger();
@@ -168,7 +168,7 @@ test('rejects a newcomer whose voucher predates the last member added locally', 
   );
 });
 
-test('accepts a newcomer through a chain of vouchers', async (context) => {
+test('accepts a new node through a chain of join vouchers', async (context) => {
   const [one, two, three, four] = await makeMembers(4);
   assert.ok(one !== undefined && two !== undefined && three !== undefined && four !== undefined);
   const a = await startNode(context, { members: [one, two], self: one });

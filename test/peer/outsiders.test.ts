@@ -133,7 +133,7 @@ test('only members can relay calls', async (context) => {
   assert.equal(relayed, 0);
 });
 
-test('a proof cannot be replayed on another stream', async (context) => {
+test('a handshake proof cannot be replayed on another gRPC stream', async (context) => {
   const { node, outsider, one, two } = await attacked(context);
   const handshake = new CallerHandshake(helloOf(two, one, { bootCounter: 1 }), keyOf(two), 'Deliver');
   let signature = new Uint8Array(0);

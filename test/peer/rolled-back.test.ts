@@ -52,7 +52,7 @@ for (const [what, second] of Object.entries({
   });
 }
 
-test('accepts a node with a later boot', async (context) => {
+test('accepts a node with a higher boot counter', async (context) => {
   const { b, one } = await comesBack(context, { bootCounter: 7, boots: BOOTS });
   await linked(b, one);
 });

@@ -93,7 +93,7 @@ test('after a stall, pending input is processed before overdue deadlines fire', 
   assert.equal(calls, 1);
 });
 
-test('aligns times only while many Raft groups are awake, and does not count other deadlines', () => {
+test('rounds deadlines to a common time only while many Raft groups are awake', () => {
   const deadlines = new Deadlines(new ManualClock(), 50);
   const all = Array.from({ length: LIMITS.awakeGroups + 2 }, () => deadlines.add(() => undefined, { isOfGroup: true }));
   deadlines.add(() => undefined).set(10);

@@ -77,7 +77,7 @@ test('uses the clocks of both voter sets in a joint configuration', () => {
   assert.deepEqual(time.now(), { earliestMs: nowMs, latestMs: nowMs + 30 * DAY_MS });
 });
 
-test('a sole voter trusts its clock for expiry once it has been steady for maxAgeMs or an hour', () => {
+test('a sole voter trusts its clock for expiry after maxAgeMs or an hour without a clock jump', () => {
   for (const [maxAgeMs, neededMs] of [
     [5000, 5000],
     [30 * DAY_MS, 3_600_000],

@@ -11,7 +11,7 @@ function opened(): { readonly inbox: Inbox; readonly seen: string[]; readonly fa
   return { inbox, seen, failures };
 }
 
-test('each input is followed by a turn, and an input posted during another one is queued', () => {
+test("runs the inbox's callback after each input, and queues an input posted during another", () => {
   const { inbox, seen } = opened();
   inbox.post(() => {
     seen.push('first');

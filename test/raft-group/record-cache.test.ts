@@ -58,7 +58,7 @@ test('evict enforces the limit but never drops a record that is not durable', ()
   assert.equal(cache.slice(logIndex(8), logIndex(10), 10_000)?.length, 3);
 });
 
-test('caches with pending writes are tried for eviction once, and again when those are durable', (context) => {
+test('eviction tries a cache with unwritten records once, and again when they are durable', (context) => {
   const budget = new CacheBudget(WEIGHT);
   const caches = Array.from({ length: 100 }, () => cacheOf(recordsOf([1]), WEIGHT, budget));
   const asked = context.mock.method(RecordCache.prototype, 'evictOldest');

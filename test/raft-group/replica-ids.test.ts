@@ -31,14 +31,14 @@ test('votes and acknowledgements count only from the listed replica, not from an
   }
 });
 
-test('a replacement rejects a message for its predecessor, and replies with its own id', () => {
+test('a replacement replica rejects a message for its predecessor and replies with its own id', () => {
   const { ids, sent } = leader(7, undefined);
   assert.equal(ids.accepts(PEER.actor, { type: 'timeout-now', term: IN, toReplica: 7 }), true);
   assert.equal(ids.accepts(PEER.actor, { type: 'timeout-now', term: IN }), false);
   assert.deepEqual(sent, [{ type: 'replica-notice', term: 0, rejected: 0, fromReplica: 7, toReplica: undefined }]);
 });
 
-test('only a rejection of the listed id replaces a replica, and only within the term', () => {
+test('a replica counts as replaced only after its configured id is rejected, and only in that term', () => {
   const { ids, core } = leader(undefined, 7);
   const afterNotice = (fromReplica: number, rejected?: number): number | undefined => {
     ids.accepts(PEER.actor, { type: 'replica-notice', term: term(0), fromReplica, rejected });
@@ -50,7 +50,7 @@ test('only a rejection of the listed id replaces a replica, and only within the 
   assert.deepEqual(ids.replaced, []);
 });
 
-test('a replacement is admitted only from the configuration that lists it', () => {
+test('a replacement replica is admitted only from the index of the configuration that lists it', () => {
   const { ids } = leader(7, undefined);
   assert.deepEqual([ids.isAdmittedAt(logIndex(4)), ids.isAdmittedAt(AT)], [false, true]);
 });

@@ -208,7 +208,7 @@ test('a learner campaigns if the only candidate counts it as a voter and has an 
   assert.deepEqual(cluster.node(leader).core.configuration.voters, [1, 2, 3, 4]);
 });
 
-test('a server added and removed after its commit index campaigns if the others need its vote', () => {
+test('a server whose addition and removal are both uncommitted locally campaigns if the others need it', () => {
   const cluster = new Cluster([1, 2, 3], { spares: [4] });
   cluster.elect(1);
   cluster.change(1, ['learner', 4]);

@@ -75,7 +75,7 @@ test('rejections of outdated appends are ignored', () => {
 
 const TIMING = { heartbeatIntervalMs: 100, electionTimeoutMs: 1000 };
 
-test("a probe's response stays overdue after one heartbeat interval", () => {
+test('a probe is overdue at every check once a heartbeat interval has passed without a response', () => {
   const probing = new Progress(logIndex(6), 0, true);
   assert.equal(probing.takeOverdue(201, TIMING), false);
   probing.sent(logIndex(6), 10, 100);
@@ -85,7 +85,7 @@ test("a probe's response stays overdue after one heartbeat interval", () => {
   );
 });
 
-test('a pipeline is overdue after a heartbeat interval, at most once per half election timeout', () => {
+test('unacknowledged appends are overdue after a heartbeat interval, then every half election timeout', () => {
   const streaming = replicating(5);
   const overdue = (...timesMs: number[]): number[] => timesMs.filter((ms) => streaming.takeOverdue(ms, TIMING));
   streaming.sent(logIndex(6), 10, 100);

@@ -27,7 +27,7 @@ function sentWithin(cluster: Cluster, forMs: number): string[] {
   return types;
 }
 
-test("sends one round per election timeout without elections, and watches the peers' nodes", () => {
+test("a leader sends one heartbeat round per election timeout and monitors its peers' nodes", () => {
   const { cluster } = sparseCluster();
   const sent = sentWithin(cluster, 10 * TIMEOUT_MS + 900);
   assert.deepEqual(new Set(sent), new Set(['heartbeat', 'heartbeat-result']));
@@ -37,7 +37,7 @@ test("sends one round per election timeout without elections, and watches the pe
   assert.deepEqual(cluster.node(2).core.watchedPeers, [actorId(1)]);
 });
 
-test('while its node is alive, a leader survives three lost rounds but not seven', () => {
+test('a leader on a live node survives three lost heartbeat rounds but not seven', () => {
   const { cluster } = sparseCluster();
   cluster.cut(1);
   assert.ok(!sentWithin(cluster, 3.5 * TIMEOUT_MS).includes('vote-request'));
@@ -105,7 +105,7 @@ test('a leader that cannot send to one follower or receive from the other is rep
   assert.ok(cluster.leaders.length === 1 && cluster.leaders[0] !== 1, `${cluster.leaders} leads`);
 });
 
-test('a leader survives a brief link failure just before a round', () => {
+test('a leader survives a brief link failure just before a heartbeat round', () => {
   const { cluster } = sparseCluster();
   run(cluster, 0.9 * TIMEOUT_MS);
   cluster.cut(1);

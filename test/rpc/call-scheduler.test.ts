@@ -78,7 +78,7 @@ test('keeps serving after many queued calls are cancelled', async (context) => {
   assert.deepEqual(await client.unary('append', request), { receipt: undefined });
 });
 
-test("handles one packet's messages in order across iterations, followed by the end", async (context) => {
+test('handles the messages of one packet in order, yielding to the event loop between them', async (context) => {
   const seen: string[] = [];
   const { address } = await startFixture(context, {
     produce: async (stream) => {

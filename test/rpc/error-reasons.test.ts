@@ -18,12 +18,12 @@ test('trailers, Failure messages and HTTP problems carry the reason, whatever th
   assert.equal(problemOf(error).reason, 'APPEND_OVERLOAD');
 });
 
-test('ignores a reason of a later release', () => {
+test('ignores an unknown error reason from a later release', () => {
   const error = errorFromRecord({ code: 'NOT_FOUND', message: 'x', reason: 'LATER' });
   assert.deepEqual([error.code, 'reason' in error], ['NOT_FOUND', false]);
 });
 
-test('derives the reason from the messages of earlier releases', () => {
+test('derives the error reason from the message text of earlier releases', () => {
   const messages: [ErrorCode, string, ErrorReason | undefined][] = [
     ['POSITION_MISMATCH', "producer.incarnation: the stream's is a, not b", 'INCARNATION_MISMATCH'],
     ['NO_LEADER', "producer.incarnation: does not match this node's", undefined],

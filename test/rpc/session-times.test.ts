@@ -42,7 +42,7 @@ test('sentAfterMs starts at the connection time and advances with acknowledged p
   assert.ok((times.at(-1) ?? 0) < performance.now());
 });
 
-test('the sentAfterMs of a call delayed in transit precedes the delay', async (context) => {
+test('sentAfterMs is a lower bound on the send time, even for a call delayed in transit', async (context) => {
   const { proxy, call, times } = await throughProxy(context);
   await call();
   proxy.cut();

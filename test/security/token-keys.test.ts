@@ -15,7 +15,7 @@ test('any node with the cluster key can verify a token and read its claims until
   assert.throws(() => new TokenKeys(key).verify(old), { code: 'UNAUTHENTICATED', message: /expired/ });
 });
 
-test('the library gets key objects, so it does not parse the key for every token', (t) => {
+test('passes key objects to the JWT library, so that the key is not parsed for every token', (t) => {
   const [sign, verify] = [t.mock.method(jwt, 'sign'), t.mock.method(jwt, 'verify')];
   const keys = new TokenKeys(ClusterKey.generate());
   keys.verify(keys.sign({}, Date.now() + HOUR_MS));

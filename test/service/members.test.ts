@@ -127,7 +127,7 @@ test('a member with the only replica of a stream can be removed only while reach
   assert.equal(removed.state, 'resolved', removed.code);
 });
 
-test('rejects a removal if a stream that left the member has no majority to confirm that', async () => {
+test('rejects a removal if a stream that moved off the member lacks a majority to confirm the move', async () => {
   const { cluster, view, other } = await viewOf((other) => [other]);
   const { self } = view;
   const third = [1, 2, 3].map(actorId).filter((actor) => actor !== self.actor && actor !== other.actor);

@@ -188,7 +188,7 @@ test('a session that rejected a batch ends when its replica is removed, with no 
     cluster.node(2).streams.remove(GROUP);
   }));
 
-test('a session that rejected a batch ends even if a member joined since the leader notice', (context) =>
+test('a session that rejected a batch ends even if a member has joined since the last leader notice', (context) =>
   withProducer(context, 'TOO_MANY_REQUESTS', async ({ cluster, stream, members, ask }) => {
     await cluster.elect(1);
     ask(1);

@@ -70,7 +70,7 @@ test('before version 5, the leader remembers the owner without storing it', asyn
   await assert.rejects(callBy('first'), { code: 'UNAUTHENTICATED' });
 });
 
-test('the account that renews an old lease becomes its stored owner within the same epoch', async () => {
+test('renewing a lease that has no stored owner records the renewing account and keeps the epoch', async () => {
   const { world, group, stored, callBy } = leaderOf();
   world.version = VERSION_5;
   const holder = await callBy('first');

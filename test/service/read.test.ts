@@ -123,7 +123,7 @@ test('since T and until T partition the stream for every T, even if timestamps d
   }
 });
 
-test('if log time is in the future, until now returns all events and since now the later ones', async () => {
+test('if log time is in the future, "until now" returns all events and "since now" the later ones', async () => {
   const DAY_MS = 86_400_000;
   const moves = [0, 30 * DAY_MS, -30 * DAY_MS + 1000, 1000];
   const { cluster, stream, events } = await streamOf(

@@ -62,7 +62,7 @@ test('a relayed consumer is sent every field of an error', () => {
   assert.deepEqual(sent, { kind: 'settled', requestId: '1', outcome: RECORD });
 });
 
-test('an error from an earlier release, or with an unknown code, stays uncertain', async () => {
+test('an error from an earlier release, or with an unknown code, is marked as an unknown outcome', async () => {
   for (const [code, expected] of [
     ['DATA_LOSS', 'DATA_LOSS'],
     ['FUTURE', 'OUTCOME_UNKNOWN'],

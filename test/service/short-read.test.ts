@@ -45,7 +45,7 @@ test('a small read returns the stored rows, or the same events in the form that 
   assert.deepEqual((await read({ rows: true })).counters, [...expected, events.length + 1]);
 });
 
-test('a spread read waits until the counter that its client knows is committed', async () => {
+test("a read spread to a replica waits until the client's last known counter is committed there", async () => {
   const { cluster, stream, events } = await streamOf(BATCHES.slice(0, 1));
   const minCounter = events.length + 1;
   const reading = readWith(stream, { filter: { globs: ['/late'] }, spread: { minCounter } });

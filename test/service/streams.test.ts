@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { requireIncarnation } from '../../src/service/streams/streams.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
-test('a node without a leader returns NO_LEADER for another incarnation, as it may be stale', async () => {
+test('a node without a leader may be stale, so it returns NO_LEADER for an incarnation mismatch', async () => {
   const cluster = new TestCluster();
   await cluster.elect(1);
   await cluster.propagateCommit();

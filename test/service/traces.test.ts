@@ -139,7 +139,7 @@ test('rejects an invalid trace request and names the field', async () => {
   for (const [request, code, message] of refusals) await assert.rejects(traceOf(cluster, request), { code, message });
 });
 
-test('a caller with limited scope gets the same trace of visible events, after a delay', async () => {
+test('a restricted caller gets the same trace if all events are visible, but after a delay', async () => {
   const limited: Caller = { principal: 'test', permissions: [{ actions: ['read'], streams: [], namespaces: ['/n'] }] };
   // The second trace is larger than the service buffers at a time.
   for (const cluster of [await streamOf(TREE), await streamOf([0, ...new Array(300).fill(1)], 't'.repeat(200))]) {

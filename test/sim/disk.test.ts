@@ -152,7 +152,7 @@ test('after ENOSPC, a database acknowledges writes that are lost on reopening', 
   assert.equal(await attach(disk)(() => disk.databaseIsEmpty('/db')), true);
 });
 
-test('after a failed sync, a database rejects writes, and has the failed one after reopening', async () => {
+test('after a failed sync, a database rejects writes, but the failed write appears on reopening', async () => {
   const { disk, done } = newDisk();
   const database = await done(disk.createDatabase('/db'));
   await done(disk.syncDirectory('/'));

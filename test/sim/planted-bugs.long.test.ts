@@ -28,7 +28,7 @@ async function firstFailure({ bug, foundWith, steps = STEPS }: Planted): Promise
 afterEach(() => collect());
 
 for (const [name, planted] of Object.entries(PLANTED_BUGS)) {
-  test(`planted: ${name}`, async (context) => {
+  test(`detects a planted bug: ${name}`, async (context) => {
     const failure = await firstFailure(planted);
     assert.ok(failure !== undefined, `not found in ${SEEDS_MAX} seeds`);
     assert.doesNotMatch(

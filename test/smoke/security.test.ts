@@ -30,7 +30,7 @@ async function namespacesRead(client: FlotillaClient, options: ReadOptions = {})
   return names;
 }
 
-test('a secured cluster', async (context) => {
+test('a secured cluster authenticates and authorizes every caller', async (context) => {
   const cluster = await securedCluster(context);
   const { ca, identity } = cluster.key;
   const client = (options: ClientOptions): FlotillaClient => cluster.client({ ca, timeoutMs: 10_000, ...options });

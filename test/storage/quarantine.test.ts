@@ -72,7 +72,7 @@ for (const [when, detect] of Object.entries(DETECTIONS)) {
   });
 }
 
-test('a replica id survives votes, restarts and moves, and changes with every loss', async () => {
+test('a replica id survives votes, restarts and moves, and changes whenever the replica is lost', async () => {
   const node = await filledNode();
   const replaceAfterCorrupting = async (path: string): Promise<number | undefined> => {
     corrupt(node, path);

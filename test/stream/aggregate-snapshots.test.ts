@@ -97,7 +97,7 @@ test('index copies of small snapshots count toward the limit, and retention free
   assert.ok(saved >= 47 && saved <= 50, `${saved} snapshots were saved`);
 });
 
-test('maxEvents allows one maximum-size snapshot per retained event', async () => {
+test('the snapshot limit derived from maxEvents is one maximum-size snapshot per retained event', async () => {
   const harness = await Harness.start({ maxEvents: 1 });
   const snapshot = await harness.snapshot(0, 600_000);
   assert.equal(await harness.save(snapshot), 'saved');
@@ -122,7 +122,7 @@ test('a discard is permanent, and rejects the saves of loads that started before
   assert.equal(await harness.has(stored), true);
 });
 
-test('after a discard, a client without generations saves only states that include a newer event', async () => {
+test('after a discard, a save without a generation is accepted only if it includes a newer event', async () => {
   const harness = await Harness.start();
   const before = await harness.snapshot(1);
   await harness.run(harness.stream.aggregateSnapshots.discard());

@@ -5,7 +5,7 @@ import { compileGlob, isCompressed } from '../../src/event/index.js';
 import { batchesOf, compressBody, type LogRecord, packBody, plainSizeOf } from '../../src/wire/index.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
-test('log entries and read steps are limited by their decompressed size', async () => {
+test('log entries and chunks of a read are limited by their decompressed size', async () => {
   const cluster = new TestCluster();
   await cluster.elect(1);
   const stream = cluster.stream(1);

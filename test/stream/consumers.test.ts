@@ -66,7 +66,7 @@ test('a consumer group stops reading while its buffer is full and resumes as eve
     assert.equal((await join(cluster, 1, LIMITS.groupMemberEvents)).deliveries.length, LIMITS.groupMemberEvents);
 });
 
-test('delivers a whole backlog that exceeds the limit on open events', async () => {
+test('delivers a whole backlog that exceeds the limit on unsettled events', async () => {
   const count = LIMITS.groupEvents + 40_000;
   // Most events wait for their predecessor in the same namespace, so the consumer group reads up to its limit.
   const cluster = await withBacklog(count, { order: 'namespace' });

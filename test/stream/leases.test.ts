@@ -41,7 +41,7 @@ test('leases are found by id and expire on time after any sequence of grants, ex
   );
 });
 
-test('empty lanes are discarded, while a lane with an open event keeps its order', () => {
+test('empty ordering lanes are discarded, and a lane with an unsettled event keeps its order', () => {
   const lanes = new Lanes('namespace');
   const first = openEvent(1, '/slow');
   lanes.add(first);

@@ -7,7 +7,7 @@ import { ProgressCommitter } from '../../src/stream/consumers/progress-committer
 import { packBody } from '../../src/wire/index.js';
 import { groupAt, openEvent } from '../support/fakes/consumer-group.js';
 
-test('an event stays open and holds the position back if its progress record cannot be written', async () => {
+test('an event stays unsettled and holds the position back if its progress cannot be written', async () => {
   const written: GroupProgress[] = [];
   let isFull = true;
   const append = async ({ payload }: Progress) => {
@@ -37,7 +37,7 @@ test('an event stays open and holds the position back if its progress record can
   );
 });
 
-test('an open event holds the position back, however many later events are settled', async () => {
+test('an unsettled event holds the position back, however many later events are settled', async () => {
   const written: GroupProgress[] = [];
   const append = async ({ payload }: Progress) => {
     written.push(decodeProgress(payload));

@@ -175,7 +175,7 @@ test('a leader whose clock jumps ahead releases nothing early', async () => {
   assert.deepEqual(await harness.pending(), []);
 });
 
-test('delivers an event that is due earlier than released ones after all clocks were set back', async () => {
+test('delivers an event that is scheduled after all clocks have jumped back an hour', async () => {
   const harness = await Harness.start();
   const delivered = await harness.consume('g');
   await harness.append([{ delayMs: 100 }]);
@@ -222,7 +222,7 @@ for (const isIndexFull of [false, true])
     assert.deepEqual(counters(await harness.consume('g', { order: 'none' })), inDueOrder(stored.slice(1, -1)));
   });
 
-test('max-age rejects later times, and does not remove an event that became due during an outage', async () => {
+test('rejects delivery times beyond max-age, and keeps events that became due during an outage', async () => {
   const harness = await Harness.start();
   const { cluster } = harness;
   await harness.run(harness.stream.changeSettings({ maxAgeMs: 20_000 }));

@@ -43,7 +43,7 @@ test('without a majority nothing is acknowledged until the partitions heal', asy
   assert.equal((await cluster.client.get((await patient).id)).text(), 'a');
 });
 
-test('random faults lose and duplicate no event', async () => {
+test('random faults cause no lost or duplicate events', async () => {
   await using cluster = await createTestCluster({ nodes: 5 });
   await cluster.client.createStream('orders', { replicas: 3 });
   const client = cluster.connect({ stream: 'orders', timeoutMs: 600_000 });

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SkippingClock } from '../../src/testing/skipping-clock.js';
 
-test('a clock held by a late timer returns the same time on every reading', (t) => {
+test('a clock that is waiting for a late timer returns the same time on every reading', (t) => {
   let realMs = 0.1;
   t.mock.method(performance, 'now', () => realMs);
   const clock = new SkippingClock({ latenessMs: 20 });
@@ -14,7 +14,7 @@ test('a clock held by a late timer returns the same time on every reading', (t) 
   assert.deepEqual([...readings], [30.1]);
 });
 
-test('a clock never steps back when the timer that held it is cancelled', (t) => {
+test('a clock never steps back when the late timer that it was waiting for is cancelled', (t) => {
   let realMs = 0.1;
   t.mock.method(performance, 'now', () => realMs);
   const clock = new SkippingClock({ latenessMs: 20 });

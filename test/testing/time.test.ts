@@ -110,7 +110,7 @@ test('advanceTime() completes while the application produces continuously', asyn
 });
 
 test(
-  'due copies do not push pending events out of a stream with a size limit',
+  'copies of due events do not push pending events out of a stream with a size limit',
   withTestCluster({}, async (cluster) => {
     const { client } = cluster;
     await client.setStream({ maxEvents: 10 });

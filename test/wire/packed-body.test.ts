@@ -135,7 +135,7 @@ describe('validation of an incoming packed body', () => {
     });
   }
 
-  test('checks the combined size of type and content type even if each passed in an earlier event', () => {
+  test('checks the combined size of type and content type, even if each was valid in an earlier event', () => {
     const data = new Uint8Array();
     const long = 'a'.repeat(8000);
     const packed = packBody([

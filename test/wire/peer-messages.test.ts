@@ -110,7 +110,7 @@ test('replica ids round-trip through protobuf, and an original replica has none'
       }
 });
 
-test('a replica notice distinguishes no rejection from the rejection of an original replica', () => {
+test('a replica notice round-trips with no rejected id, with id 0 and with the largest id', () => {
   for (const rejected of [undefined, 0, 2 ** 48 - 1]) {
     const notice: Message = { type: 'replica-notice', term: term(0), rejected, fromReplica: 7, toReplica: undefined };
     assert.deepEqual(overTheWire(notice).message, notice);

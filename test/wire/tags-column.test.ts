@@ -22,7 +22,7 @@ test('tags only add columns, so a batch without tags has the bytes that earlier 
   );
 });
 
-test('the index of tags widens after 256 and 65,536 distinct tags', () => {
+test('tag references round-trip on both sides of 256 and 65,536 distinct tags', () => {
   for (const distinct of [256, 257, 65_536, 65_537]) {
     const all = Array.from({ length: distinct }, (_, at) => String(1e5 + at));
     const lists = Array.from({ length: Math.ceil(distinct / 32) }, (_, at) => all.slice(at * 32, at * 32 + 32));

@@ -81,7 +81,7 @@ test('a quoted value matches exactly that text', () => {
   );
 });
 
-test('any term is either rejected or keeps its meaning in its portable form', () => {
+test('any term is either rejected or parses the same after conversion to its portable form', () => {
   fc.assert(
     fc.property(fc.constantFrom('=', '== ', '<>', ' LIKE '), TEXT, (operator, text) => {
       const term = `data.x${operator}${text}`;

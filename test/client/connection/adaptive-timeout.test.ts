@@ -5,7 +5,7 @@ import { AdaptiveTimeout } from '../../../src/client/connection/adaptive-timeout
 
 const USUAL_MS = LIMITS.clientOverdueMs;
 
-test('triples the timeout temporarily after as many consecutive timeouts as there are hosts', (context) => {
+test('triples the timeout for a while once every host has timed out in a row', (context) => {
   let nowMs = 0;
   mock.method(performance, 'now', () => nowMs);
   context.after(() => mock.restoreAll());

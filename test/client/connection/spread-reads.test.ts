@@ -29,7 +29,7 @@ async function start(options: ClientOptions = {}, isLeader = true) {
   return { home, replica, round, spread };
 }
 
-test("a replica must confirm a default read, and include the client's own writes in a local one", async () => {
+test("a read sent to another replica is confirmed by default, and if local, includes the client's writes", async () => {
   const { spread } = await start();
   assert.equal((await spread()).consistency, proto.Consistency.CONFIRMED);
   const local = await spread('local');
@@ -46,7 +46,7 @@ test('if a replica refuses a read, the first node serves it and the replica is a
   assert.deepEqual(replica.reads, []);
 });
 
-test('local reads stay on a follower, which could be behind the replica afterwards', async () => {
+test('a client on a follower keeps its local reads there, so that they never go back in time', async () => {
   const { replica, round, spread } = await start({}, false);
   await spread();
   await round('local');

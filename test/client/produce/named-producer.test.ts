@@ -73,7 +73,7 @@ test('resumes after its last sequence number and retries each batch until it is 
   assert.deepEqual(came, ['5:1', '5:1', '5:1', '5:1', '6:2']);
 });
 
-test('reports OUTCOME_UNKNOWN if an in-doubt batch is rejected, even when it is appended again', async (context) => {
+test('a rejected retry of an in-doubt batch reports OUTCOME_UNKNOWN, as does a repeated append', async (context) => {
   const { producer, came, answers } = await startProducer(context);
   answers.push('OUTCOME_UNKNOWN', 'PRODUCER_FENCED', 'PRODUCER_FENCED', 'PRODUCER_FENCED');
   await assert.rejects(producer.append(events(1)), { code: 'OUTCOME_UNKNOWN', message: /batch 5.*PRODUCER_FENCED/ });
@@ -82,7 +82,7 @@ test('reports OUTCOME_UNKNOWN if an in-doubt batch is rejected, even when it is 
   assert.deepEqual(came, ['5:1', '5:1', '5:1', '5:2']);
 });
 
-test('batches that follow an unknown outcome stay unknown until they are appended again', async (context) => {
+test('batches queued behind an in-doubt batch also fail with OUTCOME_UNKNOWN and can be repeated', async (context) => {
   const { producer, came, answers } = await startProducer(context);
   answers.push('OUTCOME_UNKNOWN', 'PRODUCER_EXPIRED');
   const [one, two] = await Promise.allSettled([producer.append(events(1)), producer.append(events(2))]);
@@ -127,7 +127,7 @@ test('delivers many concurrent appends in sequence order', async (context) => {
   );
 });
 
-test('different events reuse the sequence number of an in-doubt batch only if it was not appended', async (context) => {
+test('a new batch reuses the sequence number of an in-doubt batch only if that was not appended', async (context) => {
   const { producer, came, answers } = await startProducer(context);
   answers.push('OUTCOME_UNKNOWN', 'PRODUCER_EXPIRED', 'SEQUENCE_REUSED');
   await assert.rejects(producer.append(events(1)), { code: 'OUTCOME_UNKNOWN' });
@@ -178,7 +178,7 @@ test('closing the client waits for pending appends and closes its open producers
   await assert.rejects(client.openProducer('m'), { code: 'CANCELLED' });
 });
 
-test('the batch after a rejected one takes over its sequence number, whatever its response', async (context) => {
+test('if a batch is rejected, the next batch is resent with the freed sequence number', async (context) => {
   const { producer, came, answers } = await startProducer(context);
   answers.push('MESSAGE_TOO_LARGE', 'TOO_MANY_REQUESTS');
   const [refused, second] = [producer.append(events(1)), producer.append(events(2))];

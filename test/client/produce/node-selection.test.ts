@@ -78,7 +78,7 @@ test('if no node has a leader, a producer returns to its original node after the
   assert.equal(receipt.eventId.actor, 1);
 });
 
-test('a producer does not switch to the leader that its unresponsive follower was waiting for', async () => {
+test("a producer that times out on a follower also skips that follower's leader", async () => {
   const { nodes } = await cluster(3);
   const [follower, leader] = nodes;
   assert.ok(follower !== undefined && leader !== undefined);

@@ -154,7 +154,7 @@ test('a permanent rejection of one call does not fail the other calls in its bat
   assert.deepEqual(log.texts(), ['good', 'fine']);
 });
 
-test('isolates the call that a rejection names, and keeps the other calls batched', async () => {
+test('fails only the call with the rejected event, and resends the other calls in batches', async () => {
   const { nodes, log } = await cluster(1);
   const client = clientOf(nodes);
   only(nodes).onBatch = ({ body }) => {

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { contextOf } from '../../../src/client/client-options.js';
 import { EventRead } from '../../../src/client/read/event-read.js';
 
-test("a `latest` tail restarts until it has caught up, and then resumes after that attempt's end id", () => {
+test('a `latest` tail starts over if interrupted before catching up, and otherwise resumes', () => {
   const read = new EventRead(contextOf({}), { latest: true, tail: true });
   const start = (endId: string): unknown =>
     read.take(

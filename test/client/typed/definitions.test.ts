@@ -41,7 +41,7 @@ const Due = v3.aggregate('/orders/{id}', {
 const withClient = (body: (client: FlotillaClient) => Promise<void>) =>
   withTestCluster({}, ({ client }) => body(client));
 
-test('parameter values and path components correspond one to one', () => {
+test('escaping maps parameter values to namespace components one to one', () => {
   const piece = fc.constantFrom('%', '25', '2F', '2E', '2f', '.', '/', '\n', '\u0085', '0A', 'C2', '85', 'a', 'é');
   fc.assert(
     fc.property(fc.string({ unit: piece }), (text) => {
@@ -55,7 +55,7 @@ test('parameter values and path components correspond one to one', () => {
 });
 
 test(
-  'any parameter value names its own entity in events, globs and aggregates',
+  'ids with special characters select only their own entity in events, globs and aggregates',
   withClient(async (client) => {
     const shop = client.typed(v3);
     const ids = ['a/b@x.org', 'a%2Fb@x.org', 'a', '.a', '..', '*', '[a]', '{id}', '100%', 'a\nb'];
@@ -67,7 +67,7 @@ test(
   }),
 );
 
-test('refuses parameters that name no entity, or that a bare schema could not read back', async () => {
+test('rejects empty, invalid and unknown parameters, and escaping in a schema-only definition', async () => {
   await using client = new FlotillaClient();
   for (const id of ['', undefined, 1.5, null] as never[]) {
     const error = { code: 'INVALID_ARGUMENT', message: /^params.id: / };
@@ -81,7 +81,7 @@ test('refuses parameters that name no entity, or that a bare schema could not re
 });
 
 test(
-  'only the long form adds a type, tags and a version, also through an untyped client',
+  'a full definition adds a type, tags and a version to an event, and a schema-only one does not',
   withClient(async (client) => {
     await client.typed(v1).produce({ namespace: '/orders/1/placed', data: { euros: 1 } });
     await client.typed(v3).produce({ namespace: '/orders/2/placed', data: { cents: 5, customer: 'ann' }, tags: ['x'] });
@@ -124,7 +124,7 @@ test(
 );
 
 test(
-  'an aggregate can ignore undefined events, but not newer versions, and keeps its snapshots apart',
+  "unknownEvents: 'ignore' skips undefined events but not newer versions, and has its own snapshots",
   withClient(async (client) => {
     const snapshot = { name: 'count', version: 1, every: 1 };
     const count = (events: typeof v2, unknownEvents?: 'ignore') =>
@@ -169,7 +169,7 @@ test(
   }),
 );
 
-test('rejects invalid definitions with the name of the mistake', () => {
+test('rejects invalid definitions with an error that explains the mistake', () => {
   const events: [unknown, RegExp][] = [
     [{ schema: z.any() }, /"schema" is not supported/],
     [{ data: {} }, /must implement Standard Schema/],

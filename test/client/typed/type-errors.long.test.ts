@@ -22,7 +22,7 @@ function check(text: string) {
   return { errors, instantiations: program.getInstantiationCount() };
 }
 
-test('each mistake gives one short error that names it', () => {
+test('each misuse of the typed API causes one short compiler error that explains it', () => {
   const lines = readFileSync(PATH, 'utf8').split('\n');
   const expected = lines.flatMap((line, at) => {
     const part = /@ts-expect-error (.*)/.exec(line)?.[1];

@@ -18,7 +18,7 @@ const permission = (actions: readonly Action[], namespaces: readonly string[] = 
   namespaces,
 });
 
-test('users and tokens', async (context) => {
+test('users and tokens work on every node of a secured cluster', async (context) => {
   const cluster = await Cluster.plan({ isSecure: true });
   context.after(() => cluster.close());
   await cluster.start();

@@ -77,7 +77,7 @@ class SharedDirectory {
 }
 
 for (const commit of ['9d5ed7a', 'ad8c9e0']) {
-  test(`${commit} and this release can alternate on a directory without a false DATA_LOSS`, async (t) => {
+  test(`${commit} and this release can take turns on a data directory without a false DATA_LOSS`, async (t) => {
     const released = await load(commit);
     const shared = new SharedDirectory(t, await scratchDirectory(t));
     for (const release of [released, CURRENT, CURRENT, released, released, CURRENT]) await shared.run(release);
@@ -90,7 +90,7 @@ for (const commit of ['9d5ed7a', 'ad8c9e0']) {
     await shared.run(CURRENT);
   });
 
-  test(`files left by ${commit} are detected as outdated once this release has started`, async (t) => {
+  test(`a stale file from ${commit} is detected if it is put back after this release has run`, async (t) => {
     const shared = new SharedDirectory(t, await scratchDirectory(t));
     await shared.run(await load(commit));
     const old = await copyOf(t, shared.dataDir);

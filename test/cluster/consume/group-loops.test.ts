@@ -15,7 +15,7 @@ async function groupOf(client: FlotillaClient, count: number): Promise<ConsumerG
 const acknowledged = async (group: ConsumerGroup): Promise<number> => (await group.info()).acknowledged;
 
 test(
-  'an event is acknowledged when the loop requests the next one, and an abort ends the loop there',
+  'a loop acknowledges an event when it requests the next one, and ends when aborted',
   withTestCluster({}, async ({ client }) => {
     const group = await groupOf(client, 50);
     const seen: string[] = [];

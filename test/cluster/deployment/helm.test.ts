@@ -49,7 +49,7 @@ test('the listen address and the user can be changed for IPv6 and OpenShift', as
   }
 });
 
-test("an ordinary Job binds the backup's claim during the install, and backups have a deadline", async () => {
+test('a Job binds the backup volume claim during the install, and backups have a deadline', async () => {
   const { Job, CronJob, PersistentVolumeClaim } = await render('backup.enabled=true,rollout.enabled=false');
   assert.equal(Job.metadata.annotations, undefined, 'a hook would run only after the wait for the claim');
   assert.equal(Job.spec.template.spec.volumes[0].persistentVolumeClaim.claimName, PersistentVolumeClaim.metadata.name);

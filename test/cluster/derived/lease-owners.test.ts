@@ -57,7 +57,7 @@ test('only the account that acquired a lease can commit under it or release it',
   }
 });
 
-test('a caller that cannot read the whole filter learns nothing about a projection', async (context) => {
+test("a caller that may not read all namespaces of a projection's filter learns nothing about it", async (context) => {
   const { key } = await setUp(context);
   const blind = await key([{ actions: ['consume'] }]);
   const partial = await key([{ actions: ['consume'] }, { actions: ['read'], namespaces: ['/public/**'] }]);
@@ -113,7 +113,7 @@ test("changing a user's password or deleting the user releases the user's idle l
   }
 });
 
-test('a run without a filter does not adopt the filter of a caller with fewer namespaces', async (context) => {
+test('a run without a filter is rejected if a restricted caller created the projection', async (context) => {
   const { admin, connect, key } = await setUp(context);
   const namespaces = ['/a/**'];
   const tenant = connect({ apiKey: (await key([{ actions: ['consumer', 'manage'], namespaces }])).secret });

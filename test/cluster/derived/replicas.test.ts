@@ -121,7 +121,7 @@ async function lostLeader(cluster: Cluster): Promise<void> {
 }
 
 test(
-  'projections and snapshots on three nodes',
+  'projections and snapshots work on a three-node cluster',
   withReadyCluster({}, async (cluster, context) => {
     const lastId = await fill(cluster.client(), '/a/1', 5);
     await context.test('projections and snapshots work through nodes without a replica', () =>

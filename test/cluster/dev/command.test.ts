@@ -9,7 +9,7 @@ import { CommandProcess, flotilla, ROOT, startFlotilla } from '../../support/pro
 import { until } from '../../support/until.js';
 import { devFixture, READY } from './dev-fixture.js';
 
-test('npm start keeps its flags, variables, ports and directories, and survives a lost node', async (context) => {
+test('npm start honours its flags, variables, ports and directories, and survives a lost node', async (context) => {
   const { dataDir, port, args, nodePids } = await devFixture(context, 3);
   const start = [join(ROOT, 'scripts/start.mjs'), `--data-dir=${dataDir}`, '--port-base=0', '--port-base', `${port}`];
   const env = { FLOTILLA_SERVER_MAX_EVENT_BYTES: '1KiB', FLOTILLA_CLIENT_NODES: '1' };

@@ -22,7 +22,7 @@ function shows(terminal: CommandProcess, pattern: string): Promise<string> {
   return until(`the view shows ${pattern}`, found, { state });
 }
 
-test('the keys partition, heal, kill, restart and quit', async (context) => {
+test('keyboard shortcuts partition, heal, kill and restart nodes, and quit', async (context) => {
   const { args, port, nodePids } = await devFixture(context, 3);
   const terminal = inTerminal(args, 'DEV && stty -a');
   const clientOf = (actor: string): FlotillaClient =>
@@ -63,7 +63,7 @@ test('the keys partition, heal, kill, restart and quit', async (context) => {
   assert.match(stdout, /All nodes have stopped.*\sicanon\s.*\secho\s/s);
 });
 
-test('the view stays open while all nodes are down, and Ctrl-C stops it', async (context) => {
+test('the status view stays open while all nodes are down, and Ctrl-C closes it', async (context) => {
   const { args, nodePids } = await devFixture(context, 1);
   const terminal = inTerminal(args);
   process.kill(Number(await shows(terminal, 'up leader .* (\\d+)\\r')), 'SIGKILL');
@@ -93,7 +93,7 @@ for (const [name, line, key] of [
   ['a background job', "set -m; DEV & trap 'kill $!' HUP; read line; kill $!; wait $!", '\n'],
   ['--plain', 'exec DEV --plain', '\x03'],
 ] as const)
-  test(`${name} runs without the view`, async (context) => {
+  test(`${name} runs without the status view`, async (context) => {
     const { args, nodePids } = await devFixture(context, 1);
     const terminal = inTerminal(args, line);
     await terminal.waitForOutput(READY);

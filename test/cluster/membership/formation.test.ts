@@ -60,7 +60,7 @@ describe('forming a cluster', { concurrency: 2 }, () => {
   );
 
   test(
-    'a founder that dies right after its promise is waited for and recognized',
+    'a founder that dies right after promising to form the cluster is accepted when it restarts',
     withCluster({ nodes: 2 }, async (cluster) => {
       const [first, second] = [cluster.node(1), cluster.node(2)];
       first.start();

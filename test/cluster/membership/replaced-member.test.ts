@@ -39,7 +39,7 @@ async function leads(client: FlotillaClient, node: ClusterNode): Promise<void> {
 }
 
 test(
-  'a returning member follows a replaced voter, and elects it if only that voter has all committed entries',
+  'a returning member accepts a voter that was replaced meanwhile as leader, and can elect it',
   withReadyCluster({ nodes: 5 }, async (cluster) => {
     const [one, two, three, four, five] = [1, 2, 3, 4, 5].map((actor) => cluster.node(actor));
     assert.ok(

@@ -63,7 +63,7 @@ async function assertMembers(cluster: Cluster, actors: readonly number[]): Promi
 }
 
 test(
-  'a former leader with a divergent tail and a bare majority complete the migration',
+  'a former leader with uncommitted entries and one other node complete the migration',
   withCluster({ args: ['--election-timeout', '2s'] }, async (cluster) => {
     await found(cluster);
     const [leader, followers] = [await cluster.leader(), await cluster.followers()];

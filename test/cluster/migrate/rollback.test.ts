@@ -67,7 +67,7 @@ for (const isRolledBack of [false, true]) {
 }
 
 test(
-  'ad8c9e0 reopens its directory until version 4 is active, and is never given records of a8c31cb',
+  'a rollback to ad8c9e0 works until version 4 is active, and restores of a8c31cb wait until then',
   withCluster({ nodes: 2 }, async (cluster, context) => {
     const two = cluster.node(2);
     const backupDirectory = join(new Unpacked(context, 'a8c31cb/backup').folder, 'backup');
@@ -97,7 +97,7 @@ test(
 );
 
 test(
-  '9d5ed7a opens its directory and reads backups until version 5 is needed, and then rejects them',
+  '9d5ed7a can open data directories and backups unless they need cluster version 5',
   withCluster({ nodes: 2 }, async (cluster) => {
     const [one, two] = [cluster.node(1), cluster.node(2)];
     const client = cluster.client();

@@ -5,7 +5,7 @@ import { startFlotilla } from '../../support/processes/command-process.js';
 import { until } from '../../support/until.js';
 
 test(
-  'flotilla bench',
+  'flotilla bench runs each workload and removes its stream',
   withReadyCluster({ nodes: 1 }, async (cluster, context) => {
     const node = cluster.node(1);
     const client = cluster.client();

@@ -38,7 +38,7 @@ async function restart(cluster, node, { program = [QUICK_COMMAND], environment =
 }
 
 test(
-  'doctor on three nodes',
+  'doctor diagnoses faults in a three-node cluster',
   withReadyCluster({ proxies: true }, async (cluster, context) => {
     const [one, two, three] = cluster.nodes;
     const client = cluster.client({ hosts: one.address, followLeader: false });
@@ -116,7 +116,7 @@ test(
 );
 
 test(
-  'doctor on a single node',
+  'doctor diagnoses faults of a single node',
   withCluster({ nodes: 1, args: ['--webhook-allow', '127.0.0.0/8'] }, async (cluster, context) => {
     const node = cluster.node(1);
     node.openFiles = 512;

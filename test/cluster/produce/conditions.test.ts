@@ -19,7 +19,7 @@ async function claim(client: FlotillaClient, name: string, rival: number): Promi
 }
 
 test(
-  'exactly one rival wins each name and gets the receipt, even if the leader dies',
+  'exactly one of several competing clients claims each name, even if the leader dies',
   withReadyCluster({}, async (cluster) => {
     const clients = Array.from({ length: RIVALS }, () => cluster.client());
     const leader = await cluster.leader();

@@ -111,7 +111,7 @@ test(
 );
 
 test(
-  'over plain gRPC, an invalid stamp is rejected with its field, and a repeated one gets the original ids',
+  'plain gRPC rejects an invalid producer stamp, and returns the original ids for a repeated one',
   withReadyCluster({}, async (cluster) => {
     const [client, opened] = [cluster.node(1).connect(), await openAtLeader(cluster)];
     const append = async (producer: Partial<Stamp>, data = 'x'): Promise<string> => {

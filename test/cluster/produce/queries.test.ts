@@ -54,7 +54,7 @@ function checkAttempt(attempt: Attempt, log: readonly Event[]): boolean {
 }
 
 test(
-  'of twenty writers with overlapping queries, exactly those whose conditions hold append, through leader changes',
+  'concurrent writers with overlapping queries append only if their conditions hold, across leader changes',
   withReadyCluster({}, async (cluster, context) => {
     context.diagnostic(`seed ${SEED}`);
     const attempts: Attempt[] = [];

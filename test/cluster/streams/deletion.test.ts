@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { withReadyCluster } from '../../support/processes/cluster.js';
 
 test(
-  'with two replicas unreachable, a deletion succeeds only if the stream confirms that they are not a majority',
+  'with two replicas down, deleting a stream succeeds with five replicas but is in doubt with four',
   withReadyCluster({ nodes: 5 }, async (cluster) => {
     const { actorIds } = await cluster.client().createStream('four', { replicas: 4 });
     await cluster.client().createStream('five', { replicas: 5 });

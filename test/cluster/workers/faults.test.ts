@@ -25,7 +25,7 @@ async function newStream(cluster: Cluster, stream: string): Promise<FlotillaClie
 }
 
 test(
-  'workers that crash or block their event loop',
+  'a consumer group tolerates workers that crash or block their event loop',
   withReadyCluster({ nodes: 1 }, async (cluster, context) => {
     // This job runs during the other tests, because it must outlast the node's pings.
     const blocked = cluster.client().group('g', { ackTimeoutMs: 120_000 });
@@ -89,7 +89,7 @@ test(
 );
 
 test(
-  'workers whose leader changes',
+  'workers continue across leader changes',
   withReadyCluster({}, async (cluster, context) => {
     const client = cluster.client();
 

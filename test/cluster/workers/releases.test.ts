@@ -28,7 +28,7 @@ test(
 );
 
 test(
-  'a current worker keeps its lifecycle against a node of ad8c9e0',
+  'a current worker retries, parks and times out jobs on a node of ad8c9e0',
   withCluster({ nodes: 1 }, async (cluster) => {
     cluster.node(1).program = [join(await releaseBuild('ad8c9e0'), 'cli/flotilla.cjs')];
     await cluster.start();

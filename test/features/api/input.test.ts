@@ -94,7 +94,7 @@ test('HTTP rejects a body if part of it would be ignored', async () => {
   assert.equal((await post('groups/h/parked/replay', '{}')).status, 200);
 });
 
-test("an aggregate starts from a fresh state and covers its namespace's whole subtree", async (context) => {
+test('each load of an aggregate starts from a fresh state and reads the whole namespace subtree', async (context) => {
   const warnings = captureWarnings(context);
   const namespaces = ['/cart', '/cart/a', '/cart/.b', '/cart/.b/.c/d'];
   await client.append([...namespaces, '/carts'].map((namespace) => ({ namespace })));

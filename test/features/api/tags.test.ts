@@ -157,7 +157,7 @@ async function checkCloudEvents(node: ClusterNode, stream: string): Promise<void
 }
 
 test(
-  'tags and queries',
+  'tags and queries work in every API',
   withEmbeddedCluster({ nodes: 1, args: ['--webhook-allow', '127.0.0.1/32'] }, async (cluster, context) => {
     const client = cluster.client();
     const checks = { gRPC: checkGrpc, HTTP: checkHttp, WebSockets: checkWebSocket, CloudEvents: checkCloudEvents };

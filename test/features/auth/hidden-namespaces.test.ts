@@ -42,7 +42,7 @@ async function park(client: FlotillaClient, group: string, count: number): Promi
 }
 
 test(
-  'a caller that is limited to some namespaces',
+  'a caller that is limited to some namespaces learns nothing about the others',
   withEmbeddedCluster({ nodes: 1, isSecure: true }, async (cluster, context) => {
     const { ca, identity } = cluster.key;
     const { secret: apiKey } = await cluster.client({ ca, identity }).access.createKey('limited', [LIMITED]);

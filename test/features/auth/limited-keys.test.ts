@@ -7,7 +7,7 @@ import { failureToProto, proto } from '../../../src/wire/index.js';
 import { Cluster } from '../../support/processes/cluster.js';
 import { newEvent } from '../../support/processes/cluster-node.js';
 
-test('a restricted API key', async (context) => {
+test('a restricted API key stays within its permissions', async (context) => {
   const cluster = await Cluster.plan({ isEmbedded: true, nodes: 1, isSecure: true });
   context.after(() => cluster.close());
   await cluster.start();

@@ -12,7 +12,7 @@ const events = (count: number): { readonly namespace: string }[] =>
 
 const EVENTS = '/v1/streams/default/events';
 
-test('node and API key rate limits', async (context) => {
+test('enforces the rate limits of the node and of API keys', async (context) => {
   const limits = ['append=20/s,200/h:global', 'read=3/h', 'admin=12/h'];
   const args = limits.flatMap((limit) => ['--rate-limit', limit]);
   const cluster = await Cluster.plan({ isEmbedded: true, nodes: 1, isSecure: true, args });

@@ -19,7 +19,7 @@ async function handshake(options: ConnectionOptions): Promise<void> {
 }
 
 test(
-  'the ports of a secured node',
+  'the gRPC and HTTP ports of a secured node',
   withEmbeddedCluster({ nodes: 1, isSecure: true }, async (cluster, context) => {
     const node = cluster.node(1);
     const { ca, identity } = cluster.key;

@@ -91,7 +91,7 @@ const CASES: Record<string, (connect: Connect, admin: FlotillaClient, issuer: Fl
 };
 
 test(
-  'a token function',
+  'a client obtains and renews its tokens through a callback',
   { concurrency: true },
   withEmbeddedCluster({ nodes: 1, isSecure: true }, async (cluster, context) => {
     const { ca, identity } = cluster.key;

@@ -121,7 +121,7 @@ test('groups and webhooks receive due events under their original ids, also afte
   await receiver.stop();
 });
 
-test('retention waits for pending events, and reports that', async () => {
+test('retention keeps pending scheduled events, and the log and doctor report the delay', async () => {
   const client = await newStream('short');
   const batch = [0, HOUR_MS, 0, HOUR_MS].map((delayMs) => ({ namespace: '/a', delayMs }));
   const [, held = '', , last] = (await client.append(batch)).ids();
@@ -160,7 +160,7 @@ test('a paused group lets running jobs finish and delivers nothing until it is r
   await assert.rejects(client.group('missing').pause(), { code: 'NOT_FOUND' });
 });
 
-test('webhooks send custom headers without revealing them, and ids that differ between streams', async () => {
+test('webhooks send custom headers but never display them, and uniqueIds differ between streams', async () => {
   const receiver = await Receiver.start();
   const { url } = receiver;
   const [one, two] = [await newStream('one'), await newStream('two')];

@@ -40,7 +40,7 @@ function append(client: FlotillaClient, ...namespaces: string[]): Promise<unknow
 const OLD = ['/orders/{id}/placed'];
 const NEW = [...OLD, '/orders/{id}/refunded', '/carts/{id}/opened'];
 
-test('a running job survives a change of the order, and blocks its entity', async (context) => {
+test('a running job survives a change of orderBy, and blocks later events with its new key', async (context) => {
   const client = await newClient(context);
   const [group, failures] = [client.group('g'), [] as unknown[]];
   let finish = (): void => undefined;
@@ -59,7 +59,7 @@ test('a running job survives a change of the order, and blocks its entity', asyn
   assert.deepEqual([started.length, failures], [3, []]);
 });
 
-test('the order and its keys are one setting', async (context) => {
+test('order and orderBy are compared, validated and changed together', async (context) => {
   const client = await newClient(context);
   const created = await client.group('g', { orderBy: ['/orders/{id}', { tag: 'order:' }] }).create();
   assert.deepEqual([created.order, created.orderBy], ['namespace', ['/orders/{id}', { tag: 'order:' }]]);
@@ -73,7 +73,7 @@ test('the order and its keys are one setting', async (context) => {
   assert.equal((await group.set({ order: 'none' })).orderBy, undefined);
 });
 
-test('an event that an old worker does not know waits for a new one, in order', async (context) => {
+test('an event unknown to an old worker waits for a new worker, and blocks its ordering key', async (context) => {
   const client = await newClient(context);
   const failures: unknown[] = [];
   await append(client, '/orders/1/placed');
@@ -101,7 +101,7 @@ test('concurrent deployments all add definitions, and only an explicit call narr
   assert.deepEqual((await restarted.setFilter()).templates, ['/orders/*/placed']);
 });
 
-test('a worker warns if the group has already passed an event of a new kind', async (context) => {
+test('a worker warns if its group has already skipped an event that a new definition matches', async (context) => {
   const client = await newClient(context);
   const warnings = captureWarnings(context);
   const { id } = await client.produce({ namespace: '/orders/1/refunded' });
@@ -114,7 +114,7 @@ test('a worker warns if the group has already passed an event of a new kind', as
   assert.match(warnings.join('\n'), new RegExp(`^.*had passed event ${id}.*$`));
 });
 
-test('a rejected start does not grow the filter', async (context) => {
+test("a worker that is rejected at startup does not widen the group's filter", async (context) => {
   const client = await newClient(context);
   await deployed(client, OLD).create();
   await assert.rejects(deployed(client, NEW, { maxDeliveries: 3 }).create(), { code: 'ALREADY_EXISTS' });

@@ -91,7 +91,7 @@ async function versionWith(context: TestContext, edits: readonly Edit[]): Promis
   return await import(pathToFileURL(outfile).href);
 }
 
-test('a version with a new event and changed shapes runs beside the old one under load', async (context) => {
+test('a new application version with added and changed events runs beside the old one under load', async (context) => {
   const warnings = captureWarnings(context);
   const [current, next] = await Promise.all([versionWith(context, []), versionWith(context, NEXT_VERSION)]);
   await using cluster = await createTestCluster();

@@ -137,7 +137,7 @@ test(
 );
 
 test(
-  'a confirmed acknowledgement is final, and its namespace waits for the handler',
+  'an acknowledgement inside a handler is final, but the next event waits for the handler',
   withStream(async (client) => {
     await client.append([{ namespace: '/a' }, { namespace: '/a' }]);
     const group = client.group('g');

@@ -24,7 +24,7 @@ function failingAt(bad: number, fault: () => unknown) {
 }
 
 test(
-  'retries narrow a failing batch to its event, and a skip leaves out only that one',
+  'retries isolate the failing event of a batch, and a skip omits only that event',
   withStream(async ({ client }) => {
     await fill(client, '/a', 5);
     const badId = await fill(client, '/a', 1);
@@ -60,7 +60,7 @@ test(
 );
 
 test(
-  'a failure ends when the database is back, also without a new event',
+  'the failing state clears when the database recovers, even without a new event',
   withStream(async ({ client }) => {
     const database = new Database();
     const projection = client.projection('p');
@@ -91,7 +91,7 @@ test(
 );
 
 test(
-  'a batch that its signal has cut short is not committed',
+  'a batch that is aborted through its signal is not committed',
   withStream(async ({ client }) => {
     await fill(client, '/a', 1);
     const badId = await fill(client, '/a', 1);
@@ -130,7 +130,7 @@ test(
 );
 
 test(
-  'a recreated projection waits for the batch of the deleted one, whose instances end',
+  'deleting a projection stops its instances, and a recreated one waits for the running batch',
   withStream(async ({ client }) => {
     await fill(client, '/a', 3);
     const projection = client.projection('p');

@@ -10,7 +10,7 @@ const range = (first: number, last: number): number[] =>
   Array.from({ length: last - first + 1 }, (_, at) => first + at);
 
 test(
-  'a complete rebuild that retention overtakes before it starts fails without clearing the read model',
+  'a complete rebuild fails and keeps the read model if retention removes events before it starts',
   withStream(async ({ client }) => {
     const database = new Database();
     const projection = client.projection('p');
@@ -30,7 +30,7 @@ test(
 );
 
 test(
-  'an empty checkpoint that retention has overtaken is reported',
+  'a projection without a checkpoint reports events that retention removed before it read them',
   withStream(async ({ client }) => {
     const projection = client.projection('p', { glob: '/orders' });
     const running = start(projection, ignore);
@@ -86,7 +86,7 @@ test(
 );
 
 test(
-  'an emptied database starts at the first retained event only if the first run did',
+  'an emptied database restarts at the first retained event only if the first run began there',
   withStream(async ({ client }) => {
     await fill(client, '/a', 5);
     await retain(client, 3);
@@ -104,7 +104,7 @@ test(
 );
 
 test(
-  'a backup from before a seek continues, and one from before a rebuild names the id to seek to',
+  'a restored database resumes if it predates a seek, but needs a seek if it predates a rebuild',
   withStream(async ({ client }) => {
     const database = new Database();
     const projection = client.projection('p');
@@ -163,7 +163,7 @@ test(
 );
 
 test(
-  'the state follows a rebuild',
+  "the projection's status shows the progress of a rebuild",
   withStream(async ({ client }) => {
     await fill(client, '/a', 4);
     const projection = client.projection('p', { glob: '/a' });

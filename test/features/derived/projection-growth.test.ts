@@ -11,7 +11,7 @@ const OLD = { glob: ['/placed'], growFilter: true };
 const NEW = { glob: ['/placed', '/refunded'], growFilter: true };
 
 test(
-  'a filter grows from the checkpoint on, and only setFilter narrows it',
+  'a widened filter applies from the checkpoint onward, and only setFilter narrows it',
   withStream(async ({ client }) => {
     const database = new Database();
     const [old, grown] = [client.projection('p', OLD), client.projection('p', NEW)];
@@ -44,7 +44,7 @@ test(
 );
 
 test(
-  'a projection reports an event that its filter came to match too late',
+  'a projection reports an event that it skipped before its filter was widened to match it',
   withStream(async ({ client }) => {
     const missedId = await fill(client, '/refunded', 1);
     start(client.projection('p', OLD), ignore);
@@ -58,7 +58,7 @@ test(
 );
 
 test(
-  'an old instance leaves an event that it does not know to a new one',
+  'an old instance leaves an event that it has no definition for to a newer instance',
   withStream(async ({ client }) => {
     const database = new Database();
     const errors: (string | undefined)[] = [];

@@ -86,7 +86,7 @@ test('the CLI shows a failure, and skips, seeks, rebuilds and deletes', async (c
   await assert.rejects(running.done, { code: 'NOT_FOUND' });
 });
 
-test('the metrics and health checks follow a projection from failing to stalled to missing events', async (context) => {
+test('metrics and health checks report a projection that is failing, stalled or missing events', async (context) => {
   const { client, projection, running, badId } = await failing(context, 'watched');
   const metrics = async (): Promise<string[]> =>
     (await (await fetch(`${BASE}/metrics`)).text())

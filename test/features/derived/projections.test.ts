@@ -134,7 +134,7 @@ test(
 );
 
 test(
-  'a database that is restored under a running instance is caught up again',
+  'a running instance catches up again if its database is restored from a backup',
   withStream(async ({ client }) => {
     const database = new Database();
     const projection = client.projection('p');
@@ -181,7 +181,7 @@ test(
 );
 
 test(
-  'retention stops a projection that missed events, but not a running one that skips them',
+  'retention fails a stopped projection, but not a running one whose filter skips the removed events',
   withStream(async ({ client }) => {
     const [stopped, narrow] = [client.projection('stopped'), client.projection('narrow', { glob: '/rare' })];
     const [all, rare] = [new Database(), new Database()];

@@ -65,7 +65,7 @@ test(
 );
 
 test(
-  'a discard removes derived snapshots too, and needs manage for all namespaces',
+  'discardSnapshots also removes snapshots built on others, and needs unrestricted manage permission',
   withStream(async ({ client, connectWith }) => {
     await fill(client, '/a/1', 6);
     await forge(await connectWith(...WRITER));

@@ -103,7 +103,7 @@ test(
 );
 
 test(
-  'a snapshot neither reveals nor hides events, and only writers of the aggregate save one',
+  'snapshots respect read permissions, and only callers that may write the aggregate save them',
   withStream(async ({ client, connectWith }) => {
     await fill(client, '/a/1/public', 5);
     await fill(client, '/a/1/secret', 2);

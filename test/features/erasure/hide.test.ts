@@ -71,7 +71,7 @@ test(
 );
 
 test(
-  'ids select only the events that they name, and are listed without the selector',
+  'erasing by id removes only those events, and the list of erasures omits the selector',
   withStream(async ({ client }) => {
     await fill(client, '/a', 4);
     const first = await client.erase({ ids: ['2.1', '3.7', '99.1'] }, { reason: 'request 481' });
@@ -248,7 +248,7 @@ test(
 );
 
 test(
-  'a new tail does not get erased events from the steps that other tails share',
+  'a new tail does not get erased events from the cache that tails share',
   withStream(async ({ client, context }) => {
     const stop = new AbortController();
     context.after(() => stop.abort());
@@ -265,7 +265,7 @@ test(
 );
 
 test(
-  'an idempotency key outlives its erased events, so a retry does not bring them back',
+  'an idempotency key is remembered after an erasure, so a retry does not restore the events',
   withStream(async (fixture) => {
     const { client } = fixture;
     const ann = new Person();

@@ -34,7 +34,7 @@ const SNAPSHOT = { snapshot: { name: 'all', version: 1, every: 1 } };
 const replicaOf = (cluster: Cluster, actor: number): string => join(cluster.dataDir, `node-${actor}`, 'groups', '1');
 
 test(
-  'a purge leaves no marker in any file of the node or its backup, and changes no other event',
+  'a purge leaves no erased data in any file of the node or its backup, and changes no other event',
   withEmbeddedCluster(SINGLE, async (cluster, context) => {
     const [ann, bob] = [new Person(), new Person()];
     const client = cluster.client({ compression: false });
@@ -84,7 +84,7 @@ test(
 );
 
 test(
-  'the offline tools hide an erasure that a stopped node has not purged, and the node resumes it',
+  'offline tools omit erased events that are not yet purged, and the node resumes the purge',
   withEmbeddedCluster(SINGLE, async (cluster) => {
     const ann = new Person();
     const client = cluster.client();
@@ -170,7 +170,7 @@ test(
 );
 
 test(
-  'an older backup is restored without the exported erasures, and can be erased directly',
+  'restoring an older backup applies exported erasures, and events can be erased in a backup',
   withEmbeddedCluster(SINGLE, async (cluster) => {
     const [ann, bob] = [new Person(), new Person()];
     const client = cluster.client();

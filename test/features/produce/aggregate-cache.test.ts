@@ -32,13 +32,13 @@ async function start(context: TestContext, aggregateCacheBytes = 1 << 20) {
   };
 }
 
-test('a cached command needs no read if it appends, and a load reads only what is new', async (context) => {
+test('a command on a cached aggregate appends without a read, and a load reads only new events', async (context) => {
   const { counter, increment, reads } = await start(context);
   assert.deepEqual([await increment(), await increment(), await increment(), reads()], [1, 2, 3, [1, 0]]);
   assert.deepEqual([await counter().read(), reads()], [3, [0, 1]]);
 });
 
-test('a refusal on a cached state is confirmed first', async (context) => {
+test('a command that throws or returns no events on stale cached state is run again', async (context) => {
   const { other, counter, increment } = await start(context);
   for (const refuse of [() => [], () => assert.fail('refused')]) {
     const cached = await increment(`/a`);
@@ -48,7 +48,7 @@ test('a refusal on a cached state is confirmed first', async (context) => {
   }
 });
 
-test('commands read first while another client changes the aggregate, and stop afterwards', async (context) => {
+test('commands read before deciding only while another client keeps changing the aggregate', async (context) => {
   const { other, counter, increment, reads } = await start(context);
   await increment();
   const decide = context.mock.fn(() => [EVENT]);

@@ -33,7 +33,7 @@ test(
 );
 
 test(
-  'a rejected append does not use up its key, and neither metadata order nor trace context makes a retry differ',
+  'a rejected append leaves its key unused, and retries may differ in metadata order and trace context',
   withTestCluster({}, async ({ client }) => {
     await client.append(order('first'));
     const idempotencyKey = 'ä'.repeat(LIMITS.idempotencyKeyLength);
@@ -74,7 +74,7 @@ test(
 );
 
 test(
-  'a key outlives its events and a restart',
+  'an idempotency key is remembered after its events are removed and after a restart',
   withTestCluster({}, async (cluster) => {
     await cluster.client.createStream('short', { maxEvents: 2 });
     const client = cluster.connect({ stream: 'short' });
@@ -108,7 +108,7 @@ test(
 );
 
 test(
-  'HTTP and the client share their keys',
+  'idempotency keys are shared between the HTTP API and the client',
   withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
     const event = { namespace: '/orders/1', data: { total: 1 } };
     const { id } = await cluster.client().append([event], { idempotencyKey: 'a' });

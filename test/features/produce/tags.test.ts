@@ -103,7 +103,7 @@ test(
 );
 
 test(
-  'the enrolment example in docs/guides/tags.md keeps both limits',
+  'the enrolment example in docs/guides/tags.md enforces its course and student limits',
   withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
     const output = await outputOf('guides/tags.md', 'enrol(', cluster.node(1));
     assert.equal(output, 'course is full, enrolled, enrolled\nenrolled, enrolled, too many courses\n');

@@ -122,7 +122,7 @@ test('a joining member gets an even share of replicas with minimal movement', ()
   for (const [, leaders] of loadsIn(machine.state, 3, 5, 7)) assert.ok(leaders <= 1.3 * (100 / 3), `${leaders}`);
 });
 
-test('a stream keeps its founder list and tracks later replicas separately as members change', () => {
+test("a stream's founders stay fixed, and replicas added later are tracked separately", () => {
   const machine = applied(foundedBy(1, 2, 3, 4), create('a'), clusterCommand('member-leaving', LEADER, member(1)));
   assert.deepEqual(streamNamed(machine.state, 'a')?.placement?.later, [4]);
   apply(machine, takeIn(member(1), 5, member(1).instance));

@@ -21,7 +21,7 @@ function decided(command: ClusterCommand, machine = founded()): string {
   return decision.kind === 'refuse' ? decision.error.code : decision.kind;
 }
 
-test("adds a node only if its actor id is free, already its own, or its predecessor's", () => {
+test('adds a node only if its actor id is unused, or held by the same instance or its predecessor', () => {
   const successor = member(2, 'f'.repeat(32));
   assert.equal(decided(takeIn(member(3), 1)), 'append');
   assert.equal(decided(takeIn(member(2), 1)), 'append');
@@ -30,7 +30,7 @@ test("adds a node only if its actor id is free, already its own, or its predeces
   assert.equal(decided(takeIn(successor, 1, member(2).instance)), 'append');
 });
 
-test('rejects a voucher whose index is not above the latest one', () => {
+test('rejects a join voucher whose index is not above that of the latest voucher', () => {
   const machine = founded(takeIn(member(3), 9));
   assert.equal(decided(takeIn(member(4), 9), machine), 'MEMBERSHIP_CHANGING');
   assert.equal(decided(takeIn(member(4), 10), machine), 'append');

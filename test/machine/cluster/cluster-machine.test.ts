@@ -33,14 +33,14 @@ test('a repeated founding record is ignored, and one with a new cluster id repla
   });
 });
 
-test('an added node replaces the member with the same actor id, and its voucher is stored', () => {
+test('an added node replaces the member with the same actor id, and its join voucher is stored', () => {
   const other = member(2, 'f'.repeat(32));
   const { state } = applied(FOUNDING, takeIn(other, 7));
   assert.deepEqual(state.members, [member(1), other]);
   assert.deepEqual(state.vouchers, [voucher(other, 7)]);
 });
 
-test('a member leaves in two steps, and records about non-members are ignored', () => {
+test('removing a member takes two records, and records about non-members are ignored', () => {
   const machine = applied(FOUNDING, clusterCommand('member-left', LEADER, member(2)));
   assert.deepEqual(actorsOf(machine), [1, 2], 'the member was not leaving');
   apply(machine, clusterCommand('member-leaving', LEADER, member(2)));

@@ -75,7 +75,7 @@ function unplaced(events: readonly LastEvent[]): UnplacedEvents {
   return sorted;
 }
 
-test('appends only if no event violates a condition, and never rejects because of an uncommitted event', () => {
+test('a batch is appended only if its conditions hold, and is never rejected for an uncommitted event', () => {
   fc.assert(
     fc.property(fc.array(anyStep, { maxLength: 40 }), (steps) => {
       const admission = new StreamAdmission(term(1));
@@ -216,7 +216,7 @@ test('an expensive glob match against many names is deferred instead of running 
   assert.deepEqual(decide(2, 2), { kind: 'append' });
 });
 
-test('a large batch counts as a full part of the recent events even if it has few names', () => {
+test('a large batch counts fully toward the recent-events limit even if it has few namespaces', () => {
   const recent = new RecentEvents({ partNames: 10, keptNames: 30 });
   const events = [{ namespace: '/a', type: '', position: 0 }];
   for (let at = 1; at <= 20; at++)

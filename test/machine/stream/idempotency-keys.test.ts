@@ -85,7 +85,7 @@ test('a key is checked before the conditions', () => {
   assert.equal(leader.send({ ...leader.keyed('b'), guard }), 'CONDITION_FAILED');
 });
 
-test('the state keeps the newest keys across a restart, and relies on a current lookup for older ones', () => {
+test('the state keeps recent keys across a restart, and older keys need an up-to-date index lookup', () => {
   const leader = new Leader();
   const outdated = leader.keyed(0);
   for (let first = 0; first < LIMITS.recentKeys + 1024; first += 1024)
@@ -102,7 +102,7 @@ test('the state keeps the newest keys across a restart, and relies on a current 
   assert.equal(leader.send(leader.keyed(0, { found })), 'duplicate 1');
 });
 
-test('a key leaves the state after a week, but not because of one jump of the clock', () => {
+test('a key is dropped from the state after a week, but not because of a single clock jump', () => {
   const leader = new Leader();
   const plain = appendCommand(ACTOR, { body: BODY });
   const yearMs = 365 * 86_400_000;
@@ -116,7 +116,7 @@ test('a key leaves the state after a week, but not because of one jump of the cl
   assert.deepEqual([leader.machine.keys?.size, leader.machine.keys?.forgottenIndex], [0, 1]);
 });
 
-test('a key is recognized across the activation of version 5, in both directions', () => {
+test('a retry is deduplicated whether it or the original was sent before version 5 was active', () => {
   const leader = new Leader();
   const asProducer = (name: string): AppendCommand =>
     appendCommand(ACTOR, { body: BODY, stamp: { producer: producerIdOf(keyOf(name).hash), epoch: 1, sequence: 1 } });

@@ -29,7 +29,7 @@ function appendedBy(places: readonly TimedPosition[], position: number): number 
 
 const log = fc.array(fc.record({ timeMs: fc.nat({ max: 30 }), setBack: fc.boolean() }), { maxLength: 24 });
 
-test('a record reaches a time only if no later record has an earlier one, despite log time resets', () => {
+test('a time search matches a record only if it and all later records are at or after that time', () => {
   fc.assert(
     fc.property(log, fc.nat({ max: 32 }), (drawn, soughtMs) => {
       const { places, corrections } = logOf(drawn);

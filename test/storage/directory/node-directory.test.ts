@@ -48,7 +48,7 @@ async function holdInChild(t: TestContext, dataDir: string): Promise<ReturnType<
   return child;
 }
 
-test('writes known-members through the ballasted disk', async (t) => {
+test('writes the known-members file through the disk wrapper that manages the ballast', async (t) => {
   const written: string[] = [];
   const ballasted: Disk = {
     ...nodeDisk,
@@ -96,7 +96,7 @@ test('each start increments the boot counter and keeps the rest of the identity'
   await second.close();
 });
 
-test('the set of promised founders cannot change', async (t) => {
+test('the set of founders cannot change once the node has promised it', async (t) => {
   const directory = await open(await scratchDirectory(t));
   t.after(() => directory.close());
   await directory.promise(membersOf(1, 2));

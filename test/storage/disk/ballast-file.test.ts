@@ -59,7 +59,7 @@ test('the ballast leaves the spare space that a running node needs', async (t) =
   assert.ok(ballast.missingBytes > 4 * MiB, 'the shortfall is reported');
 });
 
-test('the ballast lends space to open a database on a full disk, then reclaims it', async (t) => {
+test('shrinks the ballast file to open a database on a full disk, then restores it', async (t) => {
   const place = await onDisk(t, 100 * MiB);
   await place.ballast.cover(4 * MiB);
   const whole = place.size();
@@ -75,7 +75,7 @@ test('the ballast lends space to open a database on a full disk, then reclaims i
   assert.equal(place.disk.used, 3, 'each start reports the use of the ballast once');
 });
 
-test('ballast loans run one at a time, so their total may exceed the ballast', async (t) => {
+test('space is borrowed from the ballast one request at a time, so the total may exceed its size', async (t) => {
   const place = await onDisk(t, 100 * MiB);
   await place.ballast.cover(2 * MiB);
   place.disk.others = 100 * MiB - place.size();
@@ -89,7 +89,7 @@ test('ballast loans run one at a time, so their total may exceed the ballast', a
   await Promise.all([loan(), loan(), loan()]);
 });
 
-test('if a loan is too small, it is doubled, or the error states how much space to free', async (t) => {
+test('doubles the space borrowed from the ballast if needed, or reports how much space to free', async (t) => {
   const place = await onDisk(t, 100 * MiB);
   await place.ballast.cover(4 * MiB);
   place.disk.others = 100 * MiB - place.size();

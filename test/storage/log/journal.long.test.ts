@@ -72,7 +72,7 @@ test('small appends to 100 Raft groups share one fsync and survive a power cut',
   assert.equal(node.disk.find(RECORDS), undefined);
 });
 
-test('bypasses the journal for only two Raft groups, large writes or low disk space', async () => {
+test('bypasses the journal if there are only two Raft groups, a write is large or disk space is low', async () => {
   const two = await started(2);
   await two.appendToAll();
   assert.equal(two.node.disk.find(RECORDS), undefined);

@@ -86,7 +86,7 @@ test('a sealed segment can be read again after it was closed', async (t) => {
   }
 });
 
-test('settling leaves a table and an empty write-ahead log, so that opening is cheap', async (t) => {
+test('settling a segment leaves a table and an empty write-ahead log, so that opening is cheap', async (t) => {
   const { tableBytes, logBytes } = await settled(t, {});
   assert.ok(tableBytes >= 50_000, `${tableBytes}`);
   assert.equal(logBytes, 0);

@@ -32,7 +32,7 @@ test('the backlog of a group without consumers counts only matching events, afte
   assert.deepEqual([backlog, lag, skipped], [4, 4, 6]);
 });
 
-test('with a size limit, skips are counted without writing to the log', async () => {
+test('in a stream with maxBytes, events lost to retention are counted without writing to the log', async () => {
   const group = await TestGroup.create(MAILS);
   await group.run(group.stream.changeSettings({ maxBytes: 1e9 }));
   await group.append([...jobs(100), ...jobs(10, '/mails')]);

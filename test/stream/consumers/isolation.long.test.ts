@@ -30,7 +30,7 @@ test('a stuck namespace blocks no other, and its backlog takes neither memory no
   assert.deepEqual([backlog, skipped], [3, 79_998]);
 });
 
-test('the removed backlog of a stuck namespace is estimated if there is no time to read it', async (context) => {
+test('events of a stuck namespace that retention removes are estimated if counting takes too long', async (context) => {
   const group = await TestGroup.create();
   limitMemory(group);
   for (const job of jobs(20)) await group.append([...new Array(100).fill('/stuck'), job], 8000);

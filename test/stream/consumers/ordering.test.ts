@@ -63,7 +63,7 @@ for (const [name, settings] of Object.entries({ template: BY_ORDER, tag: BY_TAG 
   });
 }
 
-test('a new leader keeps the cursor of a key until it has read past all settled ranges', async () => {
+test("a new leader keeps a deferred key's cursor until it has read past all settled ranges", async () => {
   const group = await TestGroup.create({ ackTimeoutMs: 3_600_000 });
   const useMemory = (bytes: number): void => group.stream.consumers['options'].budget.groupMemory.changed(bytes);
   useMemory(LIMITS.groupsBytes);
@@ -97,7 +97,7 @@ test('events in flight keep their leases when the order changes, and block their
   assert.deepEqual([group.state.position, group.state.acknowledged], [6, 6]);
 });
 
-test('a wider filter delivers the events just before one that is in flight', async () => {
+test('widening the filter delivers newly matching events that precede an in-flight event', async () => {
   const filter = (...globs: string[]) => ({ filter: { ...GROUP_SETTINGS.filter, globs } });
   const group = await TestGroup.create(filter('/a'));
   await group.append(['/a', '/b', '/a']);
@@ -128,7 +128,7 @@ function keyOf({ order, orderBy }: GroupSettings, { event }: Delivery): string {
 }
 
 for (let seed = 1; seed <= scaled(6, 300); seed++)
-  test(`random changes of the order lose, repeat and overlap nothing (seed ${seed})`, async () => {
+  test(`random order changes cause no lost, repeated or overlapping deliveries (seed ${seed})`, async () => {
     const random = seededRandom(seed);
     const below = (count: number): number => Math.floor(random() * count);
     const group = await TestGroup.create({ ackTimeoutMs: 3_600_000, maxDeliveries: 1000 });

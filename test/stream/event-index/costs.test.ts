@@ -51,12 +51,12 @@ async function conflict(terms: QueryTerms) {
   return (await stream['conditions'].lookUp(compileConditions([{ ...terms, globs: [] }]))).brokenBy?.counter;
 }
 
-test('an idle index has few runs, and is smaller than the copies that it holds', () => {
+test('an idle index has few runs and takes less than twice the size of the event data', () => {
   assert.ok(runs >= 1 && runs <= 4, `${runs} runs`);
   assert.ok(sizeOf(files) < EVENTS * dataOf(0).length * 2, `${sizeOf(files)} bytes`);
 });
 
-test('a load of a subtree reads about one leaf per run, however it is written', async () => {
+test('loading a subtree reads about one leaf per run, whether given as a subtree or as globs', async () => {
   let total = 0;
   for (let account = 0; account < 40; account++) {
     const root = `/accounts/${account}`;
@@ -115,7 +115,7 @@ for (const [title, [query, expected, leavesMax]] of Object.entries(QUERIES)) {
   });
 }
 
-test('a load declines a large result, a wide glob and events that have no copy', async () => {
+test('load returns undefined for a large result, a wide glob or events not copied into the index', async () => {
   const through = stream.group.commitIndex;
   assert.equal(await stream.load(compileQuery({ tags: ['user:7'] }), { through, maxBytes: 1000 }), undefined);
   for (const terms of [{}, { globs: ['/accounts/*/none'] }, { tags: ['tenant'] }])

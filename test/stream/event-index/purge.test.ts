@@ -113,7 +113,7 @@ test('a purge that crashes at any step finishes when it is repeated', async () =
   }
 });
 
-test('a restart keeps the runs that a purge has reached, and deletes older ones that were put back', async () => {
+test('a restart keeps purged runs, and deletes pre-purge runs that reappear', async () => {
   const { cluster, stream, files, purge } = await withMarker();
   const old = new Map(files.files);
   await finished(cluster, stream.index.purge(purge));

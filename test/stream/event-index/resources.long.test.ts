@@ -80,7 +80,7 @@ test('rebuilds a missing index in the background, and a corrupt one when a query
   }
 });
 
-test('replaces the index of release 0.2.0, and scans the log until it can', async () => {
+test('rebuilds an index of release 0.2.0, and scans the log until the rebuild succeeds', async () => {
   const { cluster, files } = await filled();
   cluster.crash(1);
   const content = Buffer.alloc(600);

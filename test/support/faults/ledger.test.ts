@@ -15,7 +15,7 @@ function verify(rows: readonly Row[]): void {
   );
 }
 
-test('the mixed fault run detects each kind of violation', () => {
+test('the checker for mixed-fault runs detects each kind of violation', () => {
   const valid: Row[] = [
     ['/jobs/1', 'job'],
     ['/results', '', '1'],
