@@ -42,7 +42,7 @@ export async function runLoad(operation: Operation, options: LoadOptions): Promi
   const elapsedMs = (): number => performance.now() - startMs;
   let claimed = 0;
 
-  // The schedule is a counter, so an overloaded run needs no queue.
+  // Due operations are derived from a counter, so an overloaded run needs no queue.
   const work = async (): Promise<void> => {
     while (!ended.signal.aborted && elapsedMs() < durationMs) {
       const dueMs = Math.min(durationMs, intervalMs === undefined ? elapsedMs() : claimed++ * intervalMs);

@@ -138,7 +138,7 @@ function plainEvent(size: number): EventInput {
   return { namespace: `/bench/${randomBelow(NAMESPACES)}`, data: randomPayload(size) };
 }
 
-/** Appends the initial events and returns the actor id of each counter. */
+/** Appends the initial events. Returns the actor id of each event, indexed by its counter. */
 async function fill(
   client: FlotillaClient,
   { events, size, signal, onFilled }: WorkloadOptions,

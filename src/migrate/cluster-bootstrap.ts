@@ -18,7 +18,7 @@ export interface ClusterBootstrapOptions {
   readonly clusterId: string;
   /** Instances that the default stream's log records as removed. */
   readonly removed: readonly string[];
-  /** This node's replica of group 0. A replacement gets its state from the leader instead. */
+  /** This node's replica of group 0. If it replaces a lost replica, it gets its state from the leader instead. */
   readonly recovered: Pick<RecoveredGroup, 'replica'>;
   readonly logger: Logger;
   readonly onFatal: (error: unknown) => void;

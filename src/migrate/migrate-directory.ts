@@ -51,7 +51,8 @@ interface MemberFolder {
 
 /** Whether the identity was written by 0.1.0a, which had no keys, or by a migration that was interrupted. */
 export function needsMigration({ secret, migration, clusterId, predecessor }: Partial<NodeIdentity>): boolean {
-  // Only 0.1.0a keeps `predecessor` when it joins a cluster: it was started on an identity that 0.1.0b had replaced.
+  // Only 0.1.0a keeps `predecessor` after joining a cluster. Both fields together mean that it was started on an
+  // identity that 0.1.0b had replaced.
   const wasRolledBack = clusterId !== undefined && predecessor !== undefined;
   return secret === undefined || wasRolledBack || migration === 'started';
 }

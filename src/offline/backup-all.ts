@@ -16,12 +16,12 @@ import {
 } from './backup-list.js';
 
 /**
- * Without a majority, each stream first waits for a confirmation that never arrives, so several are copied
- * concurrently.
+ * Without a majority, each stream's backup first waits for a confirmation that never arrives, so several streams are
+ * copied concurrently.
  */
 const UNCONFIRMED_STREAMS_AT_ONCE = 16;
 /**
- * The minimum interval between writes of the list. It can be large, so it is not rewritten after every small stream.
+ * The minimum interval between writes of the stream list, which can be too large to rewrite after every small stream.
  */
 const LIST_INTERVAL_MS = 1000;
 

@@ -107,7 +107,9 @@ export async function erasedInRestore(
   };
 }
 
-/** Counters identify other events in another incarnation, so a list for the wrong stream must not be ignored. */
+/**
+ * Rejects a list of erasures for the wrong stream. The same counters identify different events in another incarnation.
+ */
 export function requireApplicable(folders: readonly BackupFolder[], exported: readonly ExportedErasure[] = []): void {
   const incarnations = new Set(folders.map((folder) => folder.requireManifest().incarnation));
   if (exported.length === 0 || exported.some(({ incarnation }) => incarnations.has(incarnation))) return;

@@ -44,7 +44,7 @@ export interface RecordsFile extends BackupFile {
 
 /** Lists a backup's contents. Unlisted files are ignored. */
 export interface BackupManifest {
-  /** Locks out older releases; see `guardFormatOf`. Default: 1. */
+  /** The format number, which keeps older releases from misreading the backup; see `guardFormatOf`. Default: 1. */
   readonly format?: number;
   readonly stream: string;
   /** The cluster id and the incarnation have 32 hexadecimal digits each. */
@@ -58,7 +58,10 @@ export interface BackupManifest {
   readonly begin: LogTail;
   readonly checkpoint: BackupFile;
   readonly files: readonly RecordsFile[];
-  /** The last erasure record that the files hold, and the last one that was applied to them. Absent if none. */
+  /**
+   * `erasureIndex` is the log index of the last erasure record in the files, and `purgedThrough` that of the last
+   * erasure applied to them. Each is absent if there is none.
+   */
   readonly erasureIndex?: number;
   readonly purgedThrough?: number;
 }

@@ -66,7 +66,8 @@ export function readBackupList(directory: string): Promise<BackupList | undefine
 
 export function writeBackupList(directory: string, list: BackupList): Promise<void> {
   const version = list.accounts === undefined ? FIRST_VERSION : versionRequiredByAccounts(list.accounts as Accounts);
-  // Release 0.2.0 reads only format 1 of this file, which is safe for version 4 because 0.1.0b restores no accounts.
+  // Release 0.2.0 reads only format 1 of this file. Format 1 is safe for version 4 accounts, because 0.1.0b restores
+  // no accounts.
   const format = guardFormatOf(version > VERSION_4 ? version : FIRST_VERSION);
   return replaceCheckedFile(nodeDisk, join(directory, LIST), { ...list, format });
 }

@@ -35,9 +35,9 @@ export interface DumpSink {
 
 /** Reports on events past the node's commit index. */
 export interface DumpedEnd {
-  /** True if `through` included such events. */
+  /** True if `through` included events past the commit index. */
   readonly beyondCommit: boolean;
-  /** True if such events were omitted. */
+  /** True if events past the commit index were omitted. */
   readonly leftOut: boolean;
 }
 
@@ -140,7 +140,10 @@ async function firstDelivered(log: StreamLog, commitIndex: LogIndex): Promise<Co
   return state.begin.firstCounter;
 }
 
-/** Includes erasures past the known commit index, which can be older than the node's last acknowledgement. */
+/**
+ * Returns the erasures that are not purged yet. This includes those past the known commit index, which can be older
+ * than the node's last acknowledgement.
+ */
 function unpurged(log: StreamLog): Promise<Erased | undefined> {
   const { begin, tail, state } = log.recovered;
   const { erasureIndex, appliedIndex } = StreamMachine.decode(state);

@@ -3,8 +3,8 @@ import { decodeErasure, type Erased, StreamMachine } from '../machine/stream/ind
 import type { Checkpoint, LogRecord } from '../wire/index.js';
 
 /**
- * Collects the erasures among some records. Unlike a replica, it leaves out the expired events, because a backup keeps
- * them. Returns undefined if there is no erasure.
+ * Collects the erasures in the given records. Unlike a replica, it does not count expired events as erased, because a
+ * backup keeps them. Returns undefined if there is no erasure.
  */
 export async function erasedBy(records: AsyncIterable<LogRecord>): Promise<Erased | undefined> {
   const sets: CounterSet[] = [];

@@ -48,7 +48,10 @@ export interface FoundSegment {
   readonly header: Found<SegmentHeader>;
   /** Missing if the segment is open. */
   readonly footer: Found<ContentsSummary>;
-  /** Missing before record 1, or if it was not due yet. Required in the first segment of a truncated log. */
+  /**
+   * Missing in the segment that starts at record 1, or if none was due yet. Required in the first segment of a
+   * truncated log.
+   */
   readonly checkpoint: Found<true>;
   /** Whether the log starts with this segment, according to the marker. */
   readonly isFirst: boolean;

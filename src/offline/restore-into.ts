@@ -20,7 +20,7 @@ export interface RestoreIntoOptions {
   readonly replicas?: number | undefined;
   /** Default: the end of the backup. */
   readonly point?: RestorePoint | undefined;
-  /** Erasures that the backup is too old to know of. Their events are not restored. */
+  /** Erasures made after the backup was taken. Their events are not restored. */
   readonly erasures?: readonly ExportedErasure[] | undefined;
   /** Called with the counter of the last event that is sent. */
   readonly onProgress?: (lastCounter: number) => void;

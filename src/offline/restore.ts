@@ -48,7 +48,7 @@ export interface RestoreOptions {
   readonly address?: string | undefined;
   /** Default: the end of the backup. */
   readonly point?: RestorePoint | undefined;
-  /** Erasures that the backup is too old to know of. Their events are not restored. */
+  /** Erasures made after the backup was taken. Their events are not restored. */
   readonly erasures?: readonly ExportedErasure[] | undefined;
   /** Called with the counter of the last event that is written. */
   readonly onProgress?: (lastCounter: number) => void;
@@ -169,7 +169,7 @@ async function sourcesIn(
     requireWithin(backup, point);
     const stream = all === undefined ? DEFAULT_STREAM : manifest.stream;
     const group = stream === DEFAULT_STREAM ? DEFAULT_GROUP : groupId(next++);
-    // Older backups record only the actual count, which may be low because the cluster was small.
+    // Older backups record only the actual replica count, which may be low because the cluster was small.
     const wanted = wantedReplicas ?? Math.max(replicas, LIMITS.streamReplicasDefault);
     sources.push({ backup, stream, group, wanted, initialSettings, incarnation: incarnationOf(clusterId, stream) });
   }

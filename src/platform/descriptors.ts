@@ -9,7 +9,7 @@ export function openFileLimit(): number | undefined {
 /** Returns undefined if the system cannot list the descriptors. */
 export function openFileCount(): number | undefined {
   try {
-    // The listing includes its own descriptor.
+    // Listing the directory uses one descriptor, which is not counted.
     return readdirSync(process.platform === 'linux' ? '/proc/self/fd' : '/dev/fd').length - 1;
   } catch {
     return undefined;

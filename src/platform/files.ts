@@ -31,7 +31,7 @@ async function whenNotInUse(change: () => Promise<void>): Promise<void> {
   }
 }
 
-/** How a file system without symbolic links, such as exFAT, refuses one. */
+/** The error codes of a file system without symbolic links, such as exFAT. */
 const NO_LINKS = ['EPERM', 'ENOTSUP', 'ENOSYS'];
 
 /** Makes a file readable under a second path. Windows gets a copy, because links need a privilege there. */

@@ -1,7 +1,10 @@
 import { open } from 'node:fs/promises';
 import { hasSystemCode, isMacOs, isWindows } from './system.js';
 
-/** How Windows refuses to flush a directory, for example on a network share. NTFS also journals directory changes. */
+/**
+ * The error codes with which Windows refuses to flush a directory, for example on a network share. NTFS journals
+ * directory changes anyway.
+ */
 const NO_DIRECTORY_FSYNC = ['EISDIR', 'EPERM', 'EACCES', 'EINVAL', 'ENOTSUP'];
 
 /** Makes all earlier creations, renames and removals in a directory durable. */

@@ -9,7 +9,7 @@ import { type Check, violationOf } from './violation.js';
 /** Libraries are loaded with the first schema, because most nodes never need them. */
 export const load: (name: string) => unknown = createRequire(import.meta.url);
 
-/** Ordered so that no single step loads all the modules. */
+/** The modules to load, ordered so that no single step loads all of them. */
 const PARTS = [
   'ajv/dist/compile',
   'ajv/dist/core',
@@ -36,9 +36,10 @@ const OPTIONS = { meta: false, validateSchema: false, strict: false, validateFor
 export function compilerWith(patterns: Patterns): Ajv.Ajv {
   const { Ajv: Compiler, _: code } = load('ajv') as typeof Ajv;
   const regExp = Object.assign((source: string) => patterns.compile(source), { code: 'pattern' });
-  // Optimizing takes four times as long as compiling. Without the loop, Ajv ignores a required property named "".
+  // Ajv's optimizer takes four times as long as compiling, so it is off. Without `loopRequired`, Ajv ignores a required
+  // property named "".
   const ajv = new Compiler({ ...OPTIONS, loopRequired: 1, code: { regExp, optimize: false } });
-  // Ajv takes quadratic time to declare outside values, so all checks share one.
+  // Ajv takes quadratic time in the number of external values that its code refers to, so all checks share one array.
   const checks: Check[] = [];
   const definition: Omit<Ajv.CodeKeywordDefinition, 'keyword'> = {
     error: { message: '', params: ({ params }) => code`{failure: ${params['failure']}}` },

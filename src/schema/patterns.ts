@@ -7,7 +7,7 @@ import { type Re2Pattern, translatePattern } from './pattern-syntax.js';
 
 interface Pattern {
   test(text: string): boolean;
-  /** Ajv treats patterns with the same string as one. */
+  /** Ajv uses this string as a cache key, so different patterns must return different strings. */
   toString(): string;
 }
 
@@ -58,7 +58,7 @@ function reversed(text: string): string {
   return [...text.replace(/\p{Cs}/gu, '\uFFFD')].reverse().join('');
 }
 
-/** Uses a set of one pattern, because only a set takes a memory limit. */
+/** Compiles the pattern as an RE2Set with one member, because only a set accepts a memory limit. */
 function compileSet({ text, lookaround }: Re2Pattern, source: string): Re2.RE2Set {
   const { RE2JS, RE2Set } = createRequire(import.meta.url)('re2js') as typeof Re2;
   const flags = lookaround === undefined ? 0 : RE2JS.LOOKBEHINDS;

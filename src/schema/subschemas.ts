@@ -7,7 +7,7 @@ import { SchemaError } from './schema-error.js';
 export interface Subschema {
   readonly place: string;
   readonly dialect: Dialect;
-  /** Set for the schemas `true`, `{}` and `false`. */
+  /** The result for every value, if the schema is `true`, `{}` or `false`. */
   readonly verdict: boolean | undefined;
   readonly assertions: Record<string, unknown>;
   readonly applied: Applied[];

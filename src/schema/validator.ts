@@ -24,9 +24,12 @@ interface Compiled {
 /** Keywords that this module evaluates instead of Ajv. */
 const OWN_ASSERTION = /^(?:const|enum|multipleOf|uniqueItems|m..Contains)$/;
 const OWN_APPLICATOR = /^(?:\$ref|contains|unevaluated.*)$/;
-/** Ajv would copy the property name, which may be long, for every failure inside these. */
+/**
+ * Keywords whose subschemas are compiled separately. Otherwise Ajv would copy the property name, which may be long, for
+ * every failure.
+ */
 const ANY_PROPERTY = /^(?:additional|pattern)Properties$/;
-/** The `unevaluated` keywords need the results of these. */
+/** Keywords whose results `unevaluatedItems` and `unevaluatedProperties` depend on. */
 const BRANCH = /^(?:anyOf|oneOf|if)$/;
 const LISTS_KEYS = /^(?:(?:additional|pattern|min|max)Properties|propertyNames)$/;
 

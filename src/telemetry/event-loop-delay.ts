@@ -6,7 +6,7 @@ const WINDOW_MS = 10_000;
 /** The sampling interval. Shorter stalls may be missed. */
 const SAMPLE_MS = 100;
 
-/** Each sample wakes the process, so it is sampled less often while it uses less than this share of a CPU. */
+/** Each sample wakes the process, so sampling slows down while the process uses less than this share of a CPU. */
 const IDLE_SHARE = 0.05;
 const IDLE_SAMPLE_MS = 500;
 

@@ -56,10 +56,10 @@ export async function completePlan(node: StoppedFolder, { clusterId, groups }: N
   await installStaged(node);
   for (const { group, incarnation } of groups) await renewIncarnation(node, group, incarnation);
   const incarnations = new Map(groups.map(({ group, incarnation }) => [group, incarnation]));
-  // The staged journal has no boot stamp.
+  // Drop `trackedBoot`, because the staged journal has no boot stamp to check against it.
   const { trackedBoot: __, ...untracked } = node.identity;
   await beginNewCluster({ ...node, identity: untracked }, { clusterId, incarnations });
-  // The replicas may come from survivors that saw the activation of a cluster version that this node missed.
+  // Use the newest format: the replicas may come from survivors that activated a cluster version that this node missed.
   const { promised: _, ...identity } = { ...node.identity, clusterId, format: NEWEST_GUARD_FORMAT };
   await writeIdentity(node.path, identity, node.disk);
   await removePlan(node.disk, node.path);

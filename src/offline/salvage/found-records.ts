@@ -27,7 +27,8 @@ export function examineRecord(bytes: Uint8Array): FoundRecord | undefined {
   const stored = viewOf(bytes).getUint32(CHECKSUM_AT, true);
   const actual = crc32(bytes.subarray(RECORD_HEADER_BYTES), crc32(bytes.subarray(0, CHECKSUM_AT)));
   if (stored === actual) return { record: openRecord(bytes), isIntact: true };
-  // Unless a corrupt body explains the mismatch, the fault may be in a header, so ids and timestamps cannot be trusted.
+  // Unless a corrupt batch body explains the checksum mismatch, a header may be corrupt, so ids and timestamps cannot
+  // be trusted.
   if (!consistentBatches(bytes)?.some((batch) => batch.header.count > 0 && !hasIntactBody(batch))) return undefined;
   const patched = Buffer.from(bytes);
   patched.writeUInt32LE(actual, CHECKSUM_AT);
@@ -55,7 +56,8 @@ export async function recordsInDatabase(path: string, first: number, last: numbe
       }
     }
   }
-  // A truncated record stays visible if its replacement is unreadable. The next record then shows that it is stale.
+  // A truncated record is still found if its replacement is unreadable. Drop it if the next record does not continue
+  // it.
   for (const [index, found] of [...records].sort(([left], [right]) => right - left)) {
     const next = records.get(index + 1);
     if (next?.isIntact && next.record.term > found.record.term && !continues(found, next)) records.delete(index);

@@ -99,7 +99,8 @@ async function writeBackup(path: string, log: SalvagedLog, stream: string, { clu
     const folder = await BackupFolder.open(path);
     if (folder.manifest !== undefined)
       throw invalidArgument(`${path} already holds a backup; specify an empty or new directory`);
-    // No running stream has this incarnation, so `flotilla backup` refuses to extend a log that may have gaps.
+    // Use a random incarnation that no stream has, so that `flotilla backup` refuses to extend a log that may have
+    // gaps.
     const incarnation = randomBytes(16).toString('hex');
     const checkpoint = encodeCheckpoint(checkpointOf(log, incarnation));
     const writer = await BackupWriter.begin({ folder, subject: { stream, clusterId, incarnation }, checkpoint });

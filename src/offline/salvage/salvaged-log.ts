@@ -52,7 +52,7 @@ export class SalvagedLog {
    * Yields an unbroken chain of records with their original indexes and counters. Placeholders fill the remaining gaps.
    */
   async *records(): AsyncGenerator<SalvagedRecord, void, undefined> {
-    // Any of the copies may be unpurged, so the erasures have to be found first.
+    // Any of the copies may still contain erased events, so collect the erasures first.
     this.erased ??= erasedBy(this.plainRecords());
     const erased = await this.erased;
     for await (const salvaged of this.unpurgedRecords())

@@ -54,7 +54,7 @@ export async function surveyCluster(sources: Sources): Promise<Survey> {
   const { state, hasGaps } = log
     ? await replay(log, sources)
     : { state: ClusterMachine.initial().state, hasGaps: true };
-  // If a deletion was lost, only the newest stream of that name is listed.
+  // If a deletion record was lost, a name can appear twice. Keep only the newest stream of each name.
   const streams = [...new Map(state.streams.map((entry) => [entry.name.toLowerCase(), entry])).values()];
   const listed = new Set([CLUSTER_GROUP, DEFAULT_GROUP, ...streams.map(({ group }) => group)]);
   const unlisted = [...new Set(folders.flatMap(({ names }) => groupIdsAmong(names)))].filter(
@@ -104,7 +104,7 @@ function preparedFor(
   const taken = new Set([DEFAULT_GROUP, ...groups.values()]);
   let free = state.nextGroup;
   while (taken.has(free)) free = groupId(free + 1);
-  // Placement needs a member. The recovery replaces it.
+  // Stream placement needs at least one member, so add a placeholder. The recovery replaces it.
   const members = state.members.length > 0 ? state.members : [{ actor: actorId(0), instance: '', address: '' }];
   return clusterMachineAt(appliedIndex, { ...state, members, nextGroup: groups.get(incarnation) ?? free });
 }

@@ -2,7 +2,9 @@ import { crc32 } from 'node:zlib';
 import type { Work } from '../../base/index.js';
 import type { BodyReader } from './batch-body.js';
 
-/** Tracing adds these to each call, so they differ between two attempts to append the same events. */
+/**
+ * The metadata keys that tracing adds to each call. Their values differ between two attempts to append the same events.
+ */
 const TRACE_CONTEXT: ReadonlySet<string> = new Set(['traceparent', 'tracestate', 'baggage']);
 
 const EVENTS_AT_ONCE = 128;
@@ -33,7 +35,7 @@ export function* digesting(body: BodyReader): Work<number> {
       data.byteLength,
     ];
     digest = crc32(JSON.stringify(fields), digest);
-    // zlib resets the checksum for an empty buffer without memory.
+    // Skip empty data: zlib resets the checksum if it is given an empty buffer with no backing memory.
     if (data.byteLength > 0) digest = crc32(data, digest);
     if ((position + 1) % EVENTS_AT_ONCE === 0) yield;
   }

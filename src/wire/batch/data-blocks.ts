@@ -32,7 +32,7 @@ export class DataBlocks {
   readonly column: Buffer;
   private readonly offsets: number[];
   private readonly blocks: (Uint8Array | undefined)[] = [];
-  /** Ranges that span several blocks, by their start. */
+  /** Cached ranges that span several blocks, keyed by their start offset. */
   private readonly joined = new Map<number, Uint8Array>();
 
   /** Throws INVALID_ARGUMENT unless the column has the right number of blocks. */

@@ -13,13 +13,13 @@ import { type Event, type EventId, withTags } from '../../event/index.js';
  */
 const NAMESPACE = 0;
 
-/** A counter and an actor. */
+/** The flag for a parent id, which is written as a counter and an actor id. */
 const PARENT = 1;
 const TYPE = 2;
 const CONTENT_TYPE = 4;
-/** A list of keys, each followed by its value. */
+/** The flag for metadata, which is written as a list of keys, each followed by its value. */
 const METADATA = 8;
-/** The most common content type takes no space. */
+/** The flag for the JSON content type, which is so common that its text is not stored. */
 const IS_JSON = 16;
 const DELIVER_AT = 32;
 const TAGS = 64;

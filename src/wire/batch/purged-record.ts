@@ -75,7 +75,7 @@ export function* purgingRecord(record: LogRecord, { through, counters }: Erased)
 const NO_DATA = new Uint8Array(0);
 const EVENTS_PER_YIELD = 512;
 
-/** Returns undefined if the batch has no erased event, or only blanks in their place. */
+/** Replaces a batch's erased events with empty placeholders. Returns undefined if none are left to replace. */
 function* withBlanks(batch: StoredBatch, counters: CounterSet): Work<Uint8Array | undefined> {
   const { baseCounter, count } = batch.header;
   const end = baseCounter + count;
@@ -87,7 +87,7 @@ function* withBlanks(batch: StoredBatch, counters: CounterSet): Work<Uint8Array 
 
   const events: NewEvent[] = [];
   for (let position = 0; position < count; position++) {
-    // The replicated schedule is derived from the delivery times, so blanks keep them too.
+    // The replicated schedule is derived from the delivery times, so placeholders keep them.
     const { deliverAt, delayMs } = reader.scheduleOf(position);
     const event = counters.has(baseCounter + position)
       ? { namespace: ERASED_NAMESPACE, data: NO_DATA }
@@ -101,7 +101,9 @@ function* withBlanks(batch: StoredBatch, counters: CounterSet): Work<Uint8Array 
   return encodePart(batch.header, body, checksum);
 }
 
-/** Returns undefined unless the part is a consumer group's progress with a webhook response or a namespace. */
+/**
+ * Removes webhook responses and namespaces from a consumer group's progress. Returns undefined if the batch has none.
+ */
 function withoutEventContent({ header, body }: StoredBatch): Uint8Array | undefined {
   if (header.flags !== PROGRESS_FLAG) return undefined;
   const progress = decodeProgress(body);

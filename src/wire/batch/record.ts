@@ -220,7 +220,10 @@ export function withOwnMemory(records: readonly LogRecord[]): readonly LogRecord
   });
 }
 
-/** Records that fill this fraction of one buffer are not copied. That is typical of large ones, cached together. */
+/**
+ * Records that fill at least this fraction of their buffer are not copied. That is typical of large records that arrive
+ * and are cached together.
+ */
 const TIGHT_SHARE = 7 / 8;
 
 function newerVersionError(what: string): FlotillaError {
@@ -330,8 +333,9 @@ export interface Checkpoint extends LogOrigin {
 }
 
 /**
- * All formats have the same keys. Release 0.1.0a reads only `legacy`, and 0.1.0b only `plain`. The others precede the
- * records in a restore, so that a node without that cluster version rejects them instead of misreading them.
+ * All formats have the same keys. Release 0.1.0a reads only `legacy`, and 0.1.0b only `plain`. In a restore, the
+ * checkpoint is sent before the records, so the later formats make a node without that cluster version reject the
+ * records instead of misreading them.
  */
 export const CHECKPOINT_FORMATS = { plain: 1, legacy: 2, version4: 3, version5: 4 } as const;
 const LINE_END = 0x0a;

@@ -13,7 +13,10 @@ export interface ErasureSelector {
   readonly filter: Filter;
 }
 
-/** Unlike an empty filter, this includes system namespaces, so that a copy can be erased by its id. */
+/**
+ * Matches every event. Unlike an empty filter, it includes system namespaces, so that a parked or dead-letter copy can
+ * be erased by its id.
+ */
 const EVERYTHING: Filter = { namespaces: { prefixes: [''], matches: () => true } };
 
 /** Throws INVALID_ARGUMENT if a term is invalid, or if nothing narrows the selection. */

@@ -15,7 +15,7 @@ export interface ScanTask {
   readonly beforeCounter: number;
   readonly backwards: boolean;
   readonly limit: number;
-  /** Within a gathered chunk, events ascend even in a backward read. */
+  /** In the `gathered` format, the events of a chunk are in ascending order even in a backward read. */
   readonly format: EventFormat | 'gathered';
   readonly incarnation: string;
 }
@@ -31,7 +31,7 @@ export interface EncodedEvents {
 }
 
 export interface ScanResult {
-  /** Returned to the caller, which needs no second copy to continue an incomplete scan. */
+  /** The task's input, transferred back so that the caller can continue an incomplete scan without keeping a copy. */
   readonly input: Uint8Array<ArrayBuffer>;
   readonly chunks: readonly EncodedEvents[];
   readonly isComplete: boolean;
@@ -49,8 +49,8 @@ export function runScan(task: ScanTask, nowMs: () => number = () => performance.
   let hasProgress = false;
   try {
     while (work.next().done !== true) {
-      // Restart the timer, because each continuation reopens its first batch. A slow batch would otherwise advance one
-      // event at a time.
+      // Restart the timer at the first event, because each continuation reopens its first batch. A batch that is slow
+      // to open would otherwise advance one event at a time.
       if (!hasProgress && scan.through !== undefined) [hasProgress, sinceMs] = [true, nowMs()];
       if (nowMs() - sinceMs >= LIMITS.scanSliceMs) break;
     }
