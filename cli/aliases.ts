@@ -61,7 +61,7 @@ export function withAliases(command: Command): Command {
   return command;
 }
 
-/** These commands only preview by default. An explicit --dry-run also overrides a confirmation. */
+/** Adds --dry-run to a command that previews by default. The flag overrides --yes-lose-events. */
 function addDryRun(command: Command): void {
   addAlias(command, '--dry-run', 'only preview, even with --yes-lose-events');
   command.hook('preAction', () => {

@@ -34,7 +34,7 @@ export function completionCommand(): Command {
 
 type Candidate = readonly [word: string, description?: string];
 
-/** Fixed words, by the placeholder of an option or argument. */
+/** The completions of options and arguments that take fixed values, keyed by their placeholder. */
 const WORDS: Readonly<Record<string, readonly string[]>> = {
   shell: SHELLS,
   order: ['namespace', 'all', 'none'],

@@ -8,8 +8,8 @@ import { checkRewrittenPaths } from './io/git-bash.js';
 import { ENVIRONMENT_PREFIX, Settings, unreadFlags, variableName } from './io/options.js';
 import { EXIT, warn } from './io/output.js';
 
-// Scripts override an option by repeating it. That is rejected only if the earlier value could have selected or
-// protected data, or stated a condition or a permission.
+// The patterns below list the options that a script may override by repeating them. Repeating any other option is
+// rejected, because its earlier value could have selected or protected data, or stated a condition or a permission.
 const CONNECTION = /^(?:host|port|context|ca|api-key|token|cluster-key|user|(?:new-)?password|secret)$/;
 const TUNING =
   /^(?:format|output|order|replicas|backoff.*|.*timeout|max-(?:deliveries|in-flight.*|per-minute|redirects))$/;
@@ -18,10 +18,10 @@ const READING = /^(?:consume|export|dump)$/;
 const RANGE = /^(?:limit|last|since|until|start.*|end-.*)$/;
 /** These commands run nodes, and read no FLOTILLA_CLIENT_ variables. */
 const SERVERS = /^(?:serve|dev)$/;
-/** All other server options can be overridden. */
+/** The server options that cannot be overridden by repeating them. */
 const FINAL_ON_SERVER = /^(?:config|max-token-age)$/;
 
-/** Commands that ignore --stream, and the subset for which relying on it would be harmful. */
+/** Commands that ignore --stream. `FAR_REACHING` is the subset that rejects it, because ignoring it could do harm. */
 const CLUSTER_WIDE = /^(?:cluster |(?:key|user) (?!create)|stream list|restore)/;
 const FAR_REACHING = /^(?:cluster (?:transfer|balance|drain|remove)|key revoke|user delete|restore)/;
 
@@ -97,7 +97,7 @@ const variablesOf = (command: Command): string[] => [
   ...command.commands.flatMap(variablesOf),
 ];
 
-/** Warns about environment variables that resemble one of the command's and belong to no other command. */
+/** Warns about likely typos: variables that resemble one of this command's variables and belong to no other command. */
 async function checkVariables(command: Command, allCommands: () => Promise<Command[]>): Promise<void> {
   const suffixOf = (variable: string): string => variable.replace(/^FLOTILLA_(?:CLIENT_)?/, '').toLowerCase();
   const own = variablesOf(command);

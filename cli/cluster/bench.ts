@@ -102,7 +102,7 @@ async function inTemporaryStream(settings: Settings, workload: Workload, plan: P
   });
   const run = async (client: FlotillaClient): Promise<LoadResult | undefined> => {
     const maxBytes = workload.fills ? undefined : STREAM_BYTES;
-    // Not interruptible: a creation in flight could overtake the deletion.
+    // Do not abort this call on Ctrl-C: a creation still in flight could take effect after the cleanup's deletion.
     await client.createStream(stream, { replicas: plan.replicas, maxBytes }).catch(async (error: unknown) => {
       if (error instanceof FlotillaError && error.uncertain) await deleteStream(client, stream);
       throw error;

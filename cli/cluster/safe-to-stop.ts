@@ -6,7 +6,7 @@ import { EXIT, printResult, warn, withProgress } from '../io/output.js';
 import { actorOf } from './actor-argument.js';
 import { StopCheck, type StopVerdict } from './stop-check.js';
 
-/** Long enough to see a busy replica keep pace, which takes two samples. */
+/** Long enough for the two samples that show whether a busy replica keeps pace with its leader. */
 const DEFAULT_WAIT_MS = 2000;
 const POLL_MS = 250;
 const SHOWN_REASONS = 20;

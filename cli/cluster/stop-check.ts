@@ -1,7 +1,7 @@
 import { FlotillaError } from '../../src/base/index.js';
 import type { Finding, FlotillaClient, NodeStatus, StreamInfo } from '../../src/client/index.js';
 
-/** The most committed entries that a replica may lack while it keeps pace with a busy leader. */
+/** The maximum number of committed entries that a replica may lag behind a busy leader and count as caught up. */
 const BUSY_LAG_ENTRIES = 64;
 const CONCURRENT_STREAMS = 16;
 
@@ -18,7 +18,8 @@ type ClusterCalls = Pick<FlotillaClient, 'status' | 'diagnose' | 'streams'> & {
 
 /**
  * Checks that all members except one are up, linked and caught up. It uses only calls that 0.2.0 also serves, so it can
- * guard an upgrade from that release. Call {@link run} repeatedly: a replica has caught up once any run has seen that.
+ * guard an upgrade from that release. Call {@link run} repeatedly: a replica counts as caught up once any run has found
+ * it caught up.
  */
 export class StopCheck {
   private readonly client: ClusterCalls;
@@ -37,7 +38,7 @@ export class StopCheck {
   async run(): Promise<StopVerdict> {
     const before = await this.memberProblems();
     const streams = before.length === 0 ? await this.sampleStreams() : [];
-    // With many streams, a member may have failed while they were sampled.
+    // Check the members again: with many streams, one may have failed while the streams were being sampled.
     const ofMembers = before.length === 0 ? await this.memberProblems() : before;
     if (ofMembers.length > 0) this.caughtUp.clear();
     return {
@@ -56,7 +57,9 @@ export class StopCheck {
     return findings.filter((finding) => this.blocks(finding)).map(({ evidence }) => evidence);
   }
 
-  /** Stopping the member cannot make its own failures worse. */
+  /**
+   * Whether a finding blocks the stop. The member's own failures do not, because stopping it cannot make them worse.
+   */
   private blocks({ severity, check, node }: Finding): boolean {
     // An upgraded member that is still building its index could not take over conditional appends at full speed.
     if (check === 'index') return node !== this.actor;
@@ -114,8 +117,8 @@ function problemsOfMember({ actorId, reachable, quarantinedReplicas = [] }: Node
 }
 
 /**
- * Under load, the slower follower may never show a lag of 0. A replica that has stalled is told apart by its lag, which
- * grows with every commit.
+ * Whether a replica keeps pace with a busy leader. Under load, the slower follower may never show a lag of 0, but only
+ * a stalled replica's lag grows with every commit.
  */
 function keepsPace(actor: number, earlier: StreamInfo | undefined, later: StreamInfo): boolean {
   const lagIn = (sample?: StreamInfo) => sample?.replicas.find(({ actorId }) => actorId === actor)?.lag ?? Number.NaN;

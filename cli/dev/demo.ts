@@ -25,7 +25,7 @@ export async function startDemo(
     if (!signal.aborted) print(`The demo's ${part} stopped: ${messageOf(error)}`);
   };
   await client.append(DECLINED.map(newOrder), { expectNone: ORDERS, signal }).catch(unless('CONDITION_FAILED'));
-  // The user may have changed the consumer group since the last run.
+  // The group may exist with settings that the user has changed since the last run, so ignore ALREADY_EXISTS.
   await client.group(GROUP, { glob: ORDERS }).create({ signal }).catch(unless('ALREADY_EXISTS'));
   // Deliveries fail whenever the user kills the leader, and are then redelivered.
   client

@@ -41,7 +41,9 @@ export function devCommand(): Command {
     });
 }
 
-/** FLOTILLA_CLIENT_ variables do not apply: one that was set for `inspect` must not start nodes in its directory. */
+/**
+ * Ignores FLOTILLA_CLIENT_ variables: a data directory that was exported for `inspect` must not be used to start nodes.
+ */
 function optionsOf(flags: DevFlags, command: Command): DevOptions {
   const integer = (flag: string, text: string, max: number): number => {
     const value = Number(text);
@@ -53,7 +55,8 @@ function optionsOf(flags: DevFlags, command: Command): DevOptions {
   return {
     nodes,
     portBase: integer('--port-base', flags.portBase ?? '3000', PORT_MAX - HTTP_OFFSET - nodes + 1),
-    // Not the default of `flotilla serve`, whose single node would gain peers and then depend on them.
+    // This differs from the default of `flotilla serve`, whose single node would otherwise gain peers and depend on
+    // them.
     dataDir: resolve(flags.dataDir ?? '.flotilla/dev'),
     demo: flags.demo === true,
     plain: flags.plain === true,

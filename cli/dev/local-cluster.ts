@@ -9,7 +9,7 @@ const POLL_MS = 100;
 export interface LocalNode {
   readonly layout: NodeLayout;
   readonly probe: Probe;
-  /** The current or last run. */
+  /** The node's current process, or its last one if it is stopped. */
   process: NodeProcess;
   isPartitioned: boolean;
   isRestarting: boolean;

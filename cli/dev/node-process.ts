@@ -32,7 +32,7 @@ export class NodeProcess {
     const log = openLog(layout.logPath);
     this.logStart = fstatSync(log).size;
     this.child = spawn(process.execPath, [...process.argv.slice(1, 2), ...serveArguments(layout)], {
-      // A single node has no --peer-addr flag to override the variable.
+      // Clear the variable, because a single node gets no --peer-addr flag that would override it.
       env: { ...process.env, [environmentName('peer-addr')]: '', [BLOCKED_PORTS]: JSON.stringify(blockedPorts) },
       stdio: ['ignore', log, log, 'ipc'],
       detached: true,

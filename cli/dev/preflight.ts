@@ -37,7 +37,7 @@ async function checkExistingNodes({ dataDir, nodes }: DevOptions): Promise<void>
   const { length } = await actorsIn(dataDir);
   if (length <= nodes) return;
   const problem = `${dataDir} contains the data of ${length} nodes; use --nodes ${length} or another --data-dir`;
-  // Further directories may belong to members that were removed or are started by hand.
+  // Fail only if no majority is possible. Extra directories may belong to removed or manually started members.
   if (nodes < 3 && 2 * nodes <= length) throw new Error(problem);
   warn(problem);
 }

@@ -23,7 +23,7 @@ export class StatusView {
   private readonly cluster: LocalCluster;
   private readonly screen: Screen;
   private readonly signal: AbortSignal;
-  /** A process has an entry once it has responded. */
+  /** The latest status of each node process. A process has an entry once it has responded. */
   private readonly statuses = new WeakMap<NodeProcess, proto.NodeStatus | undefined>();
   private selected = 0;
 
@@ -51,7 +51,7 @@ export class StatusView {
     this.draw();
   }
 
-  /** Returns a message if the key has an action. */
+  /** Performs the key's action on the node and returns a status message, or undefined if there is none. */
   private act(key: string, node: LocalNode): string | undefined {
     const { cluster, screen } = this;
     const { actor } = node.layout;

@@ -159,7 +159,10 @@ function listCommand(): Command {
   });
 }
 
-/** Replicas purge in log order, so an erasure is purged wherever a newer one is. */
+/**
+ * Lists the erasures with each replica's purge state. Replicas purge in log order, so a replica that has purged a newer
+ * erasure has also purged the older ones.
+ */
 async function withReplicas(client: FlotillaClient): Promise<{ erasure: Erasure; replicas: ReplicaPurge[] }[]> {
   const listed: { erasure: Erasure; replicas: ReplicaPurge[] }[] = [];
   for await (const erasure of client.erasures()) {

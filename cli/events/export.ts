@@ -52,7 +52,7 @@ async function omissionOf(
   try {
     for await (const events of client.readBatches({ ...read, glob: SYSTEM_GLOBS })) count += events.length;
   } catch (error) {
-    // The export itself may still succeed, or at least output the events before a corrupt one.
+    // These errors need not stop the export: it may still succeed, or output the events before a corrupt one.
     if (
       !(error instanceof FlotillaError) ||
       !['INVALID_ARGUMENT', 'PERMISSION_DENIED', 'DATA_LOSS'].includes(error.code)

@@ -149,7 +149,7 @@ class ImportRun {
     const { parentId } = event;
     const needsReceipt =
       parentId !== undefined && !this.job.keepParents && this.waitingIds.has(formatEventId(parentId));
-    // A parent has its new id only when its batch is acknowledged.
+    // A parent event's new id is known only once its batch is acknowledged.
     if (needsReceipt || isCallFull(this.waiting.length, this.waitingBytes, line.bytes)) await this.send();
     const newParent = this.newParentOf(event);
     const value = { ...event, parentId: newParent === undefined ? undefined : formatEventId(newParent) };

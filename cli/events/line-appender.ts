@@ -84,5 +84,5 @@ export class LineAppender<Answer> {
 /** Matches the event position in a rejection message. */
 const POSITION = /^events\[(\d+)\]/;
 
-/** Removed from rejection messages, because the lines before the rejected one are appended after all. */
+/** Text to remove from rejection messages, because the lines before the rejected one are still appended. */
 const ALL_OR_NOTHING = /; nothing was appended$/;

@@ -6,7 +6,7 @@ import { collect } from '../command-word.js';
 import { clientCommand, Settings, withClient, withReader } from '../io/options.js';
 import { Output, printResult } from '../io/output.js';
 
-/** A webhook is a consumer group too, so both families share some commands. */
+/** A webhook is also a consumer group, so `flotilla group` and `flotilla webhook` share some subcommands. */
 export const NOUNS = { group: 'consumer group', webhook: 'webhook' } as const;
 
 export type Family = keyof typeof NOUNS;

@@ -87,7 +87,7 @@ export function termsOf(filter: FilterTexts): string[] {
     values.map((value) => `${option} ${quoted(value)}`);
   const terms = [
     ...given('-n', glob),
-    // Only the APIs can set these two.
+    // Subtrees and templates have no flags. They can be set only through the APIs.
     ...given('subtree', subtree),
     ...given('template', templates),
     ...given('--exclude', exclude),

@@ -1,8 +1,9 @@
 import type { Command } from 'commander';
 
 /**
- * Options that a released command gained after their variable already had a meaning for other commands. A script that
- * exports FLOTILLA_CLIENT_LIMIT for `consume` must still get a complete `export`.
+ * Options that are not read from the environment, because they were added to a released command when their variable
+ * already applied to other commands. A script that sets FLOTILLA_CLIENT_LIMIT for `consume` must still get a complete
+ * `export`.
  */
 const FLAG_ONLY: readonly (readonly [commands: RegExp, options: string])[] = [
   [/^(?:produce|import|cluster (?:form|remove|transfer|drain)|group parked (?:replay|drop))$/, 'json'],

@@ -56,7 +56,7 @@ export function clientCommand(name: string, description: string, help: string): 
   return command;
 }
 
-/** The `list` command of a family. Its action reads {@link Settings.page}. */
+/** Creates a `list` subcommand. Its action reads {@link Settings.page}. */
 export function listingCommand(description: string, help: string): Command {
   return addPageOptions(clientCommand('list', description, help)).option('--json', 'print a JSON array');
 }
@@ -93,7 +93,7 @@ async function useContext(command: Command): Promise<void> {
   }
   const said = [...context].filter(([option]) => !OVERRIDING[option].some((each) => settings.isGiven(each)));
   for (const [option, value] of said) settings.fromContext(option, value);
-  // Checking for overrides must not mark those flags as read.
+  // The override check above read some flags. Reset the record, so that they can still be reported as unused.
   READ.set(command, new Set([...command.options.filter(({ long }) => long === '--context')]));
 }
 

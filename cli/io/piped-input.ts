@@ -11,7 +11,8 @@ export async function pipedInput(isExpected: boolean): Promise<boolean> {
   if (!(input.isFIFO() || input.isSocket() || (input.isFile() && input.size > 0))) return false;
   if (mayBeShared(input)) return isExpected;
   if (input.isFile()) return true;
-  // A shell pipe has a writer, which may be slow. Programs give their children idle sockets by default.
+  // Assume that a shell pipe will deliver data, because its writer may be slow. Do not assume that of a socket, which
+  // programs give their children by default.
   let found = isExpected && input.isFIFO();
   process.stdin.on('error', () => undefined);
   process.stdin.once('readable', () => {

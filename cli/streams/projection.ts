@@ -141,7 +141,7 @@ function seekCommand(): Command {
 async function reset(settings: Settings, name: string, run: (projection: Projection) => Promise<void>): Promise<void> {
   const filter = await filterOf(settings, { isStored: true });
   await withClient(settings, async (client) => {
-    // With a filter, a reset would create a projection whose name is mistyped.
+    // Check that the projection exists. With a filter, a reset would otherwise create one under a mistyped name.
     const { instance, state } = await client.projection(name).info();
     await run(client.projection(name, filter));
     if (instance === undefined && state !== 'failing')

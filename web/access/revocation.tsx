@@ -22,7 +22,7 @@ export function revocationQueryOf(values: Values): { pauseWebhooks?: boolean } {
   return values.text('pauseWebhooks') === '' ? {} : { pauseWebhooks: true };
 }
 
-/** A dialog that lists the webhooks of a removed account. It belongs to the card, because the account's row is gone. */
+/** A dialog that lists the webhooks of a removed account. The card owns it, because the account's table row is gone. */
 export function useRevocationDialog(): [dialog: VNode | undefined, onRevoked: OnRevoked] {
   const [shown, setShown] = useState<Revocation & { account: string }>();
   const onRevoked: OnRevoked = (account, revocation) => {

@@ -6,7 +6,7 @@ import { TextField } from '../ui/fields.js';
 import { Values } from '../ui/form.js';
 import { filterIn, isFiltered, NEWEST } from './read.js';
 
-/** A rare field appears only if the URL has its parameter. */
+/** The filter fields. One with `isRare` appears only if the URL has its parameter. */
 const FIELDS = [
   { name: 'glob', label: 'Namespace glob', placeholder: '/orders/**' },
   { name: 'exclude', label: 'Exclude', isRare: true },

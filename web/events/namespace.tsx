@@ -2,7 +2,7 @@ import type { VNode } from 'preact';
 import { href, useRoute } from '../state/route.js';
 import { entityOf } from './entity.js';
 
-/** Longer names may need to be shortened. */
+/** Namespaces longer than this may need to be shortened. */
 const SHORT_LENGTH = 20;
 
 /** A namespace that links to its entity's timeline. If space is short, it keeps its last component. */

@@ -9,7 +9,7 @@ import { formatBytes, shortId } from '../ui/format.js';
 import { Card } from '../ui/layout.js';
 import { formatHex, formatJson, isJson, paginate, type Token } from './payload-format.js';
 
-/** Laying out a megabyte of text at once would freeze the page. */
+/** The number of characters shown at a time. Laying out a megabyte of text at once would freeze the page. */
 const PART_LENGTH = 16_000;
 
 type View = 'JSON' | 'Text' | 'Hex';

@@ -24,7 +24,7 @@ export function isFiltered(filter: ReadQuery): boolean {
   return Object.values(filter).flat().some(Boolean);
 }
 
-/** Query changes that return to the newest page. */
+/** The query parameters that navigate back to the newest page. */
 export const NEWEST = { before: '', after: '' };
 /** The value of `after` for the oldest page. */
 export const START = 'start';

@@ -75,7 +75,8 @@ export class Tail {
     const watch = (): number => setTimeout(() => connection.abort(), SILENCE_MS);
     let watchdog = watch();
     let second = { endMs: 0, characters: 0 };
-    // The events that were requested with `last` are exempt, or large ones could make the tail jump forever.
+    // The events requested with `last` are exempt from the rate limit. Otherwise large ones could make the tail skip
+    // ahead forever.
     const exemptUntil = this.received + (this.start.last ?? 0);
     try {
       for await (const text of readText(this.stream, { ...this.filter, ...this.start }, 'text/event-stream', signal)) {
@@ -106,7 +107,7 @@ export class Tail {
     this.received++;
     if (row.id !== undefined) {
       this.start = { startAfter: row.id };
-      // A jump can land on an event that is already shown.
+      // After skipping ahead, the tail can receive an event that is already shown.
       if (row.id <= this.lastId) return;
       this.lastId = row.id;
     }

@@ -33,7 +33,7 @@ const COLUMNS: readonly Column<Row>[] = [
   { title: 'Error', class: 'fill', cell: ({ reason }) => <span class="error-text">{reason}</span> },
   { title: 'Attempts', class: 'number', cell: ({ attempts }) => attempts },
   { title: 'Parked', class: 'muted', cell: ({ parked }) => <Time value={parked} /> },
-  // The copy keeps the data after retention has deleted the original.
+  // The parked copy keeps the data after retention has deleted the original event.
   { title: 'Copy', cell: ({ copyId }) => <EventLink id={copyId} /> },
 ];
 

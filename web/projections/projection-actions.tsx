@@ -45,7 +45,7 @@ export function ProjectionActions({ path }: { path: Named }): VNode {
   );
 }
 
-/** Key it by the event, so that an open dialog cannot come to confirm another one. */
+/** Give this component the event id as its `key`, so that an open dialog never confirms skipping a different event. */
 export function SkipButton({ path, eventId }: { path: Named; eventId: string }): VNode {
   const skip = async (): Promise<string> => {
     await api.POST(`${PROJECTION}/skip`, { params: { path }, body: { eventId } });

@@ -10,7 +10,7 @@ export type QueryChanges = Readonly<Record<string, string | readonly string[] | 
 
 function parse(): Route {
   const [path = '', query = ''] = location.hash.slice(1).split(/\?(.*)/s);
-  // Segments become parts of API paths, in which a browser would resolve dots.
+  // Drop empty, `.` and `..` segments: they become part of API paths, in which a browser would resolve them.
   return {
     segments: path.split('/').filter((segment) => !/^\.{0,2}$/.test(segment)),
     query: new URLSearchParams(query),

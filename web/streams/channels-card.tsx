@@ -32,7 +32,7 @@ export function ChannelsCard({ stream, mayManage }: { stream: string; mayManage:
       where,
       ignoreCase: ignoreCase ? 'true' : '',
     };
-    // A read has no parameters for subtrees and templates.
+    // The read API has no parameters for subtrees and templates.
     return href(['streams', stream, 'events'], (filter.subtrees ?? filter.templates) ? { channel } : terms);
   };
   return (

@@ -7,7 +7,7 @@ const HISTORY_MS = 5 * 60_000;
 const WINDOW_MIN_S = 30;
 const HEIGHT = 220;
 
-/** These have enough contrast in both themes. */
+/** These colors have enough contrast in both themes. */
 const COLORS = ['#3b82f6', '#14b8a6'];
 const GRID_COLOR = '#8090a826';
 
@@ -23,7 +23,7 @@ export function withPoint<Point extends Timed>(history: readonly Point[] | undef
 interface ChartProps<Point> {
   readonly label: string;
   readonly points: readonly Point[];
-  /** Accessors by series name. */
+  /** A function for each series, by name, that returns its value at a point. */
   readonly series: Readonly<Record<string, (point: Point) => number | null>>;
   readonly format: (value: number) => string;
 }

@@ -43,7 +43,9 @@ interface FormButtonProps extends ButtonProps {
   readonly title?: string;
   readonly submit?: string;
   readonly canSubmit?: boolean;
-  /** A string closes the dialog and appears as a notification. An element replaces the form. */
+  /**
+   * Submits the form. A string result closes the dialog and appears as a notification. An element replaces the form.
+   */
   readonly run: (values: Values) => Promise<string | VNode>;
   readonly footer?: ComponentChildren;
   readonly children: ComponentChildren;

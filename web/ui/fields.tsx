@@ -51,7 +51,7 @@ export function TextArea({ label, name, hint, ...input }: TextProps & { rows?: n
 }
 
 interface SelectProps extends Labelled {
-  /** Labels by value. The first option is the default. */
+  /** The label of each value. The first option is the default. */
   readonly options: Readonly<Record<string, string>>;
   readonly onChange?: (value: string) => void;
 }
@@ -80,7 +80,7 @@ interface NumberProps extends Labelled {
 }
 
 export function NumberField({ initial, placeholder, units, defaultUnit, ...field }: NumberProps): VNode {
-  // An exact unit ensures that saving an untouched field does not change its value.
+  // Start with a unit that divides the value exactly, so that saving an untouched field does not change it.
   const [start] = useState(() => {
     const size = units?.findLast(([name, each]) => (initial ? initial % each === 0 : name === defaultUnit))?.[1] ?? 1;
     return { amount: initial ? String(initial / size) : '', unit: String(size) };

@@ -50,7 +50,7 @@ export function Table<Row>({ columns, rows, rowKey, empty, class: className }: T
   );
 }
 
-/** Buttons by label. A button without a target is disabled. */
+/** The link target of each button, by label. A button without a target is disabled. */
 export function Pager({ targets }: { targets: Readonly<Record<string, string | false | undefined>> }): VNode | null {
   if (!Object.values(targets).some(Boolean)) return null;
   return (
