@@ -36,7 +36,7 @@ const VARIANTS = {
   'heavy-writes': { about: 'loads while another client appends at full speed', hasWriter: true, works: ['load'] },
 };
 
-/** Appends the events, and returns the actor of each counter. */
+/** Appends the events. Returns the actor id of each event, indexed by its counter. */
 async function fill(client, { events, eventBytes, batchEvents, largeEvents }, names) {
   // A named producer never merges calls, so each call is exactly one batch.
   const producer = await client.openProducer('fill');

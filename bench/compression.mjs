@@ -41,7 +41,8 @@ async function slice(cluster, { calls, inFlight }, call) {
 }
 
 /**
- * Returns the medians as [plain, compressed], and the quartiles of the rate ratio. An extra first round is a warm-up.
+ * Returns the medians as [plain, compressed], and the quartiles of the rate ratio. One extra round runs first as a
+ * warm-up.
  */
 async function compare(cluster, sides, terms, call) {
   const pairs = [];

@@ -147,7 +147,7 @@ const produceLoads = LOADS.map((load) => ({
   name: load.load,
   run: (side) => produce(side, load, (elapsedMs) => elapsedMs >= SLICE_MS),
 }));
-// Consume before the heavy loads, because the nodes keep indexing their events long afterwards.
+// Measure reads before the heavy write loads, because the nodes keep indexing those events long afterwards.
 const loads = produceLoads
   .toSpliced(2, 0, { name: 'consume', prepare: fill, run: consume })
   .filter(({ name }) => wanted.length === 0 || wanted.some((part) => name.startsWith(part)));

@@ -17,7 +17,7 @@ const option = (name) => Number(values[name] ?? DEFAULTS[name]);
 
 const BATCH = 1000;
 const HOUR_MS = 3_600_000;
-/** The due events are spread over this time. */
+/** The delivery times of the due events are spread over this interval. */
 const SPREAD_MS = 5000;
 const data = Buffer.alloc(100, 'x');
 

@@ -61,7 +61,7 @@ try {
     outfile: join(folder, 'client.cjs'),
     bundle: true,
     metafile: true,
-    // The same library without native code.
+    // This entry point of msgpackr loads no native code.
     alias: { msgpackr: 'msgpackr/index-no-eval' },
     logOverride: { 'empty-import-meta': 'silent' },
     format: 'cjs',

@@ -25,7 +25,7 @@ type Scenario = (typeof SCENARIOS)[number];
 type Side = 'flotilla' | 'postgres';
 type Round = Record<Side, Figures>;
 
-/** Each of these figures is also compared with a standard figure of the same round. */
+/** Maps a figure to the baseline figure of the same round that it is also compared with. */
 const BASELINES: Readonly<Record<string, string>> = {
   'large: uncached loads/s': 'loads/s',
   'commands from 16 clients/s': 'commands/s',

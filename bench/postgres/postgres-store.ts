@@ -17,7 +17,7 @@ interface Pool {
 
 const pg: { Pool: new (options: object) => Pool } = createRequire(import.meta.url)('pg');
 
-/** The most connections of one session. Further calls wait in its pool. */
+/** The maximum number of connections per session. Further calls wait in the session's pool. */
 const CONNECTIONS = 16;
 
 /** The unique index serves loads, and rejects the second of two appends that expect the same version. */

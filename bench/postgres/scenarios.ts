@@ -30,7 +30,7 @@ type Operation = () => Promise<unknown>;
 const below = (limit: number): number => Math.floor(Math.random() * limit);
 const times = <Item>(length: number, create: (at: number) => Item): Item[] =>
   Array.from({ length }, (_, at) => create(at));
-/** Scatters the names, so that their order says nothing about their place in the log. */
+/** Scrambles the names, so that their sort order is unrelated to their position in the log. */
 const nameOf = (number: number): string => (Math.imul(number + 1, 0x9e3779b1) >>> 0).toString(16).padStart(8, '0');
 const account = (number: number): string => `/accounts/${nameOf(number)}`;
 
@@ -79,7 +79,9 @@ export class Run {
     await this.afterRestart();
   }
 
-  /** It has separate data, because commands would make the aggregates longer than in the standard loads. */
+  /**
+   * Measures loads beside a writer. It uses fresh data, because earlier commands would have lengthened the aggregates.
+   */
   async writer(): Promise<void> {
     await this.fill(this.sizes.events);
     const writer = this.store.connect({ inFlight: 1 });
@@ -182,7 +184,7 @@ export class Run {
     await this.measure('cached commands', () => session.command(account(below(aggregates))));
   }
 
-  /** The aggregates are counted from the end, where the cached commands have not made them longer. */
+  /** Runs commands from several clients. It uses the last aggregates, which the cached commands have not lengthened. */
   private async fromClients(name: string, clients: number, inFlight: number, aggregates: number): Promise<void> {
     const sessions = times(clients, () => this.store.connect({ inFlight }));
     const commandsOn = (count: number): Operation[] =>

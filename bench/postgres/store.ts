@@ -14,9 +14,9 @@ export interface Session {
   /** Fetches the event at a zero-based position of the initial data, and returns its amount. */
   get(position: number): Promise<number>;
   load(aggregate: string): Promise<number>;
-  /** Loads an aggregate and appends one event unless it has changed, and otherwise tries again. */
+  /** Loads an aggregate and appends one event, retrying if the aggregate has changed in between. */
   command(aggregate: string): Promise<void>;
-  /** Appends the first event of a name, on the condition that it has none. */
+  /** Claims a unique name: appends an event on the condition that the name has no events yet. */
   claim(name: string): Promise<void>;
   /** Only Flotilla has tags. */
   loadByTag?(tag: string): Promise<number>;

@@ -5,7 +5,7 @@ import { IsRegistered } from './customers.js';
 import { event, events, type Line, Refusal, type Store } from './events.js';
 import { Product } from './products.js';
 
-/** A command decides on up to 16 aggregates, and reserving needs the order and two for each line. */
+/** A command can use up to 16 aggregates, and a reservation needs one for the order and two for each line. */
 const LINES_MAX = 7;
 
 interface Cart {
@@ -28,7 +28,7 @@ export const Cart = events.aggregate('/carts/{customer}', {
 });
 
 export async function addItem(store: Store, customer: string, sku: string, quantity: number, options?: CommandOptions) {
-  // The product is only read, because a change of its stock need not repeat this command.
+  // The product is read outside the command, so that a change of its stock does not cause a retry.
   const { isListed, cents } = await store.aggregate(Product, { sku }).read();
   return await store.change(
     { cart: store.aggregate(Cart, { customer }), isRegistered: store.aggregate(IsRegistered, { customer }) },
@@ -50,7 +50,7 @@ export function removeItem(store: Store, customer: string, sku: string) {
     );
 }
 
-/** The new order is `receipt.state.lastOrder`, also if the call is repeated with its idempotency key. */
+/** The new order is `receipt.state.lastOrder`, even if the call is repeated with its idempotency key. */
 export function checkOut(store: Store, customer: string, options?: ChangeOptions) {
   const id = randomUUID();
   return store.aggregate(Cart, { customer }).change(({ lines }) => {

@@ -9,7 +9,7 @@ export const IsRegistered = events.aggregate('/customers/{customer}', {
   },
 });
 
-/** Selects events by their tag, so it spans all customers. */
+/** This aggregate selects events by tag, so it covers all customers. */
 const IsEmailTaken = events.aggregate(
   { tags: ['email'] },
   { initial: () => false, evolve: { '/customers/{customer}/registered': () => true } },
@@ -28,7 +28,7 @@ export function register(store: Store, customer: string, name: string, address: 
   });
 }
 
-/** The event comes first, so that read models delete their rows and no command adds more personal data. */
+/** Appends the event before erasing, so that read models delete their rows and no command adds more personal data. */
 export async function forget(store: Store, customer: string) {
   const receipt = await store.produce(event('/customers/{customer}/forgotten', { customer }));
   await store.erase({ tags: { customer } }, { reason: 'requested by the customer' });

@@ -1,4 +1,4 @@
-/** Everything that can happen in the shop. Amounts are in cents. */
+/** The shop's event definitions. Amounts are in cents. */
 import { type ClientOf, defineEvents, type InputOf } from 'flotilla/client';
 import { z } from 'zod';
 

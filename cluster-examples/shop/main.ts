@@ -8,7 +8,7 @@ import { startShop } from './shop.js';
 
 const { PORT = '8080', CONSOLE_PORT = '4000', DATA_DIR = '.flotilla/shop' } = process.env;
 
-/** Declines more than 100 euros. */
+/** A fake payment provider that declines charges above 100 euros. */
 const payments: Payments = {
   charge: async (order, cents) => ({ status: cents > 10_000 ? 'declined' : 'paid', charge: `charge-${order}` }),
   refund: async (charge) => console.log(`refunded ${charge}`),

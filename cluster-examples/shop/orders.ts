@@ -16,7 +16,7 @@ export const Order = events.aggregate('/orders/{id}', {
   evolve: {
     '/orders/{id}/placed': (_, { params, data }) => ({ ...params, ...data, status: 'placed' }),
     '/orders/{id}/reserved': (order) => ({ ...order, status: 'reserved' }),
-    // An aggregate sees a scheduled event at once. Only the order process gets it when it is due.
+    // An aggregate sees a scheduled event immediately. Only the order process waits until it is due.
     '/orders/{id}/deadline-set': (order) => order,
     '/orders/{id}/paid': (order) => ({ ...order, status: 'paid' }),
     '/orders/{id}/cancelled': (order) => ({ ...order, status: 'cancelled' }),

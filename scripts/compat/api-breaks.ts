@@ -1,6 +1,9 @@
 import { type ApiReport, CLASS, INTERNAL, type Members, type Shape } from './api-report.js';
 
-/** Whether programs pass a value in or receive it. An exported type can be either, so only removals count for it. */
+/**
+ * Whether programs pass a value in or receive it. An exported type can be used either way, so only removals from it
+ * count as breaking.
+ */
 type Direction = 'in' | 'out' | 'either';
 
 const OPPOSITE = { in: 'out', out: 'in', either: 'either' } as const;
@@ -57,7 +60,7 @@ class Comparison {
     if (typeof before !== 'string') return this.members(path, old, now, direction);
     const key = JSON.stringify([before, after, direction]);
     if (!this.results.has(key)) {
-      // A recursive type is compatible unless another of its members is not.
+      // Assume that a recursive reference is compatible, so that the type's other members decide the result.
       this.results.set(key, []);
       this.results.set(key, this.members(before.slice(1), old, now, direction));
     }

@@ -28,7 +28,10 @@ const ONLINE = [
   ],
 ];
 
-/** The commands that print JSON since 0.2.0. They run after `ONLINE`, because they change and delete its objects. */
+/**
+ * Commands whose JSON output was added in 0.2.0. They run after `ONLINE`, because they change and delete what it
+ * created.
+ */
 const ONLINE_LATER = [
   [
     'stream create spare',
@@ -53,7 +56,7 @@ const ONLINE_LATER = [
   ),
 ];
 
-/** These print nothing until the webhook's first delivery has failed. */
+/** Commands that print nothing until the webhook's first delivery has failed. */
 const EVENTUAL = /^(webhook attempts|group parked)/;
 
 const SECURE = [

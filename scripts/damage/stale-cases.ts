@@ -68,7 +68,10 @@ function ageOf(place: Place): 'recent' | 'early' {
   return /SEALED|FIRST/.test(place) ? 'early' : 'recent';
 }
 
-/** A sealed segment no longer changes, so its stale copy is from when it was open. */
+/**
+ * Resolves a location in the stale copy. A sealed segment never changes, so SEALED selects one that was open in the
+ * copy.
+ */
 function resolve(folder: string, copy: string, place: Place): string | undefined {
   const wasOpen = segmentNamed(copy, 'OPEN');
   return place.includes('SEALED') ? wasOpen && place.replace('SEALED', wasOpen) : folderAt(folder, place);

@@ -26,8 +26,9 @@ export interface StaleSample {
 }
 
 /**
- * Runs a cluster until the victim has acknowledged events that its stale copies lack, in a segment, in the journal and
- * in group 0. `lagging` is killed before these events, so a majority without them would need the victim's vote.
+ * Runs a cluster until the victim has acknowledged events that its stale copies lack: in a segment, in the journal and
+ * in group 0. `lagging` is killed before these events are appended, so only the victim's vote could elect a leader that
+ * lacks them.
  */
 export async function makeStaleSample(
   cluster: Cluster,

@@ -42,7 +42,7 @@ export async function lostNode(streams: number, print: (row: Record<string, unkn
 async function loseOne(cluster: Cluster, streams: number): Promise<Record<string, unknown>> {
   const isWhole = async (): Promise<boolean> => {
     const voters = await Promise.all(cluster.running.map(votingReplicasOn));
-    // Every node has `default`.
+    // Subtract the replica of `default`, which every node has.
     return voters.reduce((sum, count) => sum + count - 1, 0) === REPLICAS * streams;
   };
   await until('every replica is a voter', isWhole, LONG_WAIT);

@@ -124,8 +124,7 @@ export async function slowSync(cluster: Cluster, rounds: number, print: Print): 
   const tails = cluster.nodes.map((node) => new GlobTail(cluster, node));
   for (let round = 1; round <= rounds; round++) {
     const delayMs = DELAYS_MS[(round - 1) % DELAYS_MS.length] ?? 0;
-    // The fewer nodes are slow, the further the commit index runs ahead of them. If all are slow, that includes the
-    // leader.
+    // With fewer slow nodes, the commit index runs further ahead of them. If all nodes are slow, so is the leader.
     const nodes = cluster.nodes.slice(0, SLOW_NODES[(round - 1) % SLOW_NODES.length]);
     const slowest = await whileSlow(nodes, delayMs, EVERY, () => watch(cluster, producers, tails));
     const acknowledged = producers.reduce((sum, each) => sum + each.acknowledged.size, 0);

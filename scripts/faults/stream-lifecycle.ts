@@ -47,7 +47,8 @@ export async function streamLives(
       }
       await producers.stop();
       const texts: string[] = [];
-      // By default, a node without a leader returns only the events that it knows to be committed, which may be fewer.
+      // Use a confirmed read. By default, a node without a leader returns only the events that it knows to be
+      // committed.
       for await (const event of there.read({ consistency: 'confirmed' })) texts.push(event.text());
       for (const text of producers.acknowledged.keys()) assert.ok(texts.includes(text), `${name} has lost ${text}`);
       await there.close();
@@ -73,8 +74,8 @@ export async function streamLives(
 }
 
 /**
- * Retries until the operation succeeds. A failed attempt may have taken effect, in which case a retry fails with
- * `isDone`.
+ * Retries until the operation succeeds. A failed attempt may have taken effect, so the error `isDone` on a retry counts
+ * as success.
  */
 async function insist(attempt: () => Promise<unknown>, isDone: 'ALREADY_EXISTS' | 'NOT_FOUND'): Promise<void> {
   for (let attempts = 1; ; attempts++) {

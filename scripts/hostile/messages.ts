@@ -11,7 +11,7 @@ const SCHEMAS = requestSchemas(readFileSync(DESCRIPTOR_SET));
 /** The paths of all client and peer methods. */
 const PATHS = [...SCHEMAS.keys()];
 
-/** Any caller can remove events or members through these methods, so they get only unparsable messages. */
+/** Methods that remove events or members. Any caller may use them here, so they get only unparsable messages. */
 const OPERATORS = new Set(['/flotilla.v1.StreamService/SetStream', '/flotilla.v1.ClusterService/RemoveMember']);
 
 const DEPTH_MAX = 4;

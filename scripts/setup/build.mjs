@@ -136,7 +136,7 @@ async function bundleClient(root, made) {
     outfile: join(made, 'client.cjs'),
     bundle: true,
     packages: 'external',
-    // The same library without native code.
+    // This entry point of msgpackr loads no native code.
     alias: { msgpackr: 'msgpackr/index-no-eval' },
     format: 'cjs',
     platform: 'node',

@@ -17,8 +17,8 @@ export function installState(root) {
     if (path === '') continue;
     const present = installed.packages[path];
     if (present === undefined) {
-      // Ignore optional packages that npm skipped on purpose, such as another platform's binary. The stamp shows that
-      // npm has already processed this lockfile.
+      // Ignore optional packages that npm skipped on purpose, such as another platform's binary. The stamp file shows
+      // that npm has already processed this lockfile.
       if (entry.optional === true && (settled || !fitsPlatform(entry))) continue;
       return `${nameOf(path)} is missing`;
     }
@@ -50,7 +50,7 @@ export async function install(root, children) {
 }
 
 function fitsPlatform(entry) {
-  // Only npm can determine whether the libc matches, so rely on the stamp in that case.
+  // Only npm can determine whether the libc matches, so rely on the stamp file in that case.
   if (entry.libc !== undefined) return false;
   return allows(entry.os, process.platform) && allows(entry.cpu, process.arch);
 }
@@ -96,7 +96,8 @@ export function npmCommand() {
   if (starter !== undefined && /^np[mx]-cli\.js$/.test(basename(starter))) {
     return [process.execPath, join(dirname(starter), 'npm-cli.js')];
   }
-  // On Windows, `npm` is a batch file, which only a shell can start. Its packages are beside the program, not in lib.
+  // On Windows, `npm` is a batch file that needs a shell, so prefer npm-cli.js, which is next to node.exe instead of in
+  // lib.
   const isWindows = process.platform === 'win32';
   const beside = join(dirname(process.execPath), isWindows ? '.' : '../lib', 'node_modules/npm/bin/npm-cli.js');
   if (existsSync(beside)) return [process.execPath, beside];

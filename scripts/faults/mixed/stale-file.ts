@@ -13,8 +13,9 @@ import { BUSY_STREAMS, SETTLE_MS } from './workload.js';
 const WITHOUT_WITNESS_MS = 5000;
 
 /**
- * Restores a file or directory, alone or with its marker, from before the victim's last start. Only the victim and a
- * witness have the events in between, and the witness returns last. `stale` lists the restored paths.
+ * Replaces one of the victim's files or directories, alone or with its marker, with a copy from before its last start.
+ * Only the victim and one other node, the witness, have the events since that copy, and the witness restarts last.
+ * `stale` in the result lists the restored paths.
  */
 export async function restoreStaleFile(scene: FaultContext): Promise<object> {
   const { cluster, victim, random, workload } = scene;
@@ -73,7 +74,7 @@ function choosePaths({ random }: FaultContext, folder: string): string[] {
   return hasMarker && markerDraw < 0.5 ? [path, marker] : [path];
 }
 
-/** A deleted file differs too, unless its directory is also gone. */
+/** Whether a path differs from its copy. A deleted file counts as different, unless its directory is gone too. */
 function differs(copy: string, current: string): boolean {
   if (!existsSync(current)) return existsSync(dirname(current));
   if (statSync(copy).isDirectory()) return fingerprint(copy) !== fingerprint(current);
