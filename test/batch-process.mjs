@@ -7,7 +7,7 @@ import { FILE_MARKER } from './batch-reporter.mjs';
 import { compiledPath } from './compile.mjs';
 
 const OUTPUT_CHARACTERS_MAX = 20_000;
-/** The least time that a file gets to load, which includes starting the process. */
+/** The minimum timeout for loading a file, which includes starting the process. */
 const LOADING_TIMEOUT_MS = 300_000;
 const NODE_ARGUMENTS = [
   '--enable-source-maps',
@@ -66,7 +66,7 @@ class BatchProgress {
   /** The index of the file that is loading or running. */
   #current = 0;
   #startMs = performance.now();
-  /** The running test, after the tests that contain it. */
+  /** The stack of running tests, outermost first. */
   #running = [];
 
   constructor(files, onResult) {

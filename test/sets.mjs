@@ -6,7 +6,10 @@ const LONG = /^test\/(cluster|house|package)\/|\.(long|alone)\.test\.ts$/;
 /** The layers whose tests need no build. */
 const UNIT = /^test\/(base|event|grpc|machine|raft|raft-group|service|stream|testing|web|wire)\//;
 const SCALABLE = /^import .*\/(scale|fast-check)\.js';$/m;
-/** Top-level hooks and setup would last for the whole process, and the rest reads or changes process-wide state. */
+/**
+ * Matches files that need their own process: they have top-level hooks or setup, which would last for the whole
+ * process, or they read or change process-wide state.
+ */
 const PROCESS_WIDE =
   /^(before|after)(Each)?\(|^\w.*\b(await|sharedCluster)\b|process\.(env|memoryUsage|on)\b|open-resources|mock/m;
 /** Small enough that no long process is left running alone at the end. */

@@ -1,7 +1,7 @@
 /**
  * Preloaded into test processes. The test harness of Node 20 installs an async hook that records every promise, to
- * attribute uncaught errors to a test. That doubles the run time of tests that create millions of promises.
- * This shows the hook only the tests themselves. An uncaught error then fails the file instead of one test.
+ * attribute uncaught errors to a test. That doubles the run time of tests that create millions of promises. This file
+ * limits the hook to the tests themselves. An uncaught error then fails the file instead of one test.
  */
 const hooks = require('node:async_hooks');
 
@@ -18,7 +18,7 @@ if (process.versions.node.startsWith('20.') && process.argv[1]?.endsWith('batch.
       onResource?.(this.asyncId(), type, this.triggerAsyncId(), this);
     }
   };
-  // The harness keeps what it imports here; all other code gets the originals.
+  // The harness keeps the patched functions that it imports here. All other code gets the originals.
   require('node:test');
   Object.assign(hooks, { AsyncResource, createHook });
 }

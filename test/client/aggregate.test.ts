@@ -86,7 +86,7 @@ test('after a conflict, a command reloads its state with a confirmed read', asyn
   assert.deepEqual(reads(), [LOCAL, CONFIRMED, CONFIRMED]);
 });
 
-test('a command under endless contention backs off until it times out or is aborted', async () => {
+test('a command that keeps conflicting backs off until it times out or is aborted', async () => {
   const { counter, increment, loseFirst, states } = await start({ timeoutMs: 1500 });
   loseFirst(Number.POSITIVE_INFINITY);
   await assert.rejects(counter.change(increment), { code: 'CONDITION_FAILED', message: /for 1500 ms/ });

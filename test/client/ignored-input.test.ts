@@ -10,7 +10,7 @@ const EVENT = { namespace: '/a' };
 
 test('rejects an unknown key that would drop data, a filter, a limit, a condition or a permission', async () => {
   const client = new FlotillaClient();
-  // Nothing is sent even if a check is missing.
+  // Close the client first, so that nothing is sent even if a check is missing.
   await client.close();
   const typed = client.typed(defineEvents({ '/a': v.any() }));
   const cases: readonly (readonly [call: (given: never) => unknown, given: unknown, message: RegExp])[] = [

@@ -21,7 +21,7 @@ const CURRENT_PATH = join(ROOT, 'test/compat/relays.jsonl');
 /** Properties whose values are enumerations, and so part of the protocol too. */
 const ENUMERATIONS = /\.(kind|code|order|format|onUndeliverable|onViolation|consistency|pending|actions\[\])$/;
 
-/** Present only if a webhook happens to be running. `groups.show` covers the same type. */
+/** Properties that are present only if a webhook happens to be running. `groups.show` covers the same type. */
 const TRANSIENT = /^webhooks\..*\.members\[\]/;
 
 function read(path: string): RecordedCall[] {

@@ -23,7 +23,7 @@ export function referenceGlob(pattern: string): ((name: string) => boolean) | un
   return (name) => (name.startsWith('/$') && !pattern.startsWith('/$') ? false : expression.test(name));
 }
 
-/** A whole component without a leading dot. */
+/** Matches a whole component that has no leading dot. */
 const VISIBLE = '(?!\\.)[^/]*';
 
 /**

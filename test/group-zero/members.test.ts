@@ -1,4 +1,4 @@
-/** Members, addresses and versions in group 0, and how all Raft configurations are reconciled with them. */
+/** Tests members, addresses and versions in group 0, and how all Raft configurations are reconciled with them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, groupId, type Member, present } from '../../src/base/index.js';
@@ -246,7 +246,7 @@ test('a node stays in group 0 while an uncommitted configuration of a stream lis
   assert.deepEqual([removed.state, named(STREAM), named(CLUSTER_GROUP)], ['resolved', false, false]);
 });
 
-test('a node added to a stream after its removal from group 0 does not stay its leader', async () => {
+test("a node that a stream adds after its removal from group 0 does not remain the stream's leader", async () => {
   const cluster = await founded([4]);
   const leader = await led(cluster);
   const lagging = (leader % 3) + 1;

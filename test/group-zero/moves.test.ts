@@ -1,4 +1,4 @@
-/** Stream moves, with interleavings that a random search is unlikely to hit. */
+/** Tests stream moves in interleavings that a random search is unlikely to hit. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, FlotillaError, type GroupId, groupId, LIMITS, logIndex, present } from '../../src/base/index.js';
@@ -140,7 +140,7 @@ test('a leaving member stays in group 0 until the leader has created the replace
   assert.deepEqual(cluster.node(1).cluster.group.membership.voters, [1, 2]);
 });
 
-test('a member can leave while the least loaded member, with a single-replica stream, is down', async () => {
+test("a member can be removed while the least loaded member, which has a stream's only replica, is down", async () => {
   const cluster = new TestCluster({ founders: [1, 2, 3, 4, 5], reconciles: true, segmentRecords: 100 });
   await create(cluster, 'on-4', 1, [1, 2, 3, 5]);
   for (const name of ['a', 'b', 'c', 'd']) await create(cluster, name, 3, [4]);

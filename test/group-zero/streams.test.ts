@@ -136,7 +136,7 @@ test('a stream created with a writer never accepts events from others, even duri
       const stream = node.streams.get(group);
       if (stream !== undefined) fates.push(trackPromise(stream.submit(batch)));
     }
-    // Delay messages, so that a batch is submitted between any two of them.
+    // Delay messages, so that a batch is submitted between every two message deliveries.
     cluster.holds = () => true;
     await cluster.advance(1);
     cluster.deliver();

@@ -1,4 +1,4 @@
-/** What happens to the replicas and leaderships of members that are unreachable for a long time, or drained. */
+/** Tests what happens to the replicas and leaderships of drained members and of members that stay unreachable. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, groupId } from '../../src/base/index.js';

@@ -26,7 +26,7 @@ async function appendToBoth(client: FlotillaClient): Promise<void> {
 for (const name of ['standalone', 'killed']) {
   test(`a backup of the migrated fixture ${name} restores online and offline`, async (context) => {
     const fixture = new Unpacked(context, `a8c31cb/${name}`);
-    // The old release started the backup of `standalone`, so the test continues it in the same directory.
+    // The backup of `standalone` was started by the old release, so the test continues it in the same directory.
     const { folder } = name === 'standalone' ? new Unpacked(context, 'a8c31cb/backup') : fixture;
     const backupDirectory = join(folder, 'backup');
     const node = fixture.addNode(await freePort());

@@ -1,4 +1,7 @@
-/** Checks the key `derived` of a fixture: indexed reads, snapshots, projections and scheduled events. */
+/**
+ * Checks the `derived` section of a fixture's expected data: indexed reads, snapshots, projections and scheduled
+ * events.
+ */
 import assert from 'node:assert/strict';
 import type { CheckpointStore, Event, FlotillaClient } from '../../src/client/index.js';
 import {
@@ -11,7 +14,7 @@ import {
 } from './expected.js';
 import { toArray } from './fixtures.js';
 
-/** Checks every key. It runs the consumer groups and projections, so it works only once. */
+/** Checks the whole section. It runs the consumer groups and projections, so it can be called only once. */
 export async function assertDerived(
   client: FlotillaClient,
   derived: ExpectedDerived,

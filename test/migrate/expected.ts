@@ -6,7 +6,9 @@ import type { Event, EventInput, FlotillaClient, ReadOptions } from '../../src/c
 import { until } from '../support/until.js';
 import { FIXTURES, toArray } from './fixtures.js';
 
-/** The keys that need special handling. All others are compared directly; see test/fixtures/README.md. */
+/**
+ * The properties of a stream that need special handling. All others are compared directly; see test/fixtures/README.md.
+ */
 export interface ExpectedStream {
   readonly nextCounter: number;
   readonly lastId: string;
@@ -81,7 +83,7 @@ export function expectedOf(fixture: string): Expected {
   return expected;
 }
 
-/** Fails if the fixture of a new release describes something that no test checks yet. */
+/** Fails if the fixture of a new release has an expected property that no test checks yet. */
 export function assertNoOtherKeys(others: object): void {
   assert.deepEqual(Object.keys(others), [], 'no test checks these keys of the fixture');
 }

@@ -33,7 +33,7 @@ describe('configuration: defaults', () => {
       replaceAfterMs: 600_000,
       dataDirectory: resolve('.flotilla'),
       cacheBytes: 64 * 1024 * 1024,
-      // An eighth of the cache, which is less than 64 MiB.
+      // An eighth of the cache size, because that is below the usual 64 MiB.
       segmentBytes: 8 * 1024 * 1024,
       minFreeBytes: undefined,
       retention: {},

@@ -76,7 +76,7 @@ test('a store leaves the files of a directory that replaced its own untouched', 
   const dataDir = newDirectory();
   await using store = await open({ dataDir });
   await write(store, 'before');
-  // A copy has every path that the store could write to.
+  // Replace the directory with a copy, so that every path that the store could write to still exists.
   renameSync(dataDir, `${dataDir}-moved`);
   cpSync(`${dataDir}-moved`, dataDir, { recursive: true });
   const before = contentsOf(dataDir);

@@ -134,7 +134,7 @@ test('a restore up to an event or a time ends at a batch boundary', async (t) =>
   for (const [point, through, records] of [
     [{ kind: 'event', counter: 7 }, 9, 3],
     [{ kind: 'event', counter: 60 }, 60, 20],
-    // The first two of the three batches of a record.
+    // Restores the first two of a record's three batches.
     [{ kind: 'event', counter: 63, id: parseEventId('63.2', '') }, 66, 22],
     [{ kind: 'event', counter: 67, id: parseEventId('67.3', '') }, 67, 22],
     [{ kind: 'time', utcMs: 4999 }, 60, 21],

@@ -62,7 +62,7 @@ test('a single node with outdated files', async (t) => {
       assert.deepEqual(await eventCounts(t, node.dataDir), [2, 2, 2]);
     });
 
-  await t.test('does not serve a stream with an old marker and log, and the repair reports the loss', async (t) => {
+  await t.test('does not serve a stream whose marker and log are outdated, and repair reports the loss', async (t) => {
     const node = await changed('groups/2/marker', 'groups/2/segments');
     const running = await runNode(t, node.dataDir);
     await assert.rejects(linesOf(running.client({ stream: 'a' })), { code: 'DATA_LOSS', message: /flotilla repair/ });
@@ -99,7 +99,7 @@ test('a single node with outdated files', async (t) => {
     await assert.rejects(repairNode(node), outdated);
   });
 
-  await t.test('refuses an identity from before a repair that changed the cluster id', async (t) => {
+  await t.test('rejects an identity file from before a repair that changed the cluster id', async (t) => {
     const node = await changed('groups/1/marker');
     await repairNode(node);
     await eventCounts(t, node.dataDir);

@@ -1,4 +1,4 @@
-/** The local cluster and OpenTelemetry guides, run from the packed package. */
+/** Runs the local cluster and OpenTelemetry guides with the packed package. */
 import assert from 'node:assert/strict';
 import { readdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

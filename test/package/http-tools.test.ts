@@ -1,4 +1,4 @@
-/** The HTTP API with third-party tools: an OpenAPI linter, a client generator and the CloudEvents SDK. */
+/** Tests the HTTP API with third-party tools: an OpenAPI linter, a client generator and the CloudEvents SDK. */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -27,7 +27,7 @@ type Install = (cwd: string, specifier: string) => Promise<unknown>;
 const withNpm: Install = (cwd, specifier) =>
   run('npm', ['install', '--prefer-offline', '--no-audit', '--no-fund', specifier], { cwd });
 
-/** Follows the manual, including its advice for the error about a git URL. */
+/** Installs with pnpm as the manual describes, including its workaround for the error about a git URL. */
 const withPnpm: Install = async (cwd, specifier) => {
   const tools = join(cwd, '..', 'pnpm');
   await run('npm', ['install', '--prefix', tools, '--prefer-offline', '--no-audit', '--no-fund', PNPM]);

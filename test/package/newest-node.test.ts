@@ -1,4 +1,4 @@
-/** Behavior that depends on the version of Node.js. */
+/** Tests behavior that depends on the version of Node.js. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-/** cluster-examples/projection, run from the packed package against a real PostgreSQL server. */
+/** Runs cluster-examples/projection with the packed package against a real PostgreSQL server. */
 import assert from 'node:assert/strict';
 import { copyFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';

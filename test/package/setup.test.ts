@@ -322,7 +322,7 @@ class Checkout {
     for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk: Buffer) => chunks.push(chunk));
     const ended = new Promise<number | NodeJS.Signals>((done, failed) => {
       child.once('error', failed);
-      // Not `close`: a child of a killed setup holds the pipes open.
+      // Wait for `exit` instead of `close`, because a child of a killed setup holds the pipes open.
       child.once('exit', (code, signal) => done(code ?? signal ?? 'SIGKILL'));
     });
     return { process: child, output: () => Buffer.concat(chunks).toString('utf8'), ended };

@@ -1,4 +1,4 @@
-/** cluster-examples/shop, compiled, tested and started with the packed package. */
+/** Compiles, tests and starts cluster-examples/shop with the packed package. */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

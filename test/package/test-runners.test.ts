@@ -1,4 +1,4 @@
-/** The embedded store and the test kit of the installed package, in programs and under each test runner. */
+/** Tests the installed package's embedded store and test kit, in plain programs and under each test runner. */
 import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -53,7 +53,7 @@ test('a node waits until it has itself reported the set of founders for a full r
   assert.equal(nextStep(round({ told: [ONE] })).kind, 'wait');
 });
 
-test('a node waits for a silent address and reports it', () => {
+test('a node waits for an unresponsive peer address and reports it', () => {
   assert.deepEqual(nextStep(round({ silent: [SILENT_THREE] })), {
     kind: 'wait',
     reasons: ['no answer from node3:1', 'to stop waiting, run: flotilla cluster form --without node3:1'],
@@ -71,14 +71,14 @@ test('a node promises to found the cluster without an unresponsive address that 
   );
 });
 
-test('an optional address that responds counts as a normal founder', () => {
+test('a node at an optional address counts as a normal founder if it responds', () => {
   const step = nextStep(
     round({ without: ['node3:1'], nodes: [node(TWO, [ONE, TWO]), node(THREE, [ONE, TWO, THREE])] }),
   );
   assert.equal(step.kind, 'wait', 'node 2 has not contacted it');
 });
 
-test('a cluster never forms unless the reachable nodes outnumber the silent ones', () => {
+test('a cluster never forms unless the reachable nodes outnumber the unresponsive ones', () => {
   const silent = ['node3:1', 'node4:1'].map((address) => ({ address, reason: `no answer from ${address}` }));
   const step = nextStep(round({ silent, without: ['node3:1', 'node4:1'] }));
   assert.ok(step.kind === 'wait' && /do not outnumber the 2/.test(step.reasons.join()));

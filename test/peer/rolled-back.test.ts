@@ -1,4 +1,4 @@
-/** Rollback detection from a peer's recorded boots, and fetching records from other members. */
+/** Tests rollback detection from a peer's recorded boot counters, and fetching records from other members. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, LIMITS, logIndex, type Member } from '../../src/base/index.js';

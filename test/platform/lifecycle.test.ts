@@ -1,4 +1,4 @@
-/** Takes a store through its whole life under the file system rules of Windows and macOS. */
+/** Runs a store and the offline tools under the file system rules of Windows and macOS. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';

@@ -26,7 +26,7 @@ test('reading the file limit on macOS makes no DNS lookups', needsPosix('resourc
   assert.equal(Reflect.get(report, 'excludeNetwork'), before);
 });
 
-test('Windows has no file limit, so no report is made', (t) => {
+test('Windows has no file limit, so no diagnostic report is generated to read it', (t) => {
   const { mock } = t.mock.method(process.report, 'getReport');
   pretendPlatform(t, 'win32');
   assert.equal(openFileLimit(), undefined);

@@ -1,4 +1,4 @@
-/** Checkpoints whose encoding spans several event loop iterations, while more records are applied. */
+/** Tests checkpoints whose encoding spans several event loop iterations, while more records are applied. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { counter, groupId, type LogIndex, logIndex, term } from '../../src/base/index.js';

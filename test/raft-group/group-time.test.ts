@@ -1,4 +1,4 @@
-/** How a Raft group derives the current time from its voters' clocks. */
+/** Tests how a Raft group derives the current time from its voters' clocks. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type ActorId, actorId, LIMITS } from '../../src/base/index.js';

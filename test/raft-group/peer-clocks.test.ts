@@ -1,4 +1,4 @@
-/** How a node measures its peers' clocks. */
+/** Tests how a node measures its peers' clocks. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, LIMITS, present } from '../../src/base/index.js';

@@ -214,7 +214,7 @@ test('a membership change or a leadership transfer wakes the Raft group', () => 
   assert.deepEqual(other.leaders, [2]);
 });
 
-test("a follower woken by a client does not restart its timeout if the leader's node is silent", () => {
+test("a follower woken by a client keeps its election deadline if the leader's node is silent", () => {
   const cluster = quiescedCluster();
   cluster.cut(1);
   for (const survivor of [2, 3]) {

@@ -123,7 +123,7 @@ test('close does not wait for a peer that has stopped responding', async (contex
   proxy.cut();
   await assert.rejects(call);
   client.close();
-  // The cut keeps the proxy's two sockets and the server's socket open.
+  // The link is cut, so the proxy's two sockets and the server's socket stay open.
   const behind = 3;
   await untilReleased({
     ...all,

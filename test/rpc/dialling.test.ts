@@ -19,7 +19,7 @@ test('a channel that keeps reconnecting to a closed port retains only its newest
   }
   collect();
   const kept = sockets.filter((socket) => socket.deref() !== undefined).length;
-  // The last one or two may still be on the stack.
+  // The last one or two sockets may still be referenced from the stack.
   assert.ok(kept <= LIMITS.openSocketsPerChannel + 2, `${kept} of ${sockets.length} sockets are still referenced`);
   dialling.destroySockets();
   assert.throws(() => connect(address), /the connection is closed/);

@@ -53,7 +53,7 @@ const FAILING_CALLS: Partial<Record<ErrorReason, () => unknown>> = {
 };
 
 for (const [reason, call] of Object.entries(FAILING_CALLS))
-  test(`a node reports ${reason}, in the words that earlier clients look for`, () => {
+  test(`a node reports ${reason} with the message text that earlier clients match`, () => {
     assert.throws(call, (error: FlotillaError) => {
       assert.equal(error.reason, reason);
       assert.equal(errorFromRecord({ code: error.code, message: error.message }).reason, reason);

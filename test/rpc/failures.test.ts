@@ -178,7 +178,7 @@ test('an unknown method and an unknown service are UNIMPLEMENTED', async (contex
   });
 });
 
-test('a closed port is UNREACHABLE', async () => {
+test('a call to a closed port fails with UNREACHABLE', async () => {
   const port = await closedPort();
   const client = new RpcClient(proto.EventServiceDefinition, `127.0.0.1:${port}`);
   await assert.rejects(client.unary('append', appendRequest('')), {
@@ -190,7 +190,7 @@ test('a closed port is UNREACHABLE', async () => {
   client.close();
 });
 
-test('a host that never responds is UNREACHABLE at the deadline', async (context) => {
+test('a call to a host that never responds fails with UNREACHABLE at the deadline', async (context) => {
   const silent = createServer();
   silent.listen(0, '127.0.0.1');
   await new Promise((resolve) => silent.once('listening', resolve));
@@ -203,7 +203,7 @@ test('a host that never responds is UNREACHABLE at the deadline', async (context
   await assert.rejects(client.unary('append', appendRequest(''), { timeoutMs: 100 }), { code: 'UNREACHABLE' });
 });
 
-test('an unknown host is UNREACHABLE', async (context) => {
+test('a call to an unknown host fails with UNREACHABLE', async (context) => {
   failLookups(context);
   const client = new RpcClient(proto.EventServiceDefinition, 'no-such-host.invalid:3000');
   context.after(() => client.close());

@@ -26,7 +26,7 @@ test('one account cannot take all connections', () => {
   call('a');
 });
 
-test('forwarded calls on separate connections do not use the share of peer links', () => {
+test('forwarded calls on their own connections do not count against the limit for peer links', () => {
   const connections = new GrpcConnections({ budget });
   const node = unrestricted('node');
   const forward = (connection = connections.port.of(new Socket())) => connections.admit(connection, 'forwarded', node);

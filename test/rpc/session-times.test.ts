@@ -1,4 +1,4 @@
-/** The server's lower bound on when a request was sent, which must account for delays in transit. */
+/** Tests the server's lower bound on when a request was sent, which must account for delays in transit. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { RpcClient } from '../../src/rpc/index.js';

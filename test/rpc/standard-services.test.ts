@@ -15,7 +15,7 @@ function openRaw(address: string): Client {
 
 const same = (value: Buffer): Buffer => value;
 
-/** Not the link in node_modules/.bin, which Windows cannot start without a shell. */
+/** Avoids the link in node_modules/.bin, which Windows cannot start without a shell. */
 const BUF = 'node_modules/@bufbuild/buf/bin/buf';
 
 test('reflection lists the Flotilla services', async (context) => {

@@ -128,7 +128,7 @@ test('waits for a new leader if the one that the replicas report is unresponsive
   assert.equal(await answered, 3);
 });
 
-test('trusts an unresponsive leader if the other replicas keep reporting it', async () => {
+test('accepts an unresponsive node as leader if the other replicas keep reporting it as leader', async () => {
   const nodes = new Nodes();
   await nodes.cluster.elect(2);
   nodes.silent.add(2);

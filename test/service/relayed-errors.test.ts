@@ -1,4 +1,4 @@
-/** Errors that a leader returns to a producer or consumer through another node. */
+/** Tests errors that a leader returns to a producer or consumer through another node. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError } from '../../src/base/index.js';

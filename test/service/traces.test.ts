@@ -141,7 +141,7 @@ test('rejects an invalid trace request and names the field', async () => {
 
 test('a restricted caller gets the same trace if all events are visible, but after a delay', async () => {
   const limited: Caller = { principal: 'test', permissions: [{ actions: ['read'], streams: [], namespaces: ['/n'] }] };
-  // The second trace is larger than the service buffers at a time.
+  // The second trace is larger than the service's buffer.
   for (const cluster of [await streamOf(TREE), await streamOf([0, ...new Array(300).fill(1)], 't'.repeat(200))]) {
     const beganMs = performance.now();
     const answer = await traceOf(cluster, {}, limited);

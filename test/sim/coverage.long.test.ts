@@ -55,7 +55,10 @@ const SHARES: Partial<Record<keyof Figures, number>> = {
   agedOut: 0.05,
 };
 const ELECTIONS_LEAST = 3;
-/** The number of seeds that may have too few elections by chance. Each must reach the minimum with twice the steps. */
+/**
+ * The number of seeds that may have too few elections by chance. Each must reach the minimum when rerun with twice the
+ * steps.
+ */
 const CALM_SEEDS_MAX = 3;
 
 /** Runs the seeds through the built CLI. Rejects with the messages of any invariant violations. */

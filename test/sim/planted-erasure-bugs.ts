@@ -52,7 +52,7 @@ export const PLANTED_ERASURE_BUGS: Readonly<Record<string, Planted>> = {
       };
     }),
   ),
-  /** A replay of the purged log then remembers other digests for the producers' batches. */
+  /** A replay of the purged log then computes different digests for the producers' batches. */
   'a purge drops the original digests': planted({
     started(_, storage) {
       const { repairs } = storeOf(storage).log;

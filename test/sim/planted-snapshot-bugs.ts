@@ -3,7 +3,10 @@ import { DEFAULT_GROUP } from '../../src/stream/index.js';
 import type { Checkpoint } from '../../src/wire/index.js';
 import type { Planted } from './planted-bug.js';
 
-/** With fewer steps, snapshots are so rare that any change to the simulator would cause a seed search of minutes. */
+/**
+ * With fewer steps, snapshots are so rare that any change to the simulator would force a search of minutes for a new
+ * seed.
+ */
 const STEPS = 20_000;
 
 /** Bugs in the content and installation of snapshots. */

@@ -3,7 +3,7 @@ import { readSlots, TwoSlotFile } from '../../src/storage/disk/index.js';
 import { type JournalMarker, journalMarkerPath } from '../../src/storage/log/journal-file.js';
 import type { Planted } from './planted-bug.js';
 
-/** Defeats one check by rewriting the journal's marker before each start. */
+/** Returns a bug that disables one stale-file check by rewriting the journal's marker before each start. */
 function rewritesJournalMarker(rewrite: (marker: JournalMarker, boot: number) => JournalMarker): PlantedBug {
   return {
     concernsStaleFiles: true,

@@ -87,7 +87,7 @@ test('a retried batch keeps its ids even though its own event now violates its c
   assert.equal(await submitted(cluster, 2, '/twice', { ...none('/twice'), stamp: next }), '2');
 });
 
-test('conditions ignore removed events, and fail with POSITION_REMOVED if `after` names one', async () => {
+test('conditions ignore removed events, and fail with POSITION_REMOVED if `after` is a removed event', async () => {
   const cluster = new TestCluster();
   await cluster.elect(1);
   for (const namespace of ['/old', '/b', '/c', '/d']) await submitted(cluster, 1, namespace);

@@ -285,7 +285,7 @@ test('does not redeliver an event whose acknowledgement is pending during a cons
   assert.equal((await join(cluster, 1, 1)).deliveries.length, 0);
 });
 
-test('consumer groups that are stuck on many small events leave memory for others', async () => {
+test('consumer groups that are stuck on many small events leave memory for other groups', async () => {
   const cluster = await withGroup();
   const data = new Uint8Array(0);
   void cluster.stream(1).submit(packBody(Array.from({ length: 50_000 }, () => ({ namespace: '/a', data }))));

@@ -183,7 +183,7 @@ test('the leader does not keep rereading its disk for an unreachable follower', 
     trackPromise(cluster.stream(1).submit(batch(3, 100)));
     await cluster.settle();
   }
-  // The index reads these records once.
+  // Let the index read these records first, so that its reads are not counted.
   await cluster.advance(1);
   const before = cluster.node(1).storage.readRequests;
   await cluster.advance(100);

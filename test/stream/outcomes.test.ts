@@ -81,7 +81,7 @@ test('if no new leader appears in time, waiting batches are rejected and later o
   assert.equal(late.code, 'NO_LEADER');
 });
 
-test('a batch behind an unresolved one is rejected instead of forwarded, to preserve order', async () => {
+test('a batch that follows one with a pending outcome is rejected, not forwarded, to preserve order', async () => {
   const cluster = await elected();
   cluster.cut(1);
   const first = trackPromise(cluster.stream(1).submit(batch()));

@@ -187,7 +187,7 @@ test('a batch gets its receipt if retention removes it while its dead letters ar
   assert.deepEqual(deadLetters.value, []);
 });
 
-test("a consumer group continues if retention removes its cursor's record but no unread event", async (t) => {
+test('a consumer group continues if retention removes the record at its cursor but no unread event', async (t) => {
   const { cluster, stream, append, keepFrom } = await leaderWithEvents(t, '/a', '/a');
   const { group, budget } = stream['options'];
   const feed = new Feed({ group, index: stream.index, turns: budget.turns }, groupAt(0));

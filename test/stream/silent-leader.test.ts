@@ -1,4 +1,4 @@
-/** How a node handles requests while it cannot receive from the leader or send to it. */
+/** Tests how a node handles requests while it cannot receive from the leader or send to it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { logIndex } from '../../src/base/index.js';

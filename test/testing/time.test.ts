@@ -65,7 +65,7 @@ for (const nodes of [1, 3]) {
   });
 }
 
-test('a handler that hangs loses its delivery, and one that waits briefly keeps it', async () => {
+test('advanceTime() expires the delivery of a hung handler, but not of one that waits briefly', async () => {
   await using cluster = await createTestCluster();
   const group = cluster.client.group('slow', { order: 'none' });
   const attempts: number[] = [];
@@ -127,7 +127,7 @@ test(
 );
 
 test(
-  'a caller can learn whether a scheduled event is pending, due or cancelled',
+  'a caller can query whether a scheduled event is pending, due or cancelled',
   withTestCluster({ nodes: 3 }, async (cluster) => {
     const { client } = cluster;
     const events = [1, 2, 3, 4, 5, 60].map((minutes) => ({ namespace: '/a', delayMs: minutes * 60_000 }));

@@ -9,7 +9,7 @@ test('shrinks the window to one batch while responses are stalled', () => {
   assert.deepEqual([pace.window(0, 500), pace.window(0, 1500), pace.window(undefined, 1500)], [16, 1, 16]);
 });
 
-test('node overload, but not a rate limit, slows the producer until responses are fast again', () => {
+test('an overloaded node, but not a rate limit, slows the producer until responses are fast again', () => {
   const pace = new CongestionWindow(16, 30_000);
   const state = (nowMs: number): number[] => [pace.window(undefined, nowMs), pace.overdueMs(1200, nowMs)];
   pace.refused(new FlotillaError('TOO_MANY_REQUESTS', 'rate limit'), 0);

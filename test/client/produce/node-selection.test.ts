@@ -43,7 +43,7 @@ test('a producer waits for a leader that reports that it is busy, and sends noth
   );
 });
 
-test('a producer leaves a busy leader that stops responding', async () => {
+test('a producer switches away from a busy leader that stops responding', async () => {
   const receipt = await clientOf(await busyLeader(1, 'ignore')).produce({ namespace: '/a' });
   assert.equal(receipt.eventId.actor, 2);
 });

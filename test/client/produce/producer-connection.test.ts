@@ -179,7 +179,7 @@ test('does not redial an unreachable leader until it is elected again', async (c
   assert.deepEqual(scene.addresses, ['a:1', 'b:1', 'b:1']);
 });
 
-test('stays on a follower that becomes the leader instead of switching to the previous leader', async (context) => {
+test('a producer cancels its switch to the leader if its own node becomes the leader', async (context) => {
   const scene = new Harness(context, 'a:1', 'b:1', 'c:1');
   const link = await scene.opened();
   scene.keeper.leaderKnown(link, 'b:1');
@@ -221,7 +221,7 @@ test('eventually returns to a leader that was unresponsive, even without a new l
   assert.equal(scene.keeper.open, back);
 });
 
-test('extends the response timeout if only retried batches are acknowledged in time', (context) => {
+test('extends the response timeout if batches succeed only on their retry', (context) => {
   const timeAfter = (wasSentBefore: boolean): number => {
     const { keeper } = new Harness(context, 'a:1', 'b:1');
     for (const address of ['a:1', 'b:1']) {

@@ -274,7 +274,9 @@ test('a backwards read fails over without gaps, duplicates or newer events', asy
 
 test('a resumed backwards read ends at the oldest retained event if events were deleted meanwhile', async () => {
   const isRemoved = new FlotillaError('POSITION_REMOVED', 'it was deleted by retention');
-  /** Reads 40 events backwards. The first node dies after event `stood`, and older events are deleted meanwhile. */
+  /**
+   * Reads 40 events backwards. The first node dies after sending event `stood`, and older events are deleted meanwhile.
+   */
   const readOver = async (
     removes: (stood: number) => number,
     options: ReadOptions,

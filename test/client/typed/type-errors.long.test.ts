@@ -1,4 +1,4 @@
-/** Tests what the compiler says about mistakes, and how much work it has with many definitions. */
+/** Tests the compiler's error messages for mistakes, and its workload with many definitions. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';

@@ -174,7 +174,7 @@ async function sendAll(place: Target): Promise<Content[]> {
       if (way === 'websocket' && kind === 'largest') continue;
       const event = { namespace: `/${way}/${kind}/é`, ...content };
       await send(event, place);
-      // Text is sent as data_base64 here, which is recorded so that it can be returned in the same form.
+      // This test sends text as data_base64. The node records that in `ce-form`, to return the event in the same form.
       const isUnusual =
         way !== 'cloud-binary' && (event.data.length === 0 || /json|^text/.test(event.contentType ?? ''));
       const metadata = {

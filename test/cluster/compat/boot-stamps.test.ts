@@ -34,7 +34,8 @@ class SharedDirectory {
   }
 
   /**
-   * Runs a release, then continues from the files that a kill would leave during startup or after a journaled append.
+   * Runs a release, then continues from a copy of the files as a kill would leave them: during startup, or after a
+   * journaled append.
    */
   async run(release: Release, { isKilledInStartup = false } = {}): Promise<void> {
     const directory = await release.openNodeDirectory({ dataDir: this.dataDir, actor: actorId(1), hasPeers: false });
@@ -67,7 +68,7 @@ class SharedDirectory {
     }
   }
 
-  /** Opens the storage without counting a start, as "repair" and "cluster recover" do. */
+  /** Opens the storage without incrementing the boot counter, as `repair` and `cluster recover` do. */
   async runTool({ openStorage, MACHINES: machines }: Release): Promise<void> {
     const path = join(this.dataDir, 'node-1');
     const identity = (await readIdentity(path)) ?? assert.fail();

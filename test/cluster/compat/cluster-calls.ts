@@ -52,7 +52,8 @@ async function useNonDurableEvents(client: FlotillaClient): Promise<void> {
     tail.next().finally(() => {
       hasReceived = true;
     }),
-    // The count that `publish` returns can still include an earlier tail, so it does not prove that this one listens.
+    // Publish until the tail receives an event. The count that `publish` returns can include an earlier tail, so it
+    // does not prove that this tail is listening.
     until('the tail receives an event', async () => {
       await client.publish([{ namespace: '/live', data: 'now' }]);
       return hasReceived;

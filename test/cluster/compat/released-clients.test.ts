@@ -41,7 +41,7 @@ for (const release of releases()) {
       for (const { settings } of [changed, await client.stream(), await cluster.client().stream()])
         assert.deepEqual([settings.maxEvents, settings.maxBytes, settings.maxAgeMs], [null, 1e9, 1e8]);
 
-      // Release ad8c9e0 requires a name.
+      // Release ad8c9e0 requires a producer name.
       for (const name of release === 'ad8c9e0' ? ['importer'] : ['importer', '']) {
         const producer = await client.openProducer(name);
         const [first, second] = await Promise.all([producer.append([EVENT]), producer.append([EVENT])]);

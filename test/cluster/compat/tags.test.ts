@@ -62,7 +62,7 @@ for (const release of releases()) {
         '',
         ...expected,
       ]);
-      // It would run the projection with only the terms that it knows.
+      // The old client is rejected, because it would run the projection with only the filter terms that it knows.
       await client.projection('tagged', { tags }).rebuild();
       await assert.rejects(run(old.projection('tagged'), () => undefined).done, UPGRADE_NEEDED);
     }),

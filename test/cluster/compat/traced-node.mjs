@@ -24,7 +24,8 @@ RelayedCalls.prototype[method] = function (name, answer) {
       return send(...args);
     };
     return answer(caller, relay).catch((error) => {
-      // Without a cluster key, this call is made only after "schedule.cancelManaged" has found nothing.
+      // Without a cluster key, this call is made only after "schedule.cancelManaged" found nothing, so trace a
+      // NOT_FOUND too.
       if (name === 'schedule.cancel' && error.code === 'NOT_FOUND') trace(`${relay.from} ${name}`);
       throw error;
     });

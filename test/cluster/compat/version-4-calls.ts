@@ -26,7 +26,7 @@ async function useSchedule(client: FlotillaClient): Promise<void> {
   );
   await client.cancelScheduled(id);
   assert.deepEqual(await toArray(client.scheduled()), []);
-  // If the call for managers finds nothing, the node tries the one for producers.
+  // If the cancel call for managers finds nothing, the node tries the call for producers.
   await assert.rejects(client.cancelScheduled('999.1'), { code: 'NOT_FOUND' });
 }
 

@@ -219,7 +219,7 @@ describe('events in the console', () => {
     await tab.lists(['/first']);
     await Promise.all([tab.page.waitForEvent('requestfailed'), tab.button('Pause').click()]);
     for (let at = 1; at <= 12; at++) await client.produce({ namespace: `/large/${at}`, data: 'x'.repeat(2 ** 20) });
-    // With a stopped clock, the rate is exceeded on any machine.
+    // With the clock stopped, the tail exceeds its data rate on any machine.
     await tab.page.evaluate('performance.now = () => 1');
     await tab.button('Resume').click();
     await tab.sees('/large/12');

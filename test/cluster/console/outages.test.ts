@@ -26,7 +26,7 @@ describe('the console during outages', () => {
     await Promise.all([tab.lists(expected), onLeader.lists(expected)]);
 
     await leader.kill();
-    // More than a new tail would fetch, so the console must resume from its position.
+    // Produce more events than a new tail would fetch, so that the console must resume from its position.
     await produce(70);
     await tab.lists(expected);
     await tab.sees(`Node ${leader.actor} is down`);

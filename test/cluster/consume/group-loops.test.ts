@@ -27,7 +27,7 @@ test(
       seen,
       Array.from({ length: 50 }, (_, n) => String(n)),
     );
-    // The consumer has its own connection, so a call on another one can overtake its departure.
+    // The consumer has its own connection, so a call on another connection can arrive before the consumer has left.
     await until('the consumer has left', async () => (await group.info()).members.length === 0);
     const { inFlight, members, lag } = await group.info();
     assert.deepEqual(

@@ -113,7 +113,7 @@ test(
       const tail = client.tail({ glob: '/tail/*', latest: true, onCaughtUp });
       for (const value of [...state, 'd1']) assert.equal((await tail.next()).value?.text(), value);
       await changed;
-      // Larger than the read's buffer, so that the restart interrupts it.
+      // These events exceed the read's buffer, so that the restart interrupts the read.
       const large = Array.from({ length: 30 }, (_, n) => ({ namespace: `/large/${n}`, data: Buffer.alloc(100_000) }));
       const ids: string[] = [];
       for (const event of large) ids.push((await client.produce(event)).id);

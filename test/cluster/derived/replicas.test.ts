@@ -15,7 +15,7 @@ const LARGE = {
   deserialize: ({ count }: { count: number }) => count,
 };
 
-/** A save is only attempted once, so a slow machine may need another client. */
+/** A client attempts to save a snapshot only once, so a slow machine may need several clients. */
 async function saveSnapshots(connect: () => FlotillaClient): Promise<void> {
   for (const options of [{}, LARGE])
     await until('the snapshot is used', async () => (await load(connect(), options)) === '0 of 5');

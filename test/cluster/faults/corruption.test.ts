@@ -181,7 +181,7 @@ test(
     cpSync(join(folderOf(cluster, node), 'damaged-1'), join(rescue, `node-${actor}`, 'groups'), { recursive: true });
     const dumped = await flotilla(['dump', '-d', rescue, '-A', String(actor), '--stream', 'logs']);
     assert.equal(dumped.code, 0, dumped.stderr);
-    // The corruption could also have been in the catalogue.
+    // Corrupt the catalogue too. The dump must still work if it is given the Raft group id.
     rmSync(join(rescue, `node-${actor}`, 'groups', '0', 'hard-state'));
     const byGroup = await flotilla(['dump', '-d', rescue, '--stream', 'logs', '--raft-group', '2']);
     assert.equal(byGroup.stdout, dumped.stdout, byGroup.stderr);

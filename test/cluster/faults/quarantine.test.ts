@@ -101,7 +101,7 @@ test(
       assert.equal(await metric(cluster.node(actor), 'replica_quarantines_total'), 1);
     }
 
-    // The replacements must now form majorities, and one is corrupted again.
+    // Corrupt other replicas, so that majorities need the replacements, and corrupt one of the replacements too.
     await killAll(cluster);
     flipRecordBit(streams.replica(1, 'cluster'));
     rmSync(streams.replica(1, 'a', 'hard-state'));

@@ -74,7 +74,7 @@ test(
     for (const node of founders) node.start();
     await cluster.ready(founders);
     const client = cluster.client();
-    // Each new record in the cluster log makes a node persist the commit index that it knew.
+    // Each new record in the log of group 0 makes a node persist the commit index that it knew at that time.
     for (const name of ['one', 'two']) await client.createStream(name);
     await two.kill('SIGKILL');
     await joins(cluster, four);

@@ -90,7 +90,7 @@ test(
 );
 
 test(
-  'a member that missed a join and a removal agrees on the members, and the removed node stays out',
+  'a member that missed a join and a removal has the right member list after the migration',
   withCluster({ nodes: 4 }, async (cluster) => {
     const [removed, absent, lagging, joined] = [cluster.node(1), cluster.node(2), cluster.node(3), cluster.node(4)];
     await found(cluster);

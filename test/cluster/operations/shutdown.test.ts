@@ -109,7 +109,7 @@ async function leavesNoOrphan(
   const launcher = new CommandProcess(program, args, { cwd: ROOT });
   const state = (): string => `${launcher.stdout}${launcher.stderr}\n${processesOn(dataDir).join('\n')}`;
   for (const port of ports) await until(`the node on port ${port} is ready`, () => isReady(port), { state });
-  // At least the nodes can be identified by the data directory in their command lines.
+  // Check that `processesOn` finds at least the nodes, whose command lines contain the data directory.
   assert.ok(processesOn(dataDir).length >= ports.length, state());
   launcher.kill(signal);
   await until('all processes are gone', () => processesOn(dataDir).length === 0, { state });

@@ -65,7 +65,8 @@ test('non-durable events reach only their subscribers, in order and on any node'
   const publishAndHear = async (from: number): Promise<void> => {
     const texts = Array.from({ length: 50 }, (_, position) => `${from + position}`);
     const isEven = (text: string): boolean => Number(text) % 2 === 0;
-    // A publish counts a follower only if it responds in time, and the other tails may all have moved to followers.
+    // A publish counts a follower only if it responds in time, and the other tails may all have moved to followers. A
+    // tail on the leader ensures a count of at least one.
     const atLeader = await listen(cluster.client({ ...at((await cluster.leader()).actor), identity }));
     const nodes = await Promise.all(
       texts.map((data) => publisher.publish([{ namespace: isEven(data) ? '/a/1' : '/b/1', type: 'moved', data }])),

@@ -1,4 +1,4 @@
-/** The number of producers that append one batch and exit. Far more than a stream's producer table holds. */
+/** Tests producers that append one batch and exit, in far greater numbers than a stream's producer table holds. */
 import assert from 'node:assert/strict';
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,7 +16,10 @@ const ONE_SHOTS_PER_CALL = 5000;
 /** The number of one-shot producers that use a real client and a separate connection. */
 const CLIENTS = 100;
 const STATE_BYTES_MAX = 8 * 1024 * 1024;
-/** The minimum size per producer. A smaller checkpoint was written before the table was full. */
+/**
+ * The minimum checkpoint size per producer. A smaller checkpoint would mean that it was written before the table was
+ * full.
+ */
 const PRODUCER_BYTES_MIN = 20;
 /** The base for ids that resemble the random ones that clients generate. */
 const FIRST_ID = 2 ** 52;

@@ -14,7 +14,7 @@ const LOAD_MS = scaled(14_000, 75_000);
 const STREAMS = scaled(8, 100);
 const DISK_BYTES_PER_SECOND = 4 * 2 ** 20;
 const EVENT = { namespace: '/load', data: Buffer.alloc(130 * 1024) };
-/** The interval that produces four times the disks' write throughput. */
+/** The interval between appends that offers four times the disks' write throughput. */
 const INTERVAL_MS = (1000 * STREAMS * EVENT.data.length) / (4 * DISK_BYTES_PER_SECOND);
 
 /** Produces at a fixed rate without waiting for receipts, and returns the outcomes. */

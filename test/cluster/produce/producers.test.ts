@@ -65,7 +65,7 @@ test(
 test(
   'named producers store each event once, at its acknowledged id, when the leader or all nodes are killed',
   withReadyCluster({}, async (cluster) => {
-    // No outcome may be unknown, however busy the machine is.
+    // Use a long timeout, so that no outcome is unknown even on a busy machine.
     const client = cluster.client({ timeoutMs: 60_000 });
     const idle: Producer[] = [];
     for (let made = 0; made < WORKERS; made++) idle.push(await client.openProducer(`worker-${made}`));

@@ -14,7 +14,8 @@ test(
     await cluster.client({ hosts, stream: 'five' }).produce({ namespace: '/a' });
 
     await client.deleteStream('five');
-    // If one of the four had been quarantined, the unreachable replicas would be two of three voters.
+    // With four replicas, one may have been quarantined. The two unreachable ones would then be a majority of three
+    // voters.
     await assert.rejects(client.deleteStream('four'), { code: 'OUTCOME_UNKNOWN', message: /is deleted, but actor/ });
     assert.deepEqual(
       (await client.streams()).map(({ name }) => name),

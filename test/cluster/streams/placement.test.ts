@@ -27,7 +27,7 @@ test(
 );
 
 test(
-  'a member that does not report its size does not block stream creation, and loses ties',
+  'a member that does not report its size is not preferred, and does not block stream creation',
   withReadyCluster({}, async (cluster) => {
     const client = cluster.client({ hosts: cluster.node(2).address });
     // Node 1 would normally win the tie. It must not be the cluster leader when it is paused.

@@ -294,7 +294,7 @@ test(
     for (const keys of ['y\r', ' YES \r']) {
       const { code, stdout, stderr } = await answered(keys);
       assert.deepEqual([code, stdout], [0, 'Deleted stream orders\n'], stderr);
-      // Succeeds only if the stream was deleted.
+      // Reusing the name succeeds only if the stream was deleted.
       await client.createStream('orders');
     }
   }),

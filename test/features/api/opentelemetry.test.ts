@@ -127,7 +127,7 @@ test(
 );
 
 test(
-  'a response from a loop continues the trace',
+  "a response sent from a delivery loop continues the delivery's trace",
   withClient(async (client) => {
     provider().register();
     await client.produce({ namespace: '/orders' });

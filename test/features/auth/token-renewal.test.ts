@@ -25,7 +25,7 @@ const CASES: Record<string, (connect: Connect, admin: FlotillaClient, issuer: Fl
     assert.deepEqual({ acknowledged, redelivered }, { acknowledged: 1, redelivered: 0 });
   },
 
-  async 'producers and tails continue after the function failed until the token expired'(connect, _, { access }) {
+  async 'producers and tails recover if the callback fails until the token has expired'(connect, _, { access }) {
     const first = await access.createToken({ lifetimeMs: LIFETIME_MS });
     let calls = 0;
     const token = async (): Promise<string> => {
@@ -75,7 +75,7 @@ const CASES: Record<string, (connect: Connect, admin: FlotillaClient, issuer: Fl
     assert.equal((await client.scheduled().next()).done, true);
   },
 
-  async 'a function that never returns a valid token fails the call'(connect) {
+  async 'a callback that never returns a valid token fails the call'(connect) {
     const cases: [() => Promise<string>, RegExp][] = [
       [() => Promise.reject(new Error('no issuer')), /the function failed: no issuer/],
       [async () => ({ token: 'x' }) as unknown as string, /must return the token/],

@@ -1,4 +1,4 @@
-/** Scheduled delivery, pausing and webhook options through the public APIs of one node. */
+/** Tests scheduled delivery, pausing and webhook options through the public APIs of one node. */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';

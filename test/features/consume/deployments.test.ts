@@ -1,4 +1,6 @@
-/** Consumer groups while an application changes: ordering keys, growing filters, unknown events and new settings. */
+/**
+ * Tests consumer groups across deployments: changed ordering keys, widened filters, unknown events and new settings.
+ */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { ConsumerGroup, type Event, type FlotillaClient, type GroupOptions } from '../../../src/client/index.js';
@@ -13,7 +15,7 @@ async function newClient(context: TestContext): Promise<FlotillaClient> {
   return cluster.client;
 }
 
-/** The consumer group `g` as a typed client with these definitions sets it up. */
+/** Returns the consumer group `g`, configured as a typed client with these event definitions would configure it. */
 function deployed(client: FlotillaClient, kinds: readonly string[], options: GroupOptions = {}): ConsumerGroup {
   const templates = kinds.map((kind) => kind.replace('{id}', '*'));
   const knows = ({ namespace }: Event): boolean => templates.includes(namespace.replace(/\d+/, '*'));
@@ -121,7 +123,7 @@ test("a worker that is rejected at startup does not widen the group's filter", a
   assert.equal((await client.group('g').info()).templates?.length, 1);
 });
 
-test('an existing group keeps its order until someone changes it, and the client warns', async (context) => {
+test('an existing group keeps its ordering setting until set() changes it, and the client warns', async (context) => {
   const client = await newClient(context);
   const warnings = captureWarnings(context);
   await client.group('g', { glob: ['/orders/*/placed'] }).create();

@@ -1,4 +1,4 @@
-/** Running and failing jobs through the client, the CLI and HTTP. */
+/** Tests inspecting and managing running and failing jobs through the client, the CLI and HTTP. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { createTestCluster } from '../../../src/testing/index.js';

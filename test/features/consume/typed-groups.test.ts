@@ -36,7 +36,7 @@ async function deploy<Schemas extends EventSchemas>(shop: TypedClient<Schemas>) 
 }
 
 test(
-  "a typed group keeps the order of an entity's events, while other entities run",
+  "a typed group keeps each entity's events in order, and handles entities concurrently",
   withTestCluster({}, async ({ client }) => {
     const events = defineEvents({
       '/orders/{id}/placed': { tags: ({ params }) => ({ order: params.id }) },
@@ -98,7 +98,7 @@ const UPGRADES = {
 
 for (const [change, [namespace, events]] of Object.entries(UPGRADES))
   test(
-    `an event of ${change} waits for an instance that knows it`,
+    `an event of ${change} waits for an instance that has its definition`,
     withTestCluster({}, async ({ client }) => {
       const next = client.typed(events as (typeof UPGRADES)['a new kind'][1]);
       await (await deploy(next))[Symbol.asyncDispose]();

@@ -25,7 +25,7 @@ test(
 );
 
 test(
-  'a handler that never returns takes one slot, and its event moves to another worker',
+  'a hung handler blocks only one concurrency slot, and its event moves to another worker',
   withStream(async (client) => {
     await client.produce({ namespace: '/hangs' });
     const group = client.group('g', { ackTimeoutMs: 200 });
@@ -122,7 +122,7 @@ test(
 );
 
 test(
-  'a handler that outlasts close() keeps its event and acknowledges it',
+  'a handler that is still running after close() can acknowledge its event',
   withStream(async (client) => {
     await client.produce({ namespace: '/slow' });
     const seen: unknown[] = [];

@@ -1,4 +1,4 @@
-/** One bad event or batch stops only itself. */
+/** Tests how a projection isolates and recovers from a failing event or batch. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';

@@ -1,4 +1,4 @@
-/** A read model is complete, or the projection says that it is not. */
+/** Tests that a projection reports it whenever its read model is missing events. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { until } from '../../support/until.js';
@@ -66,7 +66,7 @@ test(
 );
 
 test(
-  "waitFor checks the application's checkpoint",
+  "waitFor waits for the checkpoint in the application's database, if one is given",
   withStream(async ({ client, connect }) => {
     const projection = client.projection('p');
     const first = new Database().run(projection);

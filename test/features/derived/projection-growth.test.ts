@@ -1,4 +1,4 @@
-/** Deployments with different filters and definitions share one projection. */
+/** Tests a projection that is shared by deployments with different filters and event definitions. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Event, FlotillaError, type ProjectionContext } from '../../../src/client/index.js';
@@ -67,7 +67,8 @@ test(
         throw new FlotillaError('UNEXPECTED_EVENT', 'unknown', { reason: 'UNKNOWN_DEFINITION' });
       transaction.counters.push(...events.map(({ counter }) => counter));
     };
-    // With this lease, only the check before each batch tells the old instance in time that the filter has grown.
+    // The lease is long, so only the check before each batch can tell the old instance in time that the filter has
+    // grown.
     const options = { checkpoint: database, leaseMs: 60_000 };
     const projection = client.projection('p', OLD);
     start(projection, oldHandler, { ...options, onError: (_, { eventId }) => errors.push(eventId) });

@@ -1,4 +1,4 @@
-/** Whenever `waitFor()` resolves, the read model equals a replay of the log, whatever has happened before. */
+/** Tests that under random faults, the read model equals a replay of the log whenever `waitFor()` resolves. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../../src/base/index.js';
@@ -27,7 +27,7 @@ function stepsOf(cluster: TestCluster, { client, random, count }: World, log: Lo
   };
   const mixed = (): string => (random() < 0.03 ? POISON : random() < 0.6 ? '/orders/1' : '/other');
   const retain = async (): Promise<void> => {
-    // The first events stay for a while, so that complete rebuilds are possible.
+    // Keep the first events for a while, so that complete rebuilds are possible.
     if (log.length < 40) return;
     const maxEvents = 1 + below(12);
     await client.setStream({ maxEvents });
@@ -67,7 +67,7 @@ function stepsOf(cluster: TestCluster, { client, random, count }: World, log: Lo
   ];
 }
 
-/** An operator can always get the projection to catch up. */
+/** Repairs the projection as an operator would until it has caught up, which must always be possible. */
 async function settle(subject: Subject): Promise<void> {
   let state = '';
   const isRepaired = async (): Promise<boolean> => {
@@ -82,7 +82,7 @@ async function settle(subject: Subject): Promise<void> {
 async function runSeed(seed: number, count: World['count']): Promise<void> {
   await using cluster = await createTestCluster({ nodes: seed % 4 === 0 ? 3 : 1 });
   const log: Logged[] = [];
-  // The choice of steps does not depend on timing, which decides how often the others draw a number.
+  // Steps are chosen by a separate generator, because timing affects how often the projections draw random numbers.
   const [choose, random] = [seededRandom(seed), seededRandom(-seed)];
   const world = { client: cluster.client, log, random, count };
   const [database, flotilla] = [new Subject('database', world), new Subject('flotilla', world)];

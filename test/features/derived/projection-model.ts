@@ -1,4 +1,4 @@
-/** A projection, its instances and its read model, with the knowledge of what that read model must contain. */
+/** A test model of a projection: its instances, its read model and the rows that the read model must contain. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { FlotillaError, type Random } from '../../../src/base/index.js';
@@ -51,7 +51,7 @@ export async function codeOf(call: Promise<unknown>, codes: readonly string[]): 
 export class Subject {
   readonly name: 'database' | 'flotilla';
   readonly instances = new Set<Instance>();
-  /** Strikes the next batch. */
+  /** The fault to inject into the next batch. */
   fault: Fault | undefined;
   private readonly world: World;
   private readonly projection: Projection;
@@ -59,12 +59,20 @@ export class Subject {
   private readonly backups: Tables[] = [{ checkpoint: '', counters: [] }];
   private readonly unexpected: unknown[] = [];
   private hung: Instance | undefined;
-  /** Events that a seek or a late start may have left out, and those that a seek may have repeated. */
+  /**
+   * `optional` holds the events that a seek or a late start may have skipped, and `repeatable` those that a seek may
+   * have repeated.
+   */
   private readonly optional = new Set<number>();
   private readonly repeatable = new Set<number>();
-  /** The read model was last seen to be complete up to this counter. 0 once anything may have changed that. */
+  /**
+   * The counter up to which the read model was last verified. It is reset to 0 if the read model may have lost rows.
+   */
   private verified = 0;
-  /** Set from a first run or a partial rebuild until the next verification. */
+  /**
+   * Whether the projection may skip removed events. True from a first run or partial rebuild until the next
+   * verification.
+   */
   private mayStartLate = true;
   /** The highest target of the seeks since the last verification. */
   private seekTarget = 0;
@@ -148,7 +156,7 @@ export class Subject {
     const backup = structuredClone(this.backups.at(-1 - Math.floor(this.world.random() ** 2 * this.backups.length)));
     await this.database.transaction(async (tables) => void Object.assign(tables, backup));
     this.verified = 0;
-    // A seek that no instance has begun applies to the restored data.
+    // If no instance has started a pending seek yet, that seek applies to the restored data.
     if (this.seekTarget > 0) this.allowSeek(this.seekTarget);
     this.world.count('restore');
   }
@@ -157,7 +165,7 @@ export class Subject {
   async verify(timeoutMs: number): Promise<boolean> {
     const { client, log, random } = this.world;
     const last = log.at(-1);
-    // Without a running instance, only the caller can know about the database.
+    // Without a running instance, only the caller can check the database's checkpoint, so pass it to `waitFor()`.
     const needsStore = this.name === 'database' && (this.instances.size === 0 || random() < 0.5);
     const options = { timeoutMs, checkpoint: needsStore ? this.database : undefined };
     const waiting = this.projection.waitFor(random() < 0.5 ? last?.id : undefined, options);
@@ -177,7 +185,7 @@ export class Subject {
     return true;
   }
 
-  /** Does what the manual tells an operator to do. */
+  /** Applies the repair that the manual recommends for the projection's current state. */
   async repair(): Promise<void> {
     const { client, log, random } = this.world;
     const info = (await client.projections()).find(({ name }) => name === this.name);
@@ -247,7 +255,7 @@ export class Subject {
     this.seekTarget = Math.max(this.seekTarget, target);
   }
 
-  /** A report of missing events must have a cause. */
+  /** Asserts that retention really removed needed events, after the projection has reported missing events. */
   private requireLoss(firstCounter: number): void {
     // After a seek back, the verified events are needed again.
     const needed = this.seekTarget > 0 ? 0 : this.verified;
@@ -262,7 +270,7 @@ export class Subject {
     const replay = this.world.log
       .filter(({ namespace }) => namespace.startsWith('/orders/') && namespace !== POISON)
       .map(({ counter }) => counter);
-    // Flotilla's checkpoint delivers at least once, and the database's exactly once.
+    // With a checkpoint stored in Flotilla, delivery is at least once. With one in the database, it is exactly once.
     const isRepeat = (counter: number, at: number): boolean =>
       (name === 'flotilla' || repeatable.has(counter)) && rows.indexOf(counter) < at;
     const actual = rows.filter((counter, at) => !isRepeat(counter, at));

@@ -1,4 +1,4 @@
-/** Operators see and repair a projection through HTTP, the CLI, the metrics and the health checks. */
+/** Tests inspecting and repairing a projection through HTTP, the CLI, the metrics and the health checks. */
 import assert from 'node:assert/strict';
 import { after, type TestContext, test } from 'node:test';
 import type { Event } from '../../../src/client/index.js';

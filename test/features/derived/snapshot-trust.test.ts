@@ -29,7 +29,7 @@ test(
 );
 
 test(
-  "a revoked key's correct snapshot is replaced by an identical one",
+  'a snapshot saved by a revoked key is ignored and saved again, even if it was correct',
   withStream(async ({ client, connect }) => {
     await fill(client, '/a/1', 6);
     await load(connect({ identity: undefined, apiKey: (await client.access.createKey('honest', WRITER)).secret }));

@@ -5,7 +5,7 @@ import { toArray } from '../../cluster/compat/to-array.js';
 import { filesHolding, newMarker } from '../../support/stored-markers.js';
 import { until } from '../../support/until.js';
 
-/** A person whose events have a different marker in each field. */
+/** A test person whose events contain a different searchable marker in each field. */
 export class Person {
   readonly fields = {
     namespace: newMarker(),
@@ -59,7 +59,7 @@ export async function versionIsActive(client: FlotillaClient): Promise<void> {
 
 export const SEGMENTS = ['--segment-bytes', '1MiB'];
 
-/** Fills several segments with batches in which the people's events lie between others. */
+/** Fills several segments with batches in which the people's events are mixed with unrelated events. */
 export async function populate(client: FlotillaClient, people: readonly Person[], batches = 12): Promise<void> {
   await versionIsActive(client);
   for (let batch = 0; batch < batches; batch++) {

@@ -59,7 +59,7 @@ test(
     await hook.create({ url: receiver.url, glob: '/people/*', maxDeliveries: 1, start: 'beginning' });
     await until('all events are parked', async () => (await hook.info()).parked === 27);
     await hook.pause();
-    // The response bodies also reach the checkpoints of later segments.
+    // Append more, so that the webhook's response bodies are also stored in the checkpoints of later segments.
     await populate(client, [ann], 8);
     await backUp({ client, stream: 'default', directory });
     const before = await contents(client);
@@ -98,7 +98,7 @@ test(
     const expected = await contents(client);
     await cluster.node(1).close();
 
-    // An old copy of a sealed segment has the same chain of checksums.
+    // Put back a sealed segment from before the purge. Its checksum chain is the same as that of the purged segment.
     const [first = ''] = readdirSync(saved).sort();
     rmSync(join(replicaOf(cluster, 1), 'segments', first), { recursive: true });
     cpSync(join(saved, first), join(replicaOf(cluster, 1), 'segments', first), { recursive: true });

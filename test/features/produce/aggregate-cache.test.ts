@@ -103,7 +103,7 @@ test('cached events of a deleted stream are not used', async (context) => {
   assert.deepEqual([await counter.read(), await cached.aggregate('/b', 0, (count) => count + 1).read()], [1, 0]);
 });
 
-/** Each event names the event that was the aggregate's last when it was decided. */
+/** An event's id, and the id of the aggregate's last event at the time that the command decided on it. */
 interface Link {
   readonly id: string;
   readonly after: string;
@@ -133,7 +133,7 @@ interface Connection {
   close(): void;
 }
 
-/** Breaks the connection in place of some receipts, so the events are stored but the client cannot know. */
+/** Breaks the connection instead of delivering some receipts, so the events are stored but the client does not know. */
 function loseReceipts(context: TestContext, random: () => number): { count: number } {
   const prototype = RpcProduceLink.prototype as unknown as Connection;
   const { onResponse } = prototype;

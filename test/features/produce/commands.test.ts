@@ -1,4 +1,4 @@
-/** Tests what a command sees and returns. Each test runs with and without the cache, which must change nothing. */
+/** Tests the state that a command sees and the result that it returns. Each test runs with and without the cache. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import type { Event, EventInput, FlotillaClient } from '../../../src/client/index.js';
@@ -22,7 +22,7 @@ function testBoth(
     });
 }
 
-testBoth('a retry never gets an instance that decide has changed', async (client, other) => {
+testBoth('a retry never gets a state object that decide has mutated', async (client, other) => {
   class Account {
     #balance = 0;
     readonly #uncommitted: EventInput[] = [];
@@ -154,7 +154,7 @@ testBoth('a command on several aggregates decides again if any of them changes',
   assert.equal(receipt?.position.to[0], (await account(other, 'ben').load()).position);
 });
 
-testBoth('a refusal on several aggregates ends although one of them keeps changing', async (client, other) => {
+testBoth('a command that returns no events finishes even if an aggregate keeps changing', async (client, other) => {
   let attempts = 0;
   const receipt = await client.change({ ann: account(client), ben: account(client, 'ben') }, async () => {
     assert.ok(++attempts <= 2);
@@ -164,7 +164,7 @@ testBoth('a refusal on several aggregates ends although one of them keeps changi
   assert.equal(receipt, undefined);
 });
 
-testBoth('a command refuses aggregates and options that it cannot honour', async (client) => {
+testBoth('a command rejects unsupported aggregates and options', async (client) => {
   await using elsewhere = client.forStream('elsewhere');
   const many = Array.from({ length: 17 }, () => account(client));
   const cases: [unknown, unknown, RegExp][] = [
@@ -182,7 +182,7 @@ testBoth('a command refuses aggregates and options that it cannot honour', async
     );
 });
 
-testBoth('a command acknowledges its delivery with the append, or alone', async (client, other) => {
+testBoth('a command acknowledges its delivery whether or not it appends events', async (client, other) => {
   const { firstId } = await client.append([{ namespace: '/requests/1' }, { namespace: '/requests/2' }]);
   const group = client.group('g', { glob: '/requests/*', order: 'all' });
   const parents = client.aggregate<unknown[]>('/done', [], (all, { parentId }) => [...all, parentId]);
@@ -206,7 +206,7 @@ testBoth('a command acknowledges its delivery with the append, or alone', async 
   assert.equal((await parents.read()).length, 2);
 });
 
-testBoth('an aggregate of a query conflicts only with matching events', async (client, other) => {
+testBoth('an aggregate defined by a query conflicts only with matching events', async (client, other) => {
   const seats = client.aggregate({ anyOf: [{ tags: ['course:1'], types: ['enrolled'] }] }, 0, (count) => count + 1);
   const enrol = (course: number) => ({ namespace: '/e', type: 'enrolled', tags: [`course:${course}`] });
   const seen: number[] = [];
@@ -243,7 +243,7 @@ testBoth('only an erasure of its own events changes the position of an aggregate
   assert.equal(await ann.read(), 1);
 });
 
-testBoth('a snapshot of another initial state is not used', async (client) => {
+testBoth('a snapshot built from a different initial state is not used', async (client) => {
   await client.append(Array.from({ length: 60 }, () => add('ann', 2)));
   const options = { snapshot: { name: 'totals', version: 1 } };
   const counted = (count: number) =>

@@ -54,7 +54,7 @@ test(
 );
 
 test(
-  "a named producer's calls keep their order around duplicates, which use no sequence number",
+  'a named producer keeps its order around deduplicated calls, which use no sequence number',
   withTestCluster({}, async (cluster) => {
     await cluster.client.append(order('0'), { idempotencyKey: 'a' });
     const producer = await cluster.connect().openProducer('importer');

@@ -93,7 +93,7 @@ test(
 );
 
 test(
-  'a repeated append must have the same set of tags',
+  'an append that reuses an idempotency key must have the same set of tags',
   withTestCluster({}, async ({ client }) => {
     const append = (...tags: string[]) => client.append([{ namespace: '/a', tags }], { idempotencyKey: 'a' });
     const { id } = await append('a', 'b');

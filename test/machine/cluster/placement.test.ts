@@ -156,7 +156,7 @@ test('streams without a majority are not moved, even off overloaded members', ()
   for (const { replicas } of placementsIn(machine.state)) assert.deepEqual(replicas, [1, 2, 3]);
 });
 
-test('streams move back from two new members that failed before copying them', () => {
+test('streams move back to their old members if two new members fail before copying them', () => {
   const machine = clusterOf(3, 20);
   for (const actor of [4, 5]) apply(machine, takeIn(member(actor), actor));
   const unreachable = [4, 5].map(actorId);

@@ -192,7 +192,7 @@ test('log time jumping weeks ahead and back does not expire a producer', () => {
   assert.equal(log.sequenceOf(BERT), undefined, 'each jump counts as one step');
 });
 
-test('a long-idle producer is not expired by the log time of its own next batch', () => {
+test('an idle producer is not expired by the jump in log time that its own next batch causes', () => {
   const log = new Log();
   log.append(unnamed(1));
   log.timeMs += 2 * LIMITS.producerIdleMs;

@@ -135,7 +135,7 @@ test('a stored batch is recognized as a duplicate regardless of the current vali
   const header = { ...place, producer: 7, epoch: 1, sequence: 1, bodyLength: 3, bodyChecksum: 5 };
   leader.producers.appended(header, { index: logIndex(1), term: term(1) }, 1000);
   assert.equal(leader.decide(refused), 'known');
-  // Some of its events would be dead letters now, so the body as sent is compared.
+  // Some of the batch's events would now be dead letters, so deduplication compares the body as it was sent.
   const altered = { ...BODY, body: new Uint8Array(9), checksum: 6 };
   const stamp = { producer: 7, epoch: 1, sequence: 1 };
   const again = (sent: typeof BODY | undefined): string => {

@@ -23,7 +23,7 @@ async function textsOf(client) {
   return texts;
 }
 
-/** Not `fetch`, which sets a keep-alive option that Wine 8 rejects. */
+/** Avoids `fetch`, which sets a keep-alive option that Wine 8 rejects. */
 function isReady() {
   return new Promise((resolve) => {
     const url = `http://127.0.0.1:${Number(port) + 1000}/readyz`;

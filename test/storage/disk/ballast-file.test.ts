@@ -103,7 +103,7 @@ test('doubles the space borrowed from the ballast if needed, or reports how much
   assert.ok(place.size() > 4 * MiB, 'unused ballast is restored for the next start');
 });
 
-test('the ballast also helps with an exceeded quota that free space does not reflect', async (t) => {
+test('releasing the ballast also helps with an exceeded quota that free space does not reflect', async (t) => {
   const { ballast, size } = await onDisk(t, 100 * MiB);
   await ballast.cover(4 * MiB);
   const whole = size();
@@ -138,7 +138,7 @@ test('recognizes a full disk by error code or by LevelDB message', () => {
   assert.ok(!isDiskFull(Object.assign(new Error('x'), { code: 'EIO' })));
 });
 
-test('the ballast also covers the journal, and leaves that space free during replay', async (t) => {
+test('the ballast also reserves space for the journal, and frees that space during replay', async (t) => {
   const place = await onDisk(t, 100 * MiB);
   await place.ballast.cover(4 * MiB);
   await place.ballast.coverJournal(8 * MiB);

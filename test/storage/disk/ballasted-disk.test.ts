@@ -30,7 +30,7 @@ function entries(count: number, bytes: number) {
   }));
 }
 
-test('the ballast grows before a write to cover reopening the database', async (t) => {
+test('the ballast file grows before a write, to reserve the space for reopening the database', async (t) => {
   const { ballast, disk, path } = await newDisk(t);
   const database = await disk.createDatabase(path, OPTIONS);
   await database.write(entries(3, MiB), 1, 0);

@@ -71,7 +71,7 @@ test('accepted bytes count as used immediately, and are not counted twice once w
   assert.equal(guard.freeBytes, before - MiB, 'a write that was truncated first reserves no space');
 });
 
-test('reports low space while the journaled records still fit into their segments', async (t) => {
+test('counts the space that journaled records will need in their segments as used', async (t) => {
   const { guard, disk, look, ballast } = await guarded(t, 100 * MiB);
   await ballast.coverJournal(12 * MiB);
   disk.freeBytes = 22 * MiB;

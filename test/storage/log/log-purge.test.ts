@@ -10,7 +10,7 @@ import { checksums, GROUP, readAll, stateAfter } from '../fixture.js';
 import { SimulatedNode } from './simulated-node.js';
 
 const PACING: PurgePacing = { turns: UNSLICED, step: (run) => run(), pace: async () => undefined };
-/** The first record is in a sealed segment, and the third in the open one. The fourth stands for the erasure. */
+/** The first record is in a sealed segment, and the third in the open one. The fourth acts as the erasure record. */
 const ERASED = { through: logIndex(4), counters: CounterSet.of([1, 5]) };
 
 async function filledLog(seed: number): Promise<{ node: SimulatedNode; records: LogRecord[] }> {

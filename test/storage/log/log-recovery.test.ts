@@ -239,7 +239,7 @@ test('a missing database in a sealed segment fails reads but not startup', async
   assert.equal(node.failures.length, 0);
 });
 
-test('a missing header in a segment with records is DATA_LOSS', async (t) => {
+test('a missing header in a segment with records fails with DATA_LOSS', async (t) => {
   const { dir } = await written(t, 33);
   for (const segment of await segmentsOf(dir)) {
     if (!(await readdir(segment)).includes('header')) continue;
@@ -249,7 +249,7 @@ test('a missing header in a segment with records is DATA_LOSS', async (t) => {
   }
 });
 
-test('a marker that points at another record is DATA_LOSS', async (t) => {
+test('a marker that points at a different record fails with DATA_LOSS', async (t) => {
   const { dir, chain } = await written(t, 3);
   const marker = await TwoSlotFile.open<Marker>(nodeDisk, join(groupPath(dir), 'marker'));
   await marker.writeOlder({ ...marker.current, checksum: marker.current.checksum ^ 1 });
@@ -272,7 +272,7 @@ test('verifies a marker that points into a sealed segment', async (t) => {
   }
 });
 
-test('a hard state that is missing or older than the log is DATA_LOSS', async (t) => {
+test('a hard state that is missing or older than the log fails with DATA_LOSS', async (t) => {
   const { dir } = await written(t, 12);
   const path = join(groupPath(dir), 'hard-state');
   await rm(path);
@@ -333,7 +333,7 @@ test('a crash at any step of a truncation leaves a prefix of the log', async (t)
   );
 });
 
-test('missing segments are DATA_LOSS if the marker was not lowered first', async (t) => {
+test('missing segments fail with DATA_LOSS if the marker was not lowered first', async (t) => {
   const { dir } = await written(t, 33);
   for (const segment of (await segmentsOf(dir)).slice(1)) await rm(segment, { recursive: true });
   await refuses(t, dir, /the marker|its footer/, 'a shorter log');

@@ -32,7 +32,7 @@ for (const [name, pattern] of Object.entries(FILES)) {
       scrubbed: () => seen.scrubbed++,
     };
     const node = await openNode(context, dataDir, undefined, undefined, { clock, observer });
-    // Records in a table are not in memory, so only that case needs a peer.
+    // Records in a LevelDB table are no longer in memory, so only that case needs a peer for the repair.
     const isAlone = name !== 'table';
     node.storage.heal({ isAlone, fetch: async (_, from, to) => (isAlone ? [] : records.slice(from - 1, to)) });
     for (const record of records.slice(20, 40)) await node.storage.persist(append([record]));

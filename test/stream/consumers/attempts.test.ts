@@ -34,7 +34,7 @@ test('parks only the events that crash an HTTP worker', async () => {
   assert.deepEqual([group.state.acknowledged, group.state.parked], [18, 2]);
 });
 
-test('only started events get a new attempt number, and an unresponsive consumer gets no more deliveries', async () => {
+test('only events whose handlers started use up an attempt, and a silent consumer gets no more events', async () => {
   const group = await TestGroup.create({ maxDeliveries: 1, ackTimeoutMs: 500 });
   await group.append(jobs(3));
   const member = await group.join(10, 'tracking');

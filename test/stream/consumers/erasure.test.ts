@@ -22,7 +22,7 @@ async function purgedLog({ stream }: TestGroup): Promise<LogRecord[]> {
   return records;
 }
 
-test('an erasure removes the name of a deferred namespace, and the other cursors survive a failover', async () => {
+test("an erasure removes a deferred namespace's cursor, and the other cursors survive a failover", async () => {
   const group = await TestGroup.create();
   group.stream.consumers['options'].budget.groupMemory.changed(LIMITS.groupsBytes);
   for (const namespace of ['/stuck/ann', '/stuck/bob']) await group.append(new Array(150).fill(namespace), 8000);

@@ -72,7 +72,7 @@ test("a new leader keeps a deferred key's cursor until it has read past all sett
   await group.cluster.advance(1000);
   assert.equal(group.state.deferred?.length, 1);
   useMemory(-LIMITS.groupsBytes);
-  // More than one read of other events precedes the last event of the key.
+  // Put more events before the key's last event than one log read returns.
   await group.append([...jobs(40), '/stuck', '/last'], 8000);
   for (const counter of [72, ...Array.from({ length: 30 }, (_, at) => at + 1)])
     await group.settle(consumer, { acknowledged: [take(consumer, counter)] });

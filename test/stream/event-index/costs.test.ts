@@ -1,4 +1,4 @@
-/** The number of reads that each kind of query needs if no leaf of the index is cached. */
+/** Tests the number of reads that each kind of query needs if no leaf of the index is cached. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
@@ -68,7 +68,7 @@ test('loading a subtree reads about one leaf per run, whether given as a subtree
   assert.ok(total <= 40 * runs * 1.5, `${total} reads for 40 loads from ${runs} runs`);
 });
 
-/** The query, its result, and the most leaves that it may read. None may read the log. */
+/** Each query, its expected result, and the maximum number of leaves that it may read. No query may read the log. */
 const QUERIES: Record<string, [() => Promise<unknown>, unknown, number]> = {
   'a load of a missing subtree': [() => load({ subtrees: ['/accounts/1x'] }), [], runs],
   'a load of the newest events': [() => load({ subtrees: ['/accounts/7'] }, 7500), [7608], 2],

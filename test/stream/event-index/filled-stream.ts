@@ -11,7 +11,9 @@ export const ACCOUNTS = 2000;
 export const aggregate = (number: number) => ({ globs: [`/accounts/${number}`, `/accounts/${number}/**`] });
 export const deposit = (at: number): NewEvent => ({ namespace: `/accounts/${at % ACCOUNTS}/deposited`, data });
 
-/** One node with its events in records of 100, none of them cached. The event at position 0 has the counter 1. */
+/**
+ * Creates one node whose events are stored 100 per record and are not cached. The event at position 0 has counter 1.
+ */
 export async function filled(eventAt = deposit, segmentBytes = 64 * 1024, count = 10_000) {
   const cluster = new TestCluster({ founders: [1], cacheBytes: 1, segmentBytes });
   await cluster.elect(1);

@@ -30,7 +30,7 @@ function eventAt(at: number): NewEvent {
   return { namespace: `/accounts/${MARKER}`, type: MARKER, tags: [MARKER], metadata, data: Buffer.from(MARKER) };
 }
 
-/** A stream with several runs, of which the first holds the event with the marker. */
+/** Creates a stream whose index has several runs. The first run holds the event that contains the marker. */
 async function withMarker() {
   const parts = await filled(eventAt, 4096, 600);
   await parts.cluster.advance(IDLE_MS);

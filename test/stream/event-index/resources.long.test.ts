@@ -1,4 +1,4 @@
-/** The I/O, memory and file usage of the event index. */
+/** Tests the I/O, memory and file usage of the event index. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { EventEmitter, once } from 'node:events';
@@ -95,7 +95,7 @@ test('rebuilds an index of release 0.2.0, and scans the log until the rebuild su
     files.isFull = false;
     await cluster.advance(LIMITS.indexRetryMs + 2 * LIMITS.indexTickMs);
   }
-  // That release would report a file with its own extension as corrupt.
+  // Only `.run` files may remain: release 0.2.0 would report a new file with one of its own extensions as corrupt.
   assert.deepEqual(
     [...files.files.keys()].filter((name) => !name.endsWith('.run')),
     [],

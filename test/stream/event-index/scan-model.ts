@@ -68,7 +68,7 @@ export class RandomInputs {
     return Array.from({ length: count }, () => this.maybe(`user:${this.below(40)}`) ?? this.pick(TAGS));
   }
 
-  /** Has at least one term. */
+  /** Returns a random query item with at least one term. */
   item(): QueryItem {
     const item = {
       globs: this.maybe(this.globs(), 0.2),
@@ -189,7 +189,7 @@ async function compareRead(stream: Stream, all: Event[], draws: RandomInputs) {
   );
 }
 
-/** The number of loads that returned events, rather than declining. */
+/** The number of loads that the index answered instead of returning undefined. */
 export const loads = { answered: 0 };
 
 async function compareLoads(stream: Stream, all: Event[], draws: RandomInputs) {

@@ -52,7 +52,7 @@ export class HeldConnections {
     this.open.push({ destroy: () => socket.terminate() });
   }
 
-  /** A request whose body never arrives. */
+  /** Sends a request whose body never arrives. */
   private upload(done: () => void): void {
     const socket = connect(this.port + 1000, '127.0.0.1')
       .on('error', done)

@@ -74,7 +74,7 @@ export class RecordedProducers extends Ledger {
       try {
         const receipt = await this.produce({ namespace: `/${this.name}`, data });
         const counter = counterOf(receipt.id);
-        // Real-time order: whatever was acknowledged before this was sent has a smaller id.
+        // Check real-time order: every event acknowledged before this one was sent must have a smaller id.
         assert.ok(counter > before, `${receipt.id} was sent after counter ${before} was acknowledged`);
         this.highestCounter = Math.max(this.highestCounter, counter);
         this.acknowledged.set(data, receipt.id);

@@ -49,11 +49,11 @@ export class FakeNode {
   /** Kills the node after a read has sent this many messages. */
   breakReadAfterMessages = Number.POSITIVE_INFINITY;
   confirmed = true;
-  /** Reported to a read that asks for the other replicas. */
+  /** The replicas to report to a read that asks for them. */
   targets: proto.ReadTargets | undefined;
   /** If set, reads with local consistency use this log, as on a lagging node. */
   staleLog: FakeLog | undefined;
-  /** Set it to false before `start` for a node older than 0.2.0. */
+  /** Set this to false before `start` to simulate a node older than 0.2.0. */
   multiplexes = true;
   /** The number of connections that have made a call, including closed ones. */
   connections = 0;

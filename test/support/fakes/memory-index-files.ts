@@ -12,7 +12,7 @@ interface MemoryFile {
 /** The index directory of one replica, in memory. It outlives the node's process. */
 export class MemoryIndexFiles {
   files = new Map<string, MemoryFile>();
-  /** The changes so far, such as `rename merge.tmp`. */
+  /** The file operations so far, such as `rename merge.tmp`. */
   readonly changes: string[] = [];
   /** Once this many changes have been made, further ones hang. */
   changesMax = Number.POSITIVE_INFINITY;
@@ -83,7 +83,7 @@ const directories = new WeakMap<GroupDisk, MemoryIndexFiles>();
 
 /** In-memory storage for streams, which also need an index directory. */
 export class MemoryStreamStorage extends MemoryStorage {
-  /** Small, so that a few events fill a memory table. */
+  /** Small, so that a few events fill the index's memory table. */
   segmentBytes = 4096;
   private readonly folders = new WeakMap<MemoryIndexFiles, StoredIndexFolder>();
 
