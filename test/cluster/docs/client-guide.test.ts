@@ -12,7 +12,7 @@ test(
       await outputOf('guides/typescript.md', 'client.get(id)', node),
       '/orders/7 placed { total: 42 }\n42\n',
     );
-    assert.equal(await outputOf('guides/typescript.md', 'defineEvents', node), '8 42\n{ due: 0 }\n');
+    assert.equal(await outputOf('guides/typed-events.md', 'defineEvents', node), '8 42\n{ due: 0 }\n');
     let paid = 0;
     for await (const _ of cluster.client().read({ glob: '/orders/8/paid' })) paid++;
     assert.equal(paid, 1);
