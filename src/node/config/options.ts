@@ -151,7 +151,7 @@ export const SERVER_OPTIONS = {
     argument: 'SIZE',
     group: 'Storage',
     summary: 'size at which a log segment is sealed',
-    defaultInWords: '64MiB, at most 1/8 of the cache',
+    defaultInWords: '8MiB; 1/8 of the cache, up to 64MiB',
   },
   'min-free-space': {
     argument: 'SIZE',

@@ -23,7 +23,7 @@ test(
   'the programs in the README and the aggregates guide run as documented',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const node = cluster.node(1);
-    assert.equal(await outputOf('../README.md', 'client.read(', node), "placed { total: 42 }\npaid { by: 'card' }\n");
+    assert.equal(await outputOf('../README.md', 'defineEvents', node), 'pack 1 teapot\n');
     assert.equal(await outputOf('guides/aggregates.md', 'stock.change(', node), '0\n');
   }),
 );
