@@ -19,6 +19,11 @@ Examples:
   $ flotilla erase --id 481.2 --yes
   $ flotilla erase --tag customer:7 --backup /backups/default --yes`;
 
+interface Listed {
+  readonly erasure: Erasure;
+  readonly replicas: ReplicaPurge[];
+}
+
 interface Counts {
   readonly events: number;
   readonly copies: number;
@@ -136,13 +141,13 @@ export function erasuresCommand(): Command {
 
 function listCommand(): Command {
   const help = 'Lists the newest first, as far as retention has kept them.\n\nExample:\n  $ flotilla erasures list';
-  const command = clientCommand('list', 'list erasures and the progress of their purges', help).option(
-    '--json',
-    'print a JSON array',
-  );
+  const command = clientCommand('list', 'list erasures and the progress of their purges', help)
+    .option('-l, --limit <number>', 'maximum number of erasures (default: no limit)')
+    .option('--json', 'print a JSON array');
   return command.action(async () => {
     const settings = new Settings(command);
-    const listed = await withReader(settings, withReplicas);
+    const limit = settings.integer('limit', 0, Number.MAX_SAFE_INTEGER);
+    const listed = await withReader(settings, (client) => withReplicas(client, limit));
     if (settings.flag('json'))
       return await printResult(listed.map(({ erasure, replicas }) => ({ ...erasure, replicas })));
     const rows = listed.map(({ erasure: { id, time, events, copies, account, reason, complete }, replicas }) => {
@@ -163,12 +168,13 @@ function listCommand(): Command {
  * Lists the erasures with each replica's purge state. Replicas purge in log order, so a replica that has purged a newer
  * erasure has also purged the older ones.
  */
-async function withReplicas(client: FlotillaClient): Promise<{ erasure: Erasure; replicas: ReplicaPurge[] }[]> {
-  const listed: { erasure: Erasure; replicas: ReplicaPurge[] }[] = [];
+async function withReplicas(client: FlotillaClient, limit: number | undefined): Promise<Listed[]> {
+  const listed: Listed[] = [];
   for await (const erasure of client.erasures()) {
     const newer = listed.at(-1)?.replicas;
     const isKnown = newer?.every(({ state }) => state === 'purged' || state === 'unreachable') === true;
     listed.push({ erasure, replicas: isKnown ? newer : await erasure.progress() });
+    if (listed.length === limit) break;
   }
   return listed;
 }

@@ -19,7 +19,8 @@ export function originalDigestsIn(payload: Uint8Array): OriginalDigest[] | undef
   for (let offset = 0; offset + BATCH_HEADER_BYTES <= payload.byteLength; ) {
     const bodyAt = offset + BATCH_HEADER_BYTES;
     const end = bodyAt + view.getUint32(offset + 44, true);
-    if (payload[offset + 1] === DIGESTS_FLAG) return JSON.parse(asciiText(payload.subarray(bodyAt, end)));
+    const isDigests = payload[offset + 1] === DIGESTS_FLAG && view.getUint32(offset + 4, true) === 0;
+    if (isDigests) return JSON.parse(asciiText(payload.subarray(bodyAt, end)));
     offset = end;
   }
   return undefined;

@@ -21,7 +21,7 @@ test('parses a rate limit into an action, an amount, a period and an optional gl
   for (const wrong of ['', '10/s', 'append', 'append=0/s', 'append=1/d', 'write=1/s', 'append=1/s:all', 'append=1.5/s'])
     assert.throws(
       () => parseRateLimits([wrong]),
-      { message: /is not a valid rate limit; use a form such as append=10000\/s.*monitor$/ },
+      { message: /is not a valid rate limit; use a form such as append=10000\/s.*monitor, erase$/ },
       wrong,
     );
 });

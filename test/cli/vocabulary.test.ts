@@ -19,9 +19,13 @@ async function program(): Promise<Command> {
 const familiesIn = ({ commands }: Command): Command[] =>
   commands.filter((each) => each.commands.length > 0).flatMap((each) => [each, ...familiesIn(each)]);
 
+/** An erasure is permanent, and a job ends when it is acknowledged or parked. */
+const WITHOUT_DELETE = ['erasures', 'jobs'];
+
 test('every command family has the common verbs and flags', async () => {
   for (const family of familiesIn(await program())) {
-    if (findSubcommand(family, 'list')) assert.ok(findSubcommand(family, 'delete'), `${family.name()} delete`);
+    if (findSubcommand(family, 'list') && !WITHOUT_DELETE.includes(family.name()))
+      assert.ok(findSubcommand(family, 'delete'), `${family.name()} delete`);
     for (const command of family.commands.filter((each) => each.commands.length === 0 && each.name() !== 'ca')) {
       const flags = command.options.flatMap(({ short, long }) => [short, long]);
       const expected = ['--json'];
@@ -36,7 +40,7 @@ test('every command family has the common verbs and flags', async () => {
 test('completion offers commands, aliases, flags, option values and files', async () => {
   const root = await program();
   const expected = {
-    pro: ['produce'],
+    pro: ['produce', 'projection'],
     '-H a group parked re': ['replay', 'remove'],
     'webhook deliv': ['deliveries'],
     'webhook rotate shop --ov': ['--overlap'],
@@ -52,7 +56,7 @@ test('completion offers commands, aliases, flags, option values and files', asyn
       line,
     );
   assert.match((await runCli(['completion', 'bash'])).stdout, /flotilla complete --/);
-  assert.equal((await runCli(['complete', '--', 'pro'])).stdout, 'produce\tappend events\n:4\n');
+  assert.equal((await runCli(['complete', '--', 'prod'])).stdout, 'produce\tappend events\n:4\n');
 });
 
 test('--dry-run overrides a confirmation', async () => {

@@ -32,7 +32,7 @@ test('rejects an unknown key that would drop data, a filter, a limit, a conditio
     [(given) => client.group('g').dropParked(given), { dryrun: true }, /"dryRun"/],
     [(given) => client.group('g').dropParked(given), { type: 'a' }, /"type"/],
     [(given) => client.deleteStream('s', given), { dryRun: true }, /"dryRun"/],
-    [(given) => client.channel('c').create(given), { types: ['a'] }, /"type"/],
+    [(given) => client.channel('c').create(given), { eventType: 'a' }, /"type"/],
     [(given) => client.webhook('w').set(given), { filter: {} }, /"glob"/],
     [(given) => client.access.createKey('k', [given]), { actions: ['read'], stream: 's' }, /"streams"/],
     [(given) => client.access.createToken(given), { expiresIn: 1 }, /"lifetimeMs"/],

@@ -189,7 +189,7 @@ describe('HTTP API', () => {
       [
         'an invalid condition',
         post(url, '{}', { 'append-condition': '{"glob":["/a"]}' }),
-        /append-condition\[0\].globs/,
+        /append-condition\[0\]: "glob" is unknown; valid keys: globs/,
       ],
       ['an unknown parameter', fetch(`${url}?limt=1`), /limt.*limit/],
       ['a number out of range', fetch(`${url}?limit=1001`), /limit.*1000/],

@@ -6,6 +6,7 @@ import { OPERATIONS, type Operation } from '../../src/operations/index.js';
 import type { InboundRelay, RelayedCall } from '../../src/peer/index.js';
 import { type Caller, type Relay, unrestricted } from '../../src/service/index.js';
 import { type Call, Dispatcher } from '../../src/service/routing/dispatcher.js';
+import { packBody } from '../../src/wire/index.js';
 import { dispatcherOver } from '../support/fakes/calls.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
@@ -227,8 +228,10 @@ test('an operation is rejected before routing until its required cluster version
     latest: true,
     copyIds: [],
     pauseWebhooks: true,
-    permissions: [{ groups: ['billing'] }],
-    settings: { headers: { 'x-shop': '1' } },
+    permissions: [{ actions: ['erase'] }],
+    filter: { tags: ['a'] },
+    settings: { filter: { tags: ['a'] } },
+    body: packBody([{ namespace: '/a', data: new Uint8Array(), tags: ['a'] }]),
   };
   const gated = Object.values<Operation>(OPERATIONS).filter(({ requires, relayName }) => requires && relayName);
   assert.ok(gated.length > 0);

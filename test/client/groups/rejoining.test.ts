@@ -89,6 +89,9 @@ async function serve(context: TestContext, consume: Consume, members = (): strin
     listParked: unused,
     replayParked: unused,
     dropParked: unused,
+    listJobs: unused,
+    retryJobs: unused,
+    parkJobs: unused,
     consume,
   });
   context.after(() => server.close(0));

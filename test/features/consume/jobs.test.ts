@@ -72,7 +72,7 @@ test('a failing job shows its attempt, error and next try, and can be retried or
   assert.deepEqual(await http('POST', '/groups/mail/jobs/retry'), { count: 1 });
   await nextAttempt(5);
 
-  assert.equal((await http('POST', '/groups/mail/jobs/park')).error.code, 'INVALID_ARGUMENT');
+  assert.equal((await http('POST', '/groups/mail/jobs/park')).code, 'INVALID_ARGUMENT');
   assert.equal(await group.parkNow({ ids: [id, String(running?.id)] }), 1);
   await until('the next event of the key is done', async () => (await group.info()).acknowledged === 1);
   assert.equal((await group.info()).failing, 0);
