@@ -22,11 +22,16 @@ const familiesIn = ({ commands }: Command): Command[] =>
 /** An erasure is permanent, and a job ends when it is acknowledged or parked. */
 const WITHOUT_DELETE = ['erasures', 'jobs'];
 
+/** These commands print a file of a fixed format. */
+const PRINTS_A_FILE = new Set(['ca', 'export']);
+
 test('every command family has the common verbs and flags', async () => {
   for (const family of familiesIn(await program())) {
     if (findSubcommand(family, 'list') && !WITHOUT_DELETE.includes(family.name()))
       assert.ok(findSubcommand(family, 'delete'), `${family.name()} delete`);
-    for (const command of family.commands.filter((each) => each.commands.length === 0 && each.name() !== 'ca')) {
+    for (const command of family.commands.filter(
+      (each) => each.commands.length === 0 && !PRINTS_A_FILE.has(each.name()),
+    )) {
       const flags = command.options.flatMap(({ short, long }) => [short, long]);
       const expected = ['--json'];
       if (command.name() === 'list') expected.push('-l', '--limit');

@@ -65,6 +65,8 @@ const appendRequest: fc.Arbitrary<proto.AppendRequest> = fc.record({
       tags: texts,
       subtrees: texts,
       within: texts,
+      erasureGeneration: fc.nat(),
+      retainedFrom: fc.nat(),
       anyOf: fc.array(fc.record({ globs: texts, types: texts, tags: texts, subtrees: texts, templates: texts }), {
         maxLength: 2,
       }),

@@ -30,6 +30,8 @@ const GROUP: proto.Group = {
     backoffMaxMs: 300_000,
     maxInFlight: 65_536,
     maxInFlightPerMember: 1000,
+    orderBy: [],
+    derivedOrder: false,
   },
   generation: 1,
   lag: 1,
@@ -43,6 +45,8 @@ const GROUP: proto.Group = {
   parked: 0,
   skipped: 0,
   redelivered: 0,
+  failing: 0,
+  declined: 0,
 };
 
 const EVENT: proto.Event = {
@@ -115,12 +119,18 @@ test('a consumer uses a third node when the leader and another node are unreacha
         const { leaderOnly } = request.value;
         joins.push(leaderOnly);
         if (leaderOnly) throw new FlotillaError('NOT_LEADER', 'elsewhere', { leader: `127.0.0.1:${leaderPort}` });
-        void stream.send({ response: { $case: 'joined', value: GROUP }, incarnation: '', tracksLeases: false });
+        void stream.send({
+          response: { $case: 'joined', value: GROUP },
+          incarnation: '',
+          tracksLeases: false,
+          followsChanges: false,
+        });
         const deliveries = [{ deliveryId: 7, attempt: 1, event: EVENT }];
         return stream.send({
           response: { $case: 'deliveries', value: { deliveries } },
           incarnation: '',
           tracksLeases: false,
+          followsChanges: false,
         });
       }
       if (request?.$case !== 'settlement') return undefined;
@@ -130,6 +140,7 @@ test('a consumer uses a third node when the leader and another node are unreacha
         response: { $case: 'settled', value: { requestId, outcome: undefined, expiredIds: [] } },
         incarnation: '',
         tracksLeases: false,
+        followsChanges: false,
       });
     });
   });
@@ -153,7 +164,12 @@ test('a rejoining consumer fails if its previous stream incarnation no longer ex
     await stream.receive(async ({ request }) => {
       if (request?.$case !== 'join') return;
       if (asked.push(request.value.incarnation) > 1) throw new FlotillaError('POSITION_MISMATCH', 'recreated');
-      await stream.send({ response: { $case: 'joined', value: GROUP }, incarnation: 'first', tracksLeases: false });
+      await stream.send({
+        response: { $case: 'joined', value: GROUP },
+        incarnation: 'first',
+        tracksLeases: false,
+        followsChanges: false,
+      });
       throw new FlotillaError('SHUTTING_DOWN', 'the stream is deleted');
     });
   });
@@ -180,7 +196,12 @@ test('a consumer that stays connected to one node discovers nodes that join late
     async (stream, call) => {
       call.sendHeaders();
       if (members.length === 0) {
-        await stream.send({ response: { $case: 'joined', value: GROUP }, incarnation: '', tracksLeases: false });
+        await stream.send({
+          response: { $case: 'joined', value: GROUP },
+          incarnation: '',
+          tracksLeases: false,
+          followsChanges: false,
+        });
         await until('the new connection has requested the member list', () => questions > 0);
         members = [later];
         context.mock.timers.tick(10_000);

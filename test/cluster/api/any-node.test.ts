@@ -20,6 +20,8 @@ const NO_SETTINGS: proto.GroupSettings = {
   backoffMaxMs: 0,
   maxInFlight: 0,
   maxInFlightPerMember: 0,
+  orderBy: [],
+  derivedOrder: false,
 };
 
 async function fill(cluster: Cluster, count: number): Promise<void> {
@@ -41,7 +43,13 @@ test(
     context.after(() => [groups, events, streams].map((client) => client.close()));
     const named = { stream: '', name: 'billing' };
 
-    const made = await groups.unary('createGroup', { ...named, settings: undefined, start: undefined });
+    const made = await groups.unary('createGroup', {
+      ...named,
+      settings: undefined,
+      start: undefined,
+      growFilter: false,
+      derivedOrderBy: [],
+    });
     assert.equal(made.group?.lag, 10);
     const end: proto.GroupStart = { start: { $case: 'end', value: true }, incarnation: '' };
     assert.equal((await groups.unary('resetGroup', { ...named, start: end })).group?.lag, 0);
@@ -87,7 +95,14 @@ test(
       ignoreCase: false,
     };
     const settings = { ...NO_SETTINGS, filter };
-    await groups.unary('createGroup', { stream: '', name: 'billing', settings, start: undefined });
+    await groups.unary('createGroup', {
+      stream: '',
+      name: 'billing',
+      settings,
+      start: undefined,
+      growFilter: false,
+      derivedOrderBy: [],
+    });
     const seen = new Map<string, number>();
     const receipts: proto.Receipt[] = [];
     const refusals: string[] = [];
@@ -143,7 +158,14 @@ test(
     context.after(() => groups.close());
     const figures = async () => (await groups.unary('getGroup', { stream: '', name: 'billing' })).group;
     const settings = { ...NO_SETTINGS, order: proto.GroupOrder.NONE, ackTimeoutMs: 4000 };
-    await groups.unary('createGroup', { stream: '', name: 'billing', settings, start: undefined });
+    await groups.unary('createGroup', {
+      stream: '',
+      name: 'billing',
+      settings,
+      start: undefined,
+      growFilter: false,
+      derivedOrderBy: [],
+    });
     const holds = (node: ClusterNode) =>
       new PlainConsumer({ address: node.address, group: 'billing', credit: 50, answer: () => undefined });
 
@@ -190,7 +212,14 @@ test(
     const groups = new RpcClient(proto.GroupServiceDefinition, other.address);
     context.after(() => groups.close());
     const settings = { ...NO_SETTINGS, order: proto.GroupOrder.NONE, ackTimeoutMs: 600_000 };
-    await groups.unary('createGroup', { stream: '', name: 'billing', settings, start: undefined });
+    await groups.unary('createGroup', {
+      stream: '',
+      name: 'billing',
+      settings,
+      start: undefined,
+      growFilter: false,
+      derivedOrderBy: [],
+    });
     const figures = async () => (await groups.unary('getGroup', { stream: '', name: 'billing' })).group;
     const slow = new PlainConsumer({ address: follower.address, group: 'billing', credit: 1000, stopsReading: true });
     await until('the slow consumer has received an event', () => slow.received > 0);

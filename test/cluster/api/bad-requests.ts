@@ -265,12 +265,12 @@ function badGroups(): BadRequest[] {
     create('since an invalid time', since(2 ** 53 - 1), /^start\.since_ms: /),
     create(
       'with too many events in flight',
-      { settings: { ...settings, ...bounds, maxInFlight: 65_537 } },
+      { settings: { ...settings, ...bounds, maxInFlight: 65_537, orderBy: [], derivedOrder: false } },
       /^maxInFlight: /,
     ),
     create(
       'with an unknown order',
-      { settings: { ...settings, ...bounds, order: 9 as proto.GroupOrder } },
+      { settings: { ...settings, ...bounds, order: 9 as proto.GroupOrder, orderBy: [], derivedOrder: false } },
       /^settings\.order: 9 /,
     ),
     {

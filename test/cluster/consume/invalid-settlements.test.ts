@@ -30,7 +30,16 @@ async function joinAndSettle(
   void call.send({
     request: {
       $case: 'join',
-      value: { stream: '', group, leaderOnly: false, packed: false, tracksLeases: false, incarnation: '' },
+      value: {
+        stream: '',
+        group,
+        leaderOnly: false,
+        packed: false,
+        tracksLeases: false,
+        incarnation: '',
+        followsChanges: false,
+        consumerName: '',
+      },
     },
     credit: 1,
   });

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { FlotillaClient, ReadOptions } from '../../../src/client/index.js';
 import { textsOf } from '../../support/in-memory.js';
-import { type Cluster, withCluster } from '../../support/processes/cluster.js';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
 
 const IN_FLIGHT = 48;
@@ -34,7 +34,7 @@ async function writeAndRead(
 
 test(
   "many concurrent reads use all replicas, include the client's own writes, and survive the loss of a replica",
-  withCluster({ nodes: 3 }, async (cluster) => {
+  withReadyCluster({ nodes: 3 }, async (cluster) => {
     const client = cluster.client();
     let round = 0;
     for (const consistency of ['local', 'confirmed', undefined] as const) {

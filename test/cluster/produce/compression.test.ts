@@ -53,7 +53,9 @@ async function appendAt(actor: number, stream: string, packed: PackedBody, produ
 }
 
 const bodyOf = (count: number, fill = 'text'): PackedBody =>
-  packBody(Array.from({ length: count }, () => ({ namespace: '/a', data: Buffer.alloc(10_000, fill) })));
+  packBody(
+    Array.from({ length: count, idempotencyKey: '' }, () => ({ namespace: '/a', data: Buffer.alloc(10_000, fill) })),
+  );
 
 before(async () => {
   await cluster.start();

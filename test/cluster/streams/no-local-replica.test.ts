@@ -133,7 +133,14 @@ test(
   "a tail, a consumer and a producer on a node without a replica survive the leader's death",
   withReadyCluster({ nodes: 5 }, async (cluster, context) => {
     const { node, holders, events, groups } = await outside(cluster, context);
-    await groups.unary('createGroup', { stream: STREAM, name: 'billing', settings: undefined, start: undefined });
+    await groups.unary('createGroup', {
+      stream: STREAM,
+      name: 'billing',
+      settings: undefined,
+      start: undefined,
+      growFilter: false,
+      derivedOrderBy: [],
+    });
     const seen = new Set<string>();
     const member = new PlainConsumer({
       address: node.address,
@@ -196,7 +203,16 @@ async function leaderOf(stream: string, holders: readonly ClusterNode[]): Promis
       void call.send({
         request: {
           $case: 'join',
-          value: { stream, group: 'billing', leaderOnly: true, tracksLeases: false, packed: false, incarnation: '' },
+          value: {
+            stream,
+            group: 'billing',
+            leaderOnly: true,
+            tracksLeases: false,
+            packed: false,
+            incarnation: '',
+            followsChanges: false,
+            consumerName: '',
+          },
         },
         credit: 0,
       });

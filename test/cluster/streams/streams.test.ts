@@ -132,7 +132,7 @@ test(
     void member.send({ request: { $case: 'join', value }, credit: 1 });
     await assert.rejects(
       member.receive(() => assert.fail('the consumer has joined')),
-      { code: 'POSITION_MISMATCH' },
+      { code: 'POSITION_MISMATCH', followsChanges: false, consumerName: '' },
     );
   }),
 );

@@ -107,6 +107,8 @@ test('a restricted API key stays within its permissions', async (context) => {
         value: failureToProto(
           new FlotillaError('PERMISSION_DENIED', 'API key worker lacks the append permission in stream "jobs"'),
         ),
+        followsChanges: false,
+        consumerName: '',
       });
       client.close();
     },

@@ -4,6 +4,7 @@ import {
   actorId,
   asciiBytes,
   type Counter,
+  CounterSet,
   counter,
   FlotillaError,
   LIMITS,

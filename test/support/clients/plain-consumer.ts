@@ -54,7 +54,12 @@ export class PlainConsumer {
       const join = { stream, group, leaderOnly: false, tracksLeases: false, packed: false, incarnation: '' };
       void call.send({ request: { $case: 'join', value: join }, credit: 0 });
       // Credit can be granted without waiting for the join response.
-      void call.send({ request: undefined, credit: this.options.credit ?? 100 });
+      void call.send({
+        request: undefined,
+        credit: this.options.credit ?? 100,
+        followsChanges: false,
+        consumerName: '',
+      });
       try {
         await call.receive(({ response }) => this.take(call, response));
       } catch (error) {

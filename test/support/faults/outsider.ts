@@ -179,6 +179,7 @@ async function attack(findings: OutsiderKnowledge, peer: Peer, wanted: Member): 
         producer: undefined,
         conditions: [],
         proof,
+        key: undefined,
       });
       call.end();
     });
@@ -192,6 +193,7 @@ async function attack(findings: OutsiderKnowledge, peer: Peer, wanted: Member): 
         fromIndex: pick(NUMBERS),
         toIndex: pick(NUMBERS),
         proof: forgedProof(findings, handshake),
+        erasureIndex: 0,
       });
       call.end();
     });

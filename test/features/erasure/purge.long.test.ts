@@ -124,10 +124,11 @@ test(
     const client = cluster.client();
     await versionIsActive(client);
     const others = await Promise.all(
-      ['a', 'b', 'c'].map((name) => client.createStream(name).then(() => client.forStream(name))),
+      ['a', 'b', 'c', 'd', 'e'].map((name) => client.createStream(name).then(() => client.forStream(name))),
     );
     await until('the journal holds the event', async () => {
-      await Promise.all([client.produce(ann.event()), ...others.map((other) => other.produce({ namespace: '/kept' }))]);
+      // The first write is flushed alone. The writes that queue behind it share the journal.
+      await Promise.all([...others.map((other) => other.produce({ namespace: '/kept' })), client.produce(ann.event())]);
       const files = (await filesHolding(cluster.dataDir, [ann.fields.data])).get(ann.fields.data) ?? [];
       return files.some((file) => file.endsWith('journal'));
     });
