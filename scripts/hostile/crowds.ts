@@ -67,6 +67,8 @@ export async function silentMembers(attack: Attack): Promise<void> {
       name: group,
       settings: undefined,
       start: undefined,
+      growFilter: false,
+      derivedOrderBy: [],
     });
     const created = startCall(session, '/flotilla.v1.GroupService/CreateGroup')?.resume();
     created?.end(prefixed(creation.finish()));
@@ -77,7 +79,16 @@ export async function silentMembers(attack: Attack): Promise<void> {
     const joining = proto.ConsumeRequest.encode({
       request: {
         $case: 'join',
-        value: { stream: '', group, leaderOnly: false, tracksLeases: false, packed: false, incarnation: '' },
+        value: {
+          stream: '',
+          group,
+          leaderOnly: false,
+          tracksLeases: false,
+          packed: false,
+          incarnation: '',
+          followsChanges: false,
+          consumerName: '',
+        },
       },
       credit: LIMITS.groupMemberEvents,
     });

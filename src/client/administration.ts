@@ -12,7 +12,6 @@ import {
   streamInfoFrom,
 } from './admin.js';
 import { callWithRetry } from './connection/call-with-retry.js';
-import type { MemberDiscovery } from './connection/member-discovery.js';
 import { resumableRead } from './connection/resumable-read.js';
 import type { ClientContext } from './connection/retry-state.js';
 import { type CallOptions, signalOf } from './connection/signals.js';
@@ -40,8 +39,6 @@ const STREAM = proto.StreamServiceDefinition;
 export abstract class Administration {
   /** @internal */
   protected abstract readonly context: ClientContext;
-  /** @internal */
-  protected abstract readonly members: MemberDiscovery;
 
   /**
    * Runs the health checks of `flotilla doctor` and returns the problems, failures first. Works without a quorum.
@@ -57,7 +54,7 @@ export abstract class Administration {
   async status(options: CallOptions = {}): Promise<NodeStatus[]> {
     const asking = { signal: signalOf(options) };
     const { nodes } = await callWithRetry(this.context, CLUSTER, 'getStatus', { localOnly: false }, asking);
-    this.members.learn(nodes);
+    for (const { address } of nodes) this.context.hosts.learn(address);
     return nodes.map(nodeStatusFrom);
   }
 

@@ -83,8 +83,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
   /** The open producers. */
   private readonly producers = new Set<Producer>();
   private readonly closing = new AbortController();
-  /** @internal */
-  protected readonly members: MemberDiscovery;
+  private readonly members: MemberDiscovery;
 
   constructor(options: ClientOptions = {}) {
     super();
@@ -263,7 +262,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
   typed<Schemas extends EventSchemas, IsStrict extends boolean = boolean>(
     events: EventDefinitions<Schemas, IsStrict>,
   ): TypedClient<Schemas, IsStrict> {
-    return new TypedClient(this, this.context, this.members, events);
+    return new TypedClient(this, this.context, events);
   }
 
   /** Lists the stream's consumer groups by name. */

@@ -3,7 +3,7 @@ import { CounterSet, invalidArgument, logIndex, VERSION_5 } from '../base/index.
 import { DEFAULT_STREAM } from '../event/index.js';
 import type { Erased } from '../machine/stream/index.js';
 import { guardedFor, replaceFile } from '../storage/disk/index.js';
-import { ErasureMatcher } from '../stream/index.js';
+import { ErasureMatcher, purgeRecord } from '../stream/index.js';
 import {
   batchesOf,
   compileErasureSelector,
@@ -11,7 +11,6 @@ import {
   encodeCheckpoint,
   eventsOf,
   type LogRecord,
-  purgeRecord,
 } from '../wire/index.js';
 import {
   type BackupFile,

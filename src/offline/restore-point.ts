@@ -1,7 +1,8 @@
 import { FlotillaError, LIMITS } from '../base/index.js';
 import { type EventId, formatEventId, type StoredBatch } from '../event/index.js';
 import type { Erased } from '../machine/stream/index.js';
-import { type LogRecord, type LogTail, partsOf, purgeRecord, sealRecord, tailAfter } from '../wire/index.js';
+import { purgeRecord } from '../stream/index.js';
+import { type LogRecord, type LogTail, partsOf, sealRecord, tailAfter } from '../wire/index.js';
 import { type BackupFolder, tailOf } from './backup-folder.js';
 
 /** The last event or time to restore. */

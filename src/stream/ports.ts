@@ -1,5 +1,5 @@
 import type { TimeSlices } from '../async/index.js';
-import type { ActorId, GroupId, LogIndex } from '../base/index.js';
+import type { ActorId, GroupId, LogIndex, Work } from '../base/index.js';
 import type { AppendCondition, Event, EventId, HashedKey, ProducerStamp } from '../event/index.js';
 import type { Proposed } from '../machine/index.js';
 import type { Erased, StreamCommand, Webhook, WebhookAttempt } from '../machine/stream/index.js';
@@ -28,7 +28,7 @@ export interface StoredPurge {
   /** Reports an applied erasure record, so that repairs do not fetch its events again. */
   noteErasure(index: LogIndex): void;
   /** Purges the segments, the checkpoints and the journal. Rejects with DISK_NEARLY_FULL if a copy does not fit. */
-  purgeLog(erased: Erased, pacing: PurgePacing): Promise<void>;
+  purgeLog(purge: RecordPurge, pacing: PurgePacing): Promise<void>;
   /**
    * Deletes the replica's quarantined and replaced copies that predate an erasure, and returns their paths. Rejects
    * with NOT_READY if there are any and the replica does not vote, because they may still be needed.
@@ -36,6 +36,12 @@ export interface StoredPurge {
   deleteCopies(through: LogIndex, isVoter: boolean): Promise<string[]>;
   /** Durably advances {@link through}. */
   finish(through: LogIndex): Promise<void>;
+}
+
+/** The erased data, and how to remove it from a record. */
+export interface RecordPurge extends Erased {
+  /** Returns the same object if the record holds no erased data. */
+  purging(record: LogRecord): Work<LogRecord>;
 }
 
 /** Limits the resources of a node's purges. */

@@ -58,12 +58,12 @@ interface Observed {
 
 /** Determines on the leader how far each projection has come, and whether it can continue. */
 export class ProjectionMonitor {
-  private readonly options: StreamOptions;
+  private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'activeVersion'>;
   private readonly log: CountedLog;
   private readonly projections: Projections;
   private readonly observed = new Map<string, Observed>();
 
-  constructor(options: StreamOptions, index: EventIndex, projections: Projections) {
+  constructor(options: ProjectionMonitor['options'], index: EventIndex, projections: Projections) {
     const { group, budget } = options;
     this.options = options;
     this.log = { group, index, turns: budget.turns, countingReads: budget.countingReads };

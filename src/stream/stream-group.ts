@@ -4,7 +4,7 @@ import { counter, FlotillaError, groupId, type LogIndex, logIndex, type Random }
 import type { InitialSettings, LogBegin, StreamCommand, StreamMachine } from '../machine/stream/index.js';
 import type { ActiveVersion, Clock, Deadlines, RaftGroup } from '../raft-group/index.js';
 import type { GroupMemory } from './consumers/group-memory.js';
-import type { Erasure } from './erasure/erasure-records.js';
+import type { Erasure } from './erasure/erasure.js';
 import type { IndexBudget, IndexObserver } from './event-index/index.js';
 import type { ListenerBuffer } from './listener-buffer.js';
 import type { StreamLog, WebhookTransport } from './ports.js';

@@ -132,9 +132,6 @@ export class Stream {
     this.options = options;
     this.startedMs = clock.nowMs();
     this.positions = new LogPositions(arrivalMs(clock), this.state.appliedIndex);
-    const hidden = new HiddenEvents(group, stored.purge, (counters) => this.consumers.erase(counters));
-    this.hidden = hidden;
-    group.redaction = () => hidden.current();
     const observer = streamObserver?.index;
     const purgedThrough = (): number => stored.purge?.through ?? 0;
     const index = new EventIndex({ log: group, stored, budget: budget.index, clock, observer, onFatal, purgedThrough });
@@ -150,6 +147,9 @@ export class Stream {
       this.settle(progress, batch),
     );
     this.consumers = consumers;
+    const hidden = new HiddenEvents(group, stored.purge, (counters) => consumers.erase(counters));
+    this.hidden = hidden;
+    group.redaction = () => hidden.current();
     const webhooks = new Webhooks(options, consumers);
     this.webhooks = webhooks;
     const subscribers = new Subscribers(group);

@@ -9,7 +9,6 @@ export * from './batch/gathered-events.js';
 export * from './batch/last-events.js';
 export * from './batch/packed-body.js';
 export * from './batch/payload.js';
-export * from './batch/purged-record.js';
 export * from './batch/record.js';
 export { packState, unpackState } from './batch/structured-state.js';
 export { withoutTags } from './batch/without-tags.js';

@@ -3,6 +3,7 @@ import { DIGESTS_FLAG } from '../../src/event/index.js';
 import type { PlantedBug } from '../../src/sim/index.js';
 import type { LevelStorage } from '../../src/storage/index.js';
 import type { GroupStore } from '../../src/storage/log/group-store.js';
+import { recordPurgeOf } from '../../src/stream/erasure/purged-record.js';
 import { DEFAULT_GROUP, type StoredPurge } from '../../src/stream/index.js';
 import { partsOf, withPurgedPayload } from '../../src/wire/index.js';
 import type { Planted } from './planted-bug.js';
@@ -48,7 +49,7 @@ export const PLANTED_ERASURE_BUGS: Readonly<Record<string, Planted>> = {
       const purgeLog = purge.purgeLog.bind(purge);
       purge.purgeLog = ({ through, counters }, pacing) => {
         const wider = [...counters.ranges()].map(([first, last]) => CounterSet.range(first, last + 1));
-        return purgeLog({ through, counters: CounterSet.union(wider) }, pacing);
+        return purgeLog(recordPurgeOf({ through, counters: CounterSet.union(wider) }), pacing);
       };
     }),
   ),

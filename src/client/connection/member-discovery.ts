@@ -39,10 +39,6 @@ export class MemberDiscovery {
     // Let the next call retry the discovery.
     this.learnAgainMs = 0;
   }
-
-  learn(nodes: readonly Pick<proto.NodeStatus, 'address'>[]): void {
-    for (const { address } of nodes) this.context.hosts.learn(address);
-  }
 }
 
 /**

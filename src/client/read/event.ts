@@ -10,7 +10,6 @@ import {
   readBatch,
 } from '../../event/index.js';
 import {
-  type BodyReader,
   decodePayload,
   type EventJson,
   eventToJson,
@@ -21,18 +20,17 @@ import {
 } from '../../wire/index.js';
 
 /** The source from which an event's fields are lazily decoded. Positions are zero-based. */
-export type EventSource = Pick<
-  BodyReader,
-  | 'namespaceOf'
-  | 'dataOf'
-  | 'parentOf'
-  | 'typeOf'
-  | 'contentTypeOf'
-  | 'metadataOf'
-  | 'tagsOf'
-  | 'deliverAtOf'
-  | 'eventAt'
->;
+export interface EventSource {
+  namespaceOf(position: number): string;
+  dataOf(position: number): Uint8Array;
+  parentOf(position: number): EventId | undefined;
+  typeOf(position: number): string | undefined;
+  contentTypeOf(position: number): string | undefined;
+  metadataOf(position: number): PlainEvent['metadata'];
+  tagsOf(position: number): readonly string[] | undefined;
+  deliverAtOf(position: number, timestampMs: number): number | undefined;
+  eventAt(position: number, id: EventId, timestampMs: number): PlainEvent;
+}
 
 /** `ignoreBOM` preserves a leading U+FEFF, which the decoder would otherwise strip from the producer's data. */
 const utf8 = new TextDecoder('utf-8', { ignoreBOM: true });

@@ -1,7 +1,6 @@
 import type { Access } from '../access.js';
 import { Administration } from '../administration.js';
 import type { Channel, ChannelInfo } from '../channel.js';
-import type { MemberDiscovery } from '../connection/member-discovery.js';
 import type { ClientContext } from '../connection/retry-state.js';
 import type { CallOptions } from '../connection/signals.js';
 import type { ErasedRanges, Erasure } from '../erasure.js';
@@ -20,15 +19,12 @@ export abstract class ForwardedCalls extends Administration implements AsyncDisp
   protected readonly client: UntypedClient;
   /** @internal */
   protected readonly context: ClientContext;
-  /** @internal */
-  protected readonly members: MemberDiscovery;
 
   /** @internal */
-  constructor(client: UntypedClient, context: ClientContext, members: MemberDiscovery) {
+  constructor(client: UntypedClient, context: ClientContext) {
     super();
     this.client = client;
     this.context = context;
-    this.members = members;
   }
 
   get access(): Access {

@@ -1,7 +1,8 @@
 import { actorId, LIMITS, term } from '../../base/index.js';
 import { readBatch } from '../../event/index.js';
 import type { CounterRange, Erased } from '../../machine/stream/index.js';
-import { batchesOf, follows, type LogRecord, type LogTail, partsOf, purgeRecord, tailAfter } from '../../wire/index.js';
+import { purgeRecord } from '../../stream/index.js';
+import { batchesOf, follows, type LogRecord, type LogTail, partsOf, tailAfter } from '../../wire/index.js';
 import { erasedBy } from '../erased-data.js';
 import { type FoundRecord, hasIntactBody } from './found-records.js';
 import { placeholderRecord, resealed, withPlaceholders } from './placeholders.js';

@@ -16,6 +16,12 @@ import { checkedTime } from '../read/read-request.js';
 import { storedFilter } from '../read/stored-filter.js';
 import { requireIncarnation } from '../streams/streams.js';
 
+/** Identifies a consumer group. An empty `stream` means the default stream. */
+export interface GroupName {
+  readonly stream: string;
+  readonly name: string;
+}
+
 /** Consumer group settings as supplied by a caller. Absent fields use their defaults. */
 export type NewGroupSettings = {
   readonly [Name in Exclude<keyof GroupSettings, 'filter'>]?: GroupSettings[Name] | undefined;

@@ -26,13 +26,16 @@ import {
   type StreamingContext,
 } from '../routing/dispatcher.js';
 import { findStream, type Streams } from '../streams/streams.js';
-import type { GroupInfo, GroupStart, NewGroupSettings } from './group-info.js';
 import {
   changedSettings,
   changePause,
   countedInfoOf,
+  type GroupInfo,
+  type GroupName,
+  type GroupStart,
   groupOf,
   infoOf,
+  type NewGroupSettings,
   positionOf,
   requireOpenGroup,
   settingsOf,
@@ -41,12 +44,6 @@ import { MemberSession, type MemberStream, relayedMember } from './group-member.
 import { filterWithin, isListedFor, isVisible, requireAccess } from './group-scope.js';
 import { JobUseCases } from './jobs.js';
 import { listParked, type ParkedRequest, type UnparkRequest, unpark } from './parked-events.js';
-
-/** Identifies a consumer group. An empty `stream` means the default stream. */
-export interface GroupName {
-  readonly stream: string;
-  readonly name: string;
-}
 
 export interface NewGroup extends GroupName {
   readonly settings: NewGroupSettings;

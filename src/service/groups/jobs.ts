@@ -4,8 +4,8 @@ import { OPERATIONS } from '../../operations/index.js';
 import type { Job } from '../../stream/index.js';
 import { countOf } from '../read/read-request.js';
 import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
+import type { GroupName } from './group-info.js';
 import { requireAccess } from './group-scope.js';
-import type { GroupName } from './groups.js';
 
 export interface JobsRequest extends GroupName {
   /** Absent or 0 selects the maximum. */

@@ -34,13 +34,13 @@ import {
   changePause,
   countedInfoOf,
   type GroupInfo,
+  type GroupName,
   type GroupStart,
   isPausedIn,
   type NewGroupSettings,
   positionOf,
   settingsOf,
 } from './group-info.js';
-import type { GroupName } from './groups.js';
 
 /** The configurable settings of a webhook's consumer group. */
 type Choices = Pick<NewGroupSettings, 'filter' | 'order' | 'orderBy' | SharedSettingName>;

@@ -1,9 +1,8 @@
 import { dirname, join } from 'node:path';
 import { runSliced } from '../../async/index.js';
 import { FlotillaError, LIMITS, type LogIndex, logIndex, messageOf } from '../../base/index.js';
-import type { Erased } from '../../machine/stream/index.js';
-import type { PurgePacing, StoredPurge } from '../../stream/index.js';
-import { type LogRecord, purgingRecord } from '../../wire/index.js';
+import type { PurgePacing, RecordPurge, StoredPurge } from '../../stream/index.js';
+import type { LogRecord } from '../../wire/index.js';
 import {
   bytesToOpen,
   type Disk,
@@ -85,7 +84,7 @@ export class LogPurge implements StoredPurge {
     if (index > repairs.erasureIndex) repairs.erasureIndex = index;
   }
 
-  async purgeLog(erased: Erased, pacing: PurgePacing): Promise<void> {
+  async purgeLog(erased: RecordPurge, pacing: PurgePacing): Promise<void> {
     const { log } = this;
     const unchecked = (): Segment[] =>
       log.parts.segments.all.filter(
@@ -124,7 +123,7 @@ export class LogPurge implements StoredPurge {
     this.witnesses = witnesses;
   }
 
-  private async purgeSegment(segment: Segment, erased: Erased, pacing: PurgePacing): Promise<void> {
+  private async purgeSegment(segment: Segment, erased: RecordPurge, pacing: PurgePacing): Promise<void> {
     const { checkpoints, parts } = this.log;
     const { before, tail } = segment;
     // The previous purge has already removed the aggregate snapshots and webhook responses that precede its erasure
@@ -161,13 +160,13 @@ export class LogPurge implements StoredPurge {
    * Whether a segment still contains erased data. If an interrupted purge has already rewritten the segment, this also
    * records a `Witness` for it.
    */
-  private async holdsErased(segment: Segment, erased: Erased, { turns, pace }: PurgePacing): Promise<boolean> {
+  private async holdsErased(segment: Segment, erased: RecordPurge, { turns, pace }: PurgePacing): Promise<boolean> {
     const last = logIndex(Math.min(segment.tail.index, erased.through - 1));
     for (let next = logIndex(segment.before.index + 1); next <= last; ) {
       const records = await this.log.read(next, last, LIMITS.readChunkBytes);
       for (const record of records) {
         if (turns.isDue) await turns.next();
-        if ((await runSliced(turns, purgingRecord(record, erased))) !== record) return true;
+        if ((await runSliced(turns, erased.purging(record))) !== record) return true;
       }
       this.noteWitness(segment, records);
       if (records.length === 0) break;
@@ -177,7 +176,11 @@ export class LogPurge implements StoredPurge {
     return false;
   }
 
-  private async rewrite(segment: Segment, erased: Erased, { turns, pace }: PurgePacing): Promise<Segment | undefined> {
+  private async rewrite(
+    segment: Segment,
+    erased: RecordPurge,
+    { turns, pace }: PurgePacing,
+  ): Promise<Segment | undefined> {
     // The copy is written twice: to a write-ahead log and then to a table.
     let neededBytes = 2 * bytesToOpen(segment.bytes);
     this.requireSpace(neededBytes);
@@ -187,7 +190,7 @@ export class LogPurge implements StoredPurge {
         const purged: LogRecord[] = [];
         for (const record of records) {
           if (turns.isDue) await turns.next();
-          purged.push(await runSliced(turns, purgingRecord(record, erased)));
+          purged.push(await runSliced(turns, erased.purging(record)));
         }
         witness ??= purged.find(({ purgedBy }) => purgedBy === erased.through);
         await pace(bytesOf(records));

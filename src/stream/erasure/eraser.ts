@@ -8,7 +8,8 @@ import type { EventIndex } from '../event-index/index.js';
 import type { EventLookup } from '../event-lookup.js';
 import type { Scheduler } from '../schedule/scheduler.js';
 import type { ErasureObserver, StreamGroup } from '../stream-group.js';
-import { type Erasure, erasureRecords, erasuresThrough, type StoredErasurePart } from './erasure-records.js';
+import type { Erasure } from './erasure.js';
+import { erasureRecords, erasuresThrough, type StoredErasurePart } from './erasure-records.js';
 import { ErasureSelection } from './selection.js';
 
 export interface ErasureRequest {

@@ -2,6 +2,7 @@ import { advanced, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
 import { decodeErasure, type ErasurePart } from '../../machine/stream/index.js';
 import type { LogRecord } from '../../wire/index.js';
 import { retryIfOvertaken, type StreamGroup } from '../stream-group.js';
+import type { Erasure } from './erasure.js';
 
 export interface StoredErasurePart extends ErasurePart {
   readonly index: LogIndex;
@@ -43,20 +44,6 @@ async function erasureAtOrBefore(group: StreamGroup, index: LogIndex, after: Log
     next = advanced(next, logIndex(next + records.length), 'searching for an erasure');
   }
   return found;
-}
-
-/** A completed or interrupted erasure. */
-export interface Erasure {
-  /** The index of the erasure's first record. */
-  readonly id: LogIndex;
-  readonly lastIndex: LogIndex;
-  /** UTC milliseconds. */
-  readonly timeMs: number;
-  readonly events: number;
-  readonly copies: number;
-  readonly account: string;
-  readonly reason: string;
-  readonly isComplete: boolean;
 }
 
 /** Yields the erasures whose records end at or before `last`, newest first. */

@@ -1,9 +1,10 @@
 import { CounterSet, counter, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
 import type { CurrentRedaction, Redaction } from '../../raft-group/index.js';
-import { type LogRecord, purgeRecord } from '../../wire/index.js';
+import type { LogRecord } from '../../wire/index.js';
 import type { StoredPurge } from '../ports.js';
 import { firstOf, type StreamGroup } from '../stream-group.js';
 import { erasureRecords } from './erasure-records.js';
+import { purgeRecord } from './purged-record.js';
 
 /** The events of the erasure records that were loaded together. */
 interface Loaded {

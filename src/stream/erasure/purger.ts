@@ -4,6 +4,7 @@ import type { EventIndex } from '../event-index/index.js';
 import type { PurgePacing, StoredPurge } from '../ports.js';
 import type { StreamOptions } from '../stream-group.js';
 import type { HiddenEvents } from './hidden-events.js';
+import { recordPurgeOf } from './purged-record.js';
 
 /** The progress of one replica's purge. Each index refers to an erasure record, or is 0. */
 export interface PurgeProgress {
@@ -101,7 +102,7 @@ export class Purger {
       step: (run) => budget.purges.run(() => this.pace(0).then(run)),
       pace: (bytes) => this.pace(bytes),
     };
-    await stored.purgeLog(erased, pacing);
+    await stored.purgeLog(recordPurgeOf(erased), pacing);
     group.evictThrough(through);
     await this.index.purge({ through, counters: [...erased.counters.ranges()] });
     await this.pace(0);

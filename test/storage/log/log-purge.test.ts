@@ -2,9 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CounterSet, logIndex, seededRandom } from '../../../src/base/index.js';
 import { contentsOf } from '../../../src/sim/workloads/erasures.js';
+import { purgeRecord, recordPurgeOf } from '../../../src/stream/erasure/purged-record.js';
 import type { PurgePacing } from '../../../src/stream/index.js';
 import { UNSLICED } from '../../../src/stream/ports.js';
-import { EMPTY_LOG_TAIL, type LogRecord, purgeRecord, tailAfter } from '../../../src/wire/index.js';
+import { EMPTY_LOG_TAIL, type LogRecord, tailAfter } from '../../../src/wire/index.js';
 import { sealBatches } from '../event-records.js';
 import { checksums, GROUP, readAll, stateAfter } from '../fixture.js';
 import { SimulatedNode } from './simulated-node.js';
@@ -44,7 +45,7 @@ async function purge({ storage }: SimulatedNode): Promise<void> {
     const checkpoint = { index, state: stateAfter(records.slice(0, index)) };
     await storage.persist([{ group: GROUP, records: [], checkpoint }]);
   }
-  await stored.purgeLog(ERASED, PACING);
+  await stored.purgeLog(recordPurgeOf(ERASED), PACING);
   await stored.finish(ERASED.through);
 }
 

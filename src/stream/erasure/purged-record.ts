@@ -24,10 +24,16 @@ import {
   isPurgedSnapshot,
   withoutResponse,
 } from '../../machine/stream/index.js';
-import { eventIn, openingStoredBatch } from './batch-events.js';
-import { compressBody } from './compressed-body.js';
-import { packBody } from './packed-body.js';
-import { type LogRecord, partsOf, withPurgedPayload } from './record.js';
+import {
+  compressBody,
+  eventIn,
+  type LogRecord,
+  openingStoredBatch,
+  packBody,
+  partsOf,
+  withPurgedPayload,
+} from '../../wire/index.js';
+import type { RecordPurge } from '../ports.js';
 
 /**
  * Removes erased events from a record, along with the derived data that may quote them. Returns the same object if it
@@ -37,8 +43,11 @@ export function purgeRecord(record: LogRecord, erased: Erased): LogRecord {
   return finish(purgingRecord(record, erased));
 }
 
-/** Like {@link purgeRecord}, but yields periodically. */
-export function* purgingRecord(record: LogRecord, { through, counters }: Erased): Work<LogRecord> {
+export function recordPurgeOf(erased: Erased): RecordPurge {
+  return { through: erased.through, counters: erased.counters, purging: (record) => purgingRecord(record, erased) };
+}
+
+function* purgingRecord(record: LogRecord, { through, counters }: Erased): Work<LogRecord> {
   const { kind, index, payload } = record;
   if (index >= through) return record;
   if (kind === 'aggregate-snapshot' || kind === 'attributed-snapshot')

@@ -1,0 +1,15 @@
+import type { LogIndex } from '../../base/index.js';
+
+/** A completed or interrupted erasure. */
+export interface Erasure {
+  /** The index of the erasure's first record. */
+  readonly id: LogIndex;
+  readonly lastIndex: LogIndex;
+  /** UTC milliseconds. */
+  readonly timeMs: number;
+  readonly events: number;
+  readonly copies: number;
+  readonly account: string;
+  readonly reason: string;
+  readonly isComplete: boolean;
+}
