@@ -27,6 +27,5 @@ export { PROJECTION_STATES, type ProjectionState } from './projection-limits.js'
 export * from './quantities.js';
 export * from './random.js';
 export * from './rate-limit.js';
-export * from './sha256.js';
 export * from './words.js';
 export * from './work.js';

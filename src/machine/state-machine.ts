@@ -13,6 +13,9 @@ export interface CommittedRecord {
   readonly payload: Uint8Array;
 }
 
+/** Returns the SHA-256 of some bytes in hexadecimal. State machines cannot import one, so their callers pass it. */
+export type Sha256 = (bytes: Uint8Array) => string;
+
 /** A proposal to a Raft group. Each state machine extends it with its own fields. */
 export interface Command {
   readonly kind: RecordKind;
@@ -91,9 +94,9 @@ export interface StateMachine {
    */
   readonly expendableIndex: LogIndex;
   /** Applies the next committed record. Throws UPGRADE_NEEDED if a newer version wrote it. */
-  apply(record: CommittedRecord): void;
+  apply(record: CommittedRecord, sha256: Sha256): void;
   /** Removes the data that an erasure would remove, and returns whether there was any. */
-  purge?(): boolean;
+  purge?(sha256: Sha256): boolean;
   /** The last record that erased data, or 0. */
   readonly erasureIndex?: LogIndex;
   /** Serializes the state. Equal states produce identical bytes. */

@@ -11,6 +11,7 @@ import {
   encodeCheckpoint,
   eventsOf,
   type LogRecord,
+  sha256Hex,
 } from '../wire/index.js';
 import {
   type BackupFile,
@@ -18,7 +19,6 @@ import {
   CHECKPOINT,
   lockBackupFolder,
   recordsFileName,
-  sha256Of,
   tailOf,
 } from './backup-folder.js';
 import { backupsIn } from './backup-list.js';
@@ -58,7 +58,7 @@ export async function purgeBackup(folder: BackupFolder): Promise<void> {
 async function rewriteFiles(folder: BackupFolder, erased: Erased): Promise<void> {
   const { begin, files, purgedThrough = 0 } = folder.requireManifest();
   const write = async (stem: string, content: Uint8Array): Promise<BackupFile> => {
-    const sha256 = sha256Of(content);
+    const sha256 = sha256Hex(content);
     const name = `${stem}-${sha256.slice(0, 16)}`;
     await replaceFile(folder.disk, join(folder.path, name), content);
     return { name, bytes: content.byteLength, sha256 };

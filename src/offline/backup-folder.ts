@@ -1,4 +1,3 @@
-import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { FIRST_VERSION, FlotillaError, messageOf, VERSION_4, viewOf } from '../base/index.js';
 import { lockDirectory, makeDirectories } from '../storage/directory/index.js';
@@ -20,6 +19,7 @@ import {
   type LogTail,
   openRecord,
   RECORD_HEADER_BYTES,
+  sha256Hex,
   tailAfter,
 } from '../wire/index.js';
 
@@ -185,7 +185,7 @@ export class BackupFolder {
     if (content === undefined) throw this.corruptionError(file, 'it is missing');
     if (content.byteLength !== file.bytes)
       throw this.corruptionError(file, `it has ${content.byteLength} bytes instead of ${file.bytes}`);
-    if (sha256Of(content) !== file.sha256) throw this.corruptionError(file, 'its SHA-256 does not match the manifest');
+    if (sha256Hex(content) !== file.sha256) throw this.corruptionError(file, 'its SHA-256 does not match the manifest');
     return content;
   }
 
@@ -201,10 +201,6 @@ export function recordsFileName(from: number, to: number): string {
 /** Returns the position of a backup's last record. */
 export function tailOf({ begin, files }: Pick<BackupManifest, 'begin' | 'files'>): LogTail {
   return files.at(-1)?.tail ?? begin;
-}
-
-export function sha256Of(content: Uint8Array): string {
-  return createHash('sha256').update(content).digest('hex');
 }
 
 /** Splits concatenated records. If the content ends in an incomplete record, that remainder is yielded last. */

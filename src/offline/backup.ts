@@ -8,7 +8,7 @@ import {
   versionRequiredByState,
 } from '../machine/stream/index.js';
 import { guardedFor, guardFormatOf, replaceFile } from '../storage/disk/index.js';
-import { decodeCheckpoint, type LogRecord, type LogTail, tailAfter } from '../wire/index.js';
+import { decodeCheckpoint, type LogRecord, type LogTail, sha256Hex, tailAfter } from '../wire/index.js';
 import { purgeBackup } from './backup-erasure.js';
 import {
   BackupFolder,
@@ -17,7 +17,6 @@ import {
   lockBackupFolder,
   type RecordsFile,
   recordsFileName,
-  sha256Of,
   tailOf,
 } from './backup-folder.js';
 
@@ -234,7 +233,7 @@ export class BackupWriter {
       ...subject,
       confirmed: false,
       begin: before,
-      checkpoint: { name: CHECKPOINT, bytes: checkpoint.byteLength, sha256: sha256Of(checkpoint) },
+      checkpoint: { name: CHECKPOINT, bytes: checkpoint.byteLength, sha256: sha256Hex(checkpoint) },
       files: [],
     });
   }
@@ -295,7 +294,7 @@ export class BackupWriter {
     const kept = this.manifest.files.filter((file) => file !== this.superseded);
     this.before = this.tail;
     await this.updateManifest(
-      [...kept, { name, bytes: content.byteLength, sha256: sha256Of(content), tail: this.tail }],
+      [...kept, { name, bytes: content.byteLength, sha256: sha256Hex(content), tail: this.tail }],
       confirmed,
     );
   }

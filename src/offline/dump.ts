@@ -12,7 +12,7 @@ import { rethrowEnvironmentFailure } from '../storage/disk/index.js';
 import { nodeDisk, pathExists, withMirror } from '../storage/level/index.js';
 import { JOURNAL_NAMES, quarantineNotePath, readJournal } from '../storage/log/index.js';
 import { DEFAULT_GROUP, type StreamLog } from '../stream/index.js';
-import { batchesOf, type EventJson, eventsOf, eventToJson, type LogRecord } from '../wire/index.js';
+import { batchesOf, type EventJson, eventsOf, eventToJson, type LogRecord, sha256Hex } from '../wire/index.js';
 import { erasedBy } from './erased-data.js';
 import { type LockedNode, type StoppedNodeAddress, withLockedNode } from './locked-node.js';
 import { clusterStateIn, openFolder, recordsBetween } from './new-cluster-membership.js';
@@ -136,7 +136,7 @@ async function groupNamed(stream: string, held: LockedNode): Promise<GroupId> {
 /** Returns the counter of the first retained event. The first segment may still contain expired events. */
 async function firstDelivered(log: StreamLog, commitIndex: LogIndex): Promise<Counter> {
   const state = StreamMachine.decode(log.recovered.state);
-  for await (const record of recordsBetween(log, state.appliedIndex, commitIndex)) state.apply(record);
+  for await (const record of recordsBetween(log, state.appliedIndex, commitIndex)) state.apply(record, sha256Hex);
   return state.begin.firstCounter;
 }
 

@@ -1,6 +1,6 @@
 import { CounterSet, logIndex } from '../base/index.js';
 import { decodeErasure, type Erased, StreamMachine } from '../machine/stream/index.js';
-import type { Checkpoint, LogRecord } from '../wire/index.js';
+import { type Checkpoint, type LogRecord, sha256Hex } from '../wire/index.js';
 
 /**
  * Collects the erasures in the given records. Unlike a replica, it does not count expired events as erased, because a
@@ -22,5 +22,5 @@ export function purgeCheckpoint(checkpoint: Checkpoint, { through }: Erased): Ch
   const { before, state } = checkpoint;
   if (before.index === 0 || before.index >= through) return checkpoint;
   const machine = StreamMachine.decode(state);
-  return machine.purge() ? { ...checkpoint, state: machine.encode() } : checkpoint;
+  return machine.purge(sha256Hex) ? { ...checkpoint, state: machine.encode() } : checkpoint;
 }

@@ -31,6 +31,7 @@ import {
   type LogTail,
   type Membership,
   sealRecord,
+  sha256Hex,
   tailAfter,
 } from '../../src/wire/index.js';
 import { scratchRoot } from '../support/scratch-root.js';
@@ -258,7 +259,7 @@ export async function readAll(storage: LevelStorage, chunkBytes = 64 * 1024): Pr
 /** Returns the encoded machine state after applying these records. */
 export function stateAfter(records: readonly LogRecord[]): Uint8Array {
   const machine = StreamMachine.initial();
-  for (const record of records) machine.apply(record);
+  for (const record of records) machine.apply(record, sha256Hex);
   return machine.encode();
 }
 

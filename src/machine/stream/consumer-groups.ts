@@ -1,6 +1,7 @@
 import { type Counter, firstWhere, type GroupOrder, type GroupSettingName, LIMITS } from '../../base/index.js';
 import type { OrderRule } from '../../event/index.js';
 import { decodeContent, encodeContent, unknownContent } from '../content.js';
+import type { Sha256 } from '../state-machine.js';
 import type { FilterOrigin, StoredFilter } from './channels.js';
 import { hashedCursors, hasNames, movedCursors, type NamespaceCursor } from './namespace-cursors.js';
 import {
@@ -242,7 +243,7 @@ export class ConsumerGroups {
   }
 
   /** Applies a progress update. Progress from another generation is ignored. */
-  progress({ group: name, generation, position, reports = [], ...progress }: GroupProgress): void {
+  progress({ group: name, generation, position, reports = [], ...progress }: GroupProgress, sha256: Sha256): void {
     const group = this.get(name);
     if (group === undefined || group.generation !== generation) return;
     const [whole, ...settled] = mergeRanges([
@@ -256,7 +257,7 @@ export class ConsumerGroups {
     const moved =
       progress.deferred === undefined
         ? group
-        : withCursors(group, movedCursors(group.deferred ?? [], progress.deferred));
+        : withCursors(group, movedCursors(group.deferred ?? [], progress.deferred, sha256));
     const cursors = new Set(failed.size === 0 ? [] : moved.deferred?.map(([, next]) => next));
     this.groups.set(groupKey(name), {
       ...moved,
@@ -277,10 +278,10 @@ export class ConsumerGroups {
   }
 
   /** Removes webhook responses and the names of deferred namespaces. Returns whether there were any. */
-  purge(): boolean {
+  purge(sha256: Sha256): boolean {
     let isChanged = false;
     for (const [key, group] of this.groups) {
-      const purged = withoutEventContent(group);
+      const purged = withoutEventContent(group, sha256);
       this.groups.set(key, purged);
       isChanged ||= purged !== group;
     }
@@ -316,9 +317,9 @@ function changed(
  * Removes the fields that can reveal event content. For example, a webhook's target may have quoted an event in its
  * response.
  */
-function withoutEventContent(group: ConsumerGroup): ConsumerGroup {
+function withoutEventContent(group: ConsumerGroup, sha256: Sha256): ConsumerGroup {
   const { attempts = [], deferred = [] } = group;
-  const hashed = hasNames(deferred) ? { ...group, deferred: hashedCursors(deferred) } : group;
+  const hashed = hasNames(deferred) ? { ...group, deferred: hashedCursors(deferred, sha256) } : group;
   return attempts.some(({ answer }) => answer !== '') ? { ...hashed, attempts: attempts.map(withoutResponse) } : hashed;
 }
 

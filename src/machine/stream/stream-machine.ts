@@ -16,7 +16,7 @@ import {
 import { keysIn, progressIn, stampedBatches } from '../../event/index.js';
 import { decodeContent, encodeContent } from '../content.js';
 import type { ClusterRecordKind } from '../record-kinds.js';
-import type { CommittedRecord, StateMachine } from '../state-machine.js';
+import type { CommittedRecord, Sha256, StateMachine } from '../state-machine.js';
 import { type Channel, changedChannels, decodeChannelChange } from './channels.js';
 import {
   changedSettings,
@@ -326,11 +326,11 @@ export class StreamMachine implements StateMachine {
     return this.table.withName(name);
   }
 
-  apply(record: CommittedRecord): void {
+  apply(record: CommittedRecord, sha256: Sha256): void {
     const { state } = this;
     assert(record.index === state.index + 1, `cannot apply record ${record.index} after record ${state.index}`);
     const producersMs = this.producersMsAfter(record.timeMs);
-    this.applyContent(record, producersMs);
+    this.applyContent(record, producersMs, sha256);
     state.index = record.index;
     state.nextCounter = counter(record.firstCounter + record.eventCount);
     state.timeMs = record.timeMs;
@@ -346,7 +346,7 @@ export class StreamMachine implements StateMachine {
     return producersMs + Math.min(Math.max(0, timeMs - beforeMs), LIMITS.producerIdleStepMs);
   }
 
-  private applyContent(record: CommittedRecord, producersMs: number): void {
+  private applyContent(record: CommittedRecord, producersMs: number, sha256: Sha256): void {
     const { kind, index, payload, firstCounter } = record;
     switch (kind) {
       case 'no-op':
@@ -361,7 +361,7 @@ export class StreamMachine implements StateMachine {
           this.recentKeys.add(key, record, producersMs);
         }
         if (!this.groups.isUntouched)
-          for (const progress of progressIn(payload)) this.progress(decodeProgress(progress));
+          for (const progress of progressIn(payload)) this.progress(decodeProgress(progress), sha256);
         return;
       case 'group':
         this.groups.change(decodeGroupChange(payload), firstCounter);
@@ -383,6 +383,7 @@ export class StreamMachine implements StateMachine {
         return;
       case 'erasure':
         this.erase(record);
+        this.purge(sha256);
         return;
       case 'producer':
         (this.legacy ?? this.table).open(decodeOpenProducer(payload), producersMs);
@@ -411,12 +412,11 @@ export class StreamMachine implements StateMachine {
     if (length > 0) this.state.schedule &&= scheduleAfterErasure(this.state.schedule, length, index);
     this.state.snapshotLedger = ledgerAfterDiscard(this.snapshotLedger ?? EMPTY_LEDGER, index);
     this.state.erasureIndex = index;
-    this.purge();
   }
 
   /** Removes everything that may quote an event. Also used on the checkpoints that precede an erasure. */
-  purge(): boolean {
-    return this.groups.purge();
+  purge(sha256: Sha256): boolean {
+    return this.groups.purge(sha256);
   }
 
   private selectRules(record: CommittedRecord): void {
@@ -441,8 +441,8 @@ export class StreamMachine implements StateMachine {
     this.state.corrections = this.state.corrections.filter((correction) => correction.index > begin.index);
   }
 
-  private progress(progress: GroupProgress): void {
-    this.groups.progress(progress);
+  private progress(progress: GroupProgress, sha256: Sha256): void {
+    this.groups.progress(progress, sha256);
     // The start of the log may have advanced since the parked events were selected.
     if (progress.unparking !== undefined) this.groups.beginAt(this.state.begin.firstCounter);
   }

@@ -1,7 +1,7 @@
 import { logIndex } from '../../base/index.js';
 import { encodeContent } from '../../machine/cluster/index.js';
 import { type CounterRange, mergeRanges, StreamMachine, without } from '../../machine/stream/index.js';
-import type { Checkpoint, LogTail } from '../../wire/index.js';
+import { type Checkpoint, type LogTail, sha256Hex } from '../../wire/index.js';
 import type { SalvagedLog } from './salvaged-log.js';
 
 /** The data of a stream that no surviving replica can provide. */
@@ -39,7 +39,7 @@ export async function assess(log: SalvagedLog): Promise<Assessment> {
   const ranges: CounterRange[] = [[0, start.before.nextCounter - 1]];
   let unreadable = 0;
   for await (const { record, missing, isUnreadable } of log.records()) {
-    machine.apply(record);
+    machine.apply(record, sha256Hex);
     ranges.push(...missing);
     if (isUnreadable) unreadable++;
   }

@@ -1,6 +1,6 @@
 import { advanced, FlotillaError, type GroupId, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
 import type { MachineKind, StateMachine } from '../../machine/index.js';
-import { type Checkpoint, type LogRecord, plainSizeOf } from '../../wire/index.js';
+import { type Checkpoint, type LogRecord, plainSizeOf, sha256Hex } from '../../wire/index.js';
 import type { Inbox } from '../inbox.js';
 import type { Clock, GroupLog, IndexedState, RecoveredGroup, Storage } from '../ports.js';
 import { IndexWaiters } from '../requests/waiters.js';
@@ -191,7 +191,7 @@ export class AppliedState<M extends StateMachine> {
   private apply(records: readonly LogRecord[]): void {
     const { appliedIndex } = this;
     for (const record of records) {
-      this.current.apply(record);
+      this.current.apply(record, sha256Hex);
       this.appliedBytes += plainSizeOf(record);
     }
     advanced(appliedIndex, this.appliedIndex, 'applying committed records');

@@ -25,6 +25,7 @@ import {
   type Membership,
   openRecord,
   sealRecord,
+  sha256Hex,
   tailAfter,
 } from '../../wire/index.js';
 
@@ -126,7 +127,7 @@ export class RestoredLog {
     if (!follows(log.copied, copied))
       throw new FlotillaError('DATA_LOSS', `record ${copied.index} does not continue record ${log.copied.index}`);
     const record = sealedBehind(log, copied);
-    ofCopy(`record ${record.index}`, () => log.machine.apply(record));
+    ofCopy(`record ${record.index}`, () => log.machine.apply(record, sha256Hex));
     const version = ofCopy(`record ${record.index}`, () => versionRequiredByRecord(record));
     this.version = Math.max(this.version, version);
     log.copied = tailAfter(copied);

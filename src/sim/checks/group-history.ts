@@ -13,7 +13,7 @@ import {
   type Unparking,
 } from '../../machine/stream/index.js';
 import type { Delivery } from '../../stream/index.js';
-import { batchesOf, eventsOf, type LogRecord } from '../../wire/index.js';
+import { batchesOf, eventsOf, type LogRecord, sha256Hex } from '../../wire/index.js';
 import { Violation } from './violation.js';
 
 /** The simulated consumer group. It receives all events except system events and its consumers' responses. */
@@ -112,7 +112,7 @@ export class GroupHistory {
   }
 
   private progress(progress: GroupProgress): void {
-    this.groups.progress(progress);
+    this.groups.progress(progress, sha256Hex);
     if (progress.unparking !== undefined) this.groups.beginAt(counter(this.firstCounter));
     if (progress.generation !== this.state?.generation) return;
     this.requireAcknowledgements(progress);

@@ -1,5 +1,6 @@
 import type { ActorId } from '../../base/index.js';
 import type { StoredMachine } from '../../raft-group/index.js';
+import { sha256Hex } from '../../wire/index.js';
 import type { ObservedReplica } from '../checks/observed-replica.js';
 import { Violation } from '../checks/violation.js';
 import type { CommittedHistory } from './committed-records-stay.js';
@@ -29,7 +30,7 @@ export function statesAreEqual(history: CommittedHistory, kind: Pick<StoredMachi
         `node ${actor} has applied record ${appliedIndex}, but only ${history.records.length} are committed`,
       );
     for (const record of history.records.slice(states.length - 1)) {
-      truth.apply(record);
+      truth.apply(record, sha256Hex);
       states.push(textOf(truth.encode()));
     }
     const state = textOf(machine.encode());

@@ -1,7 +1,7 @@
 import { SerialQueue } from '../../async/index.js';
 import { FlotillaError, LIMITS, type LogIndex, logIndex, messageOf, present } from '../../base/index.js';
 import type { GroupLog, IndexedState, StateMachine, StoredMachine } from '../../raft-group/index.js';
-import type { Checkpoint } from '../../wire/index.js';
+import { type Checkpoint, sha256Hex } from '../../wire/index.js';
 import { type Pace, unlessCorrupt, unlessDataLoss } from '../disk/index.js';
 import {
   type CheckpointPlace,
@@ -60,7 +60,7 @@ export class LogCheckpoints {
     await removals.runRead(async () => {
       if (index <= segments.oldest.before.index) return;
       const machine = await this.stateAt(index);
-      if (index < this.erasureIndex) machine.purge?.();
+      if (index < this.erasureIndex) machine.purge?.(sha256Hex);
       if (index > segments.oldest.before.index) this.inner = { state: machine.encode(), ...origin };
     });
   }
@@ -74,13 +74,13 @@ export class LogCheckpoints {
     this.erasureIndex = erasureIndex;
     if (this.inner !== undefined && this.inner.before.index < erasureIndex) {
       const machine = this.machine.decode(this.inner.state);
-      if (machine.purge?.() === true) this.inner = { ...this.inner, state: machine.encode() };
+      if (machine.purge?.(sha256Hex) === true) this.inner = { ...this.inner, state: machine.encode() };
     }
     if (index === 0 || index >= erasureIndex) return;
     if (index > this.through)
       throw new FlotillaError('NOT_READY', `the checkpoint of ${segment.directory} is not written yet`);
     const machine = await this.parts.removals.runRead(() => this.stateAt(index));
-    if (machine.purge?.() !== true) return;
+    if (machine.purge?.(sha256Hex) !== true) return;
     const state = machine.encode();
     if (this.first?.index === index) this.first = { index, state };
     await this.write(segment, state);
@@ -238,7 +238,7 @@ export class LogCheckpoints {
       const next = logIndex(state.appliedIndex + 1);
       const records = await this.read(next, through, LIMITS.readChunkBytes);
       present(records[0], `committed record ${next} is missing from the log`);
-      for (const record of records) state.apply(record);
+      for (const record of records) state.apply(record, sha256Hex);
     }
   }
 

@@ -7,6 +7,7 @@ import {
   type NamespaceCursor,
   type StoredFilter,
 } from '../../machine/stream/index.js';
+import { sha256Hex } from '../../wire/index.js';
 import type { Lanes } from './lanes.js';
 import { type ScannedLog, scanLog } from './log-scan.js';
 import { EventCopier, type Lane, type OpenEvent, weightOf } from './open-event.js';
@@ -136,7 +137,8 @@ export class DeferredKeys {
 
   private find(key: string): Deferred | undefined {
     const named = this.all.get(key);
-    const hashed = named !== undefined || this.unnamed.size === 0 ? undefined : this.all.get(hashedName(key));
+    const hashed =
+      named !== undefined || this.unnamed.size === 0 ? undefined : this.all.get(hashedName(key, sha256Hex));
     if (hashed === undefined) return named;
     this.unnamed.delete(hashed);
     this.all.delete(hashed.key);

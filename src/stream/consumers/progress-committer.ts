@@ -13,6 +13,7 @@ import {
   without,
   withoutResponse,
 } from '../../machine/stream/index.js';
+import { sha256Hex } from '../../wire/index.js';
 import type { SubmittedBatch } from '../ports.js';
 import type { OpenEvent } from './open-event.js';
 
@@ -239,7 +240,7 @@ export class ProgressCommitter {
       acknowledged: changes.reduce((sum, { acknowledged }) => sum + acknowledged, 0),
       parked: changes.reduce((sum, { parked }) => sum + parked, 0),
       skipped: passed.skipped,
-      ...(deferred.length === 0 ? {} : { deferred: this.hidesNames ? hashedCursors(deferred) : deferred }),
+      ...(deferred.length === 0 ? {} : { deferred: this.hidesNames ? hashedCursors(deferred, sha256Hex) : deferred }),
       ...(reports.length === 0 ? {} : { reports }),
     });
     return { term: this.term, group: name, generation, payload };

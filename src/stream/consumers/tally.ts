@@ -10,6 +10,7 @@ import {
   mergeRanges,
   without,
 } from '../../machine/stream/index.js';
+import { sha256Hex } from '../../wire/index.js';
 import type { GroupFilter } from '../schedule/due-copies.js';
 import { type ScannedLog, type ScanStep, scanLog } from './log-scan.js';
 
@@ -58,7 +59,7 @@ export class EventSet {
   /** Returns the event's ordering key if the event is in the set because of that key's cursor. */
   deferredKeyOf(event: Event): string | undefined {
     const key = this.ordering.keyOf(event);
-    const next = this.cursors.get(this.usesHashes ? hashedName(key) : key);
+    const next = this.cursors.get(this.usesHashes ? hashedName(key, sha256Hex) : key);
     return event.id.counter >= (next ?? Number.POSITIVE_INFINITY) ? key : undefined;
   }
 

@@ -31,6 +31,7 @@ import {
   openingStoredBatch,
   packBody,
   partsOf,
+  sha256Hex,
   withPurgedPayload,
 } from '../../wire/index.js';
 import type { RecordPurge } from '../ports.js';
@@ -120,7 +121,7 @@ function withoutEventContent({ header, body }: StoredBatch): Uint8Array | undefi
   if (!hasNames(deferred) && reports?.some(({ attempt }) => attempt.answer !== '') !== true) return undefined;
   const purged = {
     ...progress,
-    ...(deferred && { deferred: hashedCursors(deferred) }),
+    ...(deferred && { deferred: hashedCursors(deferred, sha256Hex) }),
     ...(reports && { reports: reports.map((report) => ({ ...report, attempt: withoutResponse(report.attempt) })) }),
   };
   return encodePart(header, encodeProgress(purged), 0);

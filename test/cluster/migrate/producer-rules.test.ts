@@ -12,7 +12,7 @@ import {
   STREAM_KIND,
   StreamMachine,
 } from '../../../src/machine/stream/index.js';
-import { EMPTY_LOG_TAIL, sealRecord, tailAfter } from '../../../src/wire/index.js';
+import { EMPTY_LOG_TAIL, sealRecord, sha256Hex, tailAfter } from '../../../src/wire/index.js';
 import { releaseBuild } from '../compat/release-build.js';
 
 interface OldMachine extends Pick<StreamMachine, 'apply' | 'encode'> {
@@ -33,8 +33,8 @@ test('records of a8c31cb produce the same checkpoints and producers as in that r
     const sizes = { eventCount: kind === 'events' ? 1 : 0, payloadBytes: payload.byteLength };
     const unsealed = { kind, term: term(1), appendedMs: tail.timeMs + afterMs, ...sizes };
     const record = sealRecord(tail, unsealed, (target) => target.set(payload));
-    old.apply(record);
-    machine.apply(record);
+    old.apply(record, sha256Hex);
+    machine.apply(record, sha256Hex);
     tail = tailAfter(record);
   };
   const append = (producer: number): void => {

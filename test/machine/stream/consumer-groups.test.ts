@@ -5,10 +5,12 @@ import {
   ConsumerGroups,
   type CounterRange,
   type GroupProgress,
+  hashedName,
   isIn,
   mergeRanges,
   without,
 } from '../../../src/machine/stream/index.js';
+import { sha256Hex } from '../../../src/wire/index.js';
 import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
 import { fc } from '../../support/fast-check.js';
 
@@ -47,7 +49,7 @@ test('tracks exactly the settled and failed events in any order, using minimal r
           settled: ranges.map(([first, more]) => [first, first + more] as const),
           failed: counters.map((counter) => [counter, 1, 0, 0] as const),
         };
-        groups.progress(progress);
+        groups.progress(progress, sha256Hex);
         for (let counter = 1; counter <= position; counter++) settled.add(counter);
         for (const [first, last] of progress.settled) for (let at = first; at <= last; at++) settled.add(at);
         for (const counter of counters) failed.add(counter);
@@ -79,14 +81,14 @@ test('tracks exactly the settled and failed events in any order, using minimal r
 
 test('ignores progress from an older generation or a deleted consumer group', () => {
   const groups = created();
-  groups.progress({ ...nothing, position: 9 });
+  groups.progress({ ...nothing, position: 9 }, sha256Hex);
   groups.change({ action: 'reset', name: 'a', position: 3 }, counter(1));
-  groups.progress({ ...nothing, position: 12 });
+  groups.progress({ ...nothing, position: 12 }, sha256Hex);
   assert.deepEqual([groups.get('a')?.generation, groups.get('a')?.position], [2, 3]);
   groups.change({ action: 'delete', name: 'a' }, counter(1));
-  groups.progress({ ...nothing, generation: 2, position: 12 });
+  groups.progress({ ...nothing, generation: 2, position: 12 }, sha256Hex);
   groups.change({ action: 'create', name: 'a', settings: GROUP_SETTINGS, position: 5 }, counter(1));
-  groups.progress({ ...nothing, generation: 2, position: 12 });
+  groups.progress({ ...nothing, generation: 2, position: 12 }, sha256Hex);
   assert.deepEqual([groups.get('a')?.generation, groups.get('a')?.position], [3, 5]);
 });
 
@@ -106,34 +108,40 @@ test('`without` returns the set difference as sorted, disjoint ranges', () => {
 
 test('parked events are replayed or dropped once, and a replay ends when it is settled', () => {
   const groups = created();
-  groups.progress({ ...nothing, position: 5, parked: 3 });
-  groups.progress({ ...nothing, unparking: { copies: [[6, 7]], count: 2, lost: 0, isReplay: true } });
-  groups.progress({ ...nothing, unparking: { copies: [[8, 8]], count: 1, lost: 0, isReplay: false } });
+  groups.progress({ ...nothing, position: 5, parked: 3 }, sha256Hex);
+  groups.progress({ ...nothing, unparking: { copies: [[6, 7]], count: 2, lost: 0, isReplay: true } }, sha256Hex);
+  groups.progress({ ...nothing, unparking: { copies: [[8, 8]], count: 1, lost: 0, isReplay: false } }, sha256Hex);
   assert.deepEqual(
     [groups.get('a')?.parked, groups.get('a')?.unparked, groups.get('a')?.replays],
     [0, [[6, 8]], [[6, 7]]],
   );
-  groups.progress({ ...nothing, position: 12, failed: [[7, 1, 0, 0]] });
+  groups.progress({ ...nothing, position: 12, failed: [[7, 1, 0, 0]] }, sha256Hex);
   assert.deepEqual(groups.get('a')?.failed, [[7, 1, 0, 0]], 'its attempts count, although it lies below the position');
-  groups.progress({ ...nothing, replayed: [[6, 6]] });
-  groups.progress({ ...nothing, replayed: [[7, 7]] });
+  groups.progress({ ...nothing, replayed: [[6, 6]] }, sha256Hex);
+  groups.progress({ ...nothing, replayed: [[7, 7]] }, sha256Hex);
   assert.deepEqual([groups.get('a')?.replays, groups.get('a')?.failed], [[], []]);
 });
 
 test('replayed ranges can be settled together in any order', () => {
   const groups = created();
-  groups.progress({ ...nothing, parked: 2, unparking: { copies: [[1, 21]], count: 2, lost: 0, isReplay: true } });
+  groups.progress(
+    { ...nothing, parked: 2, unparking: { copies: [[1, 21]], count: 2, lost: 0, isReplay: true } },
+    sha256Hex,
+  );
   const replayed: CounterRange[] = [
     [11, 21],
     [1, 10],
   ];
-  groups.progress({ ...nothing, replayed });
+  groups.progress({ ...nothing, replayed }, sha256Hex);
   assert.deepEqual([groups.get('a')?.replays, groups.get('a')?.replaying], [[], 0]);
 });
 
 test('advancing the start of the stream discards the ranges of removed copies', () => {
   const groups = created();
-  groups.progress({ ...nothing, parked: 3, unparking: { copies: [[6, 9]], count: 2, lost: 0, isReplay: true } });
+  groups.progress(
+    { ...nothing, parked: 3, unparking: { copies: [[6, 9]], count: 2, lost: 0, isReplay: true } },
+    sha256Hex,
+  );
   groups.beginAt(counter(8));
   assert.deepEqual([groups.get('a')?.unparked, groups.get('a')?.replays], [[[8, 9]], [[8, 9]]]);
 });
@@ -146,4 +154,10 @@ test('names are case-insensitive, and a recreated consumer group ignores earlier
   assert.equal(groups.size, 0);
   groups.change({ action: 'create', name: 'a', settings: GROUP_SETTINGS, position: 0 }, counter(9));
   assert.deepEqual(groups.get('a')?.unparked, [[1, 8]]);
+});
+
+test('the hash of a namespace has the documented format, and is not hashed again', () => {
+  const hashed = '/$hashed/76d3c0e0e4a3ae95e3cbad6cb5e29e53';
+  assert.equal(hashedName('/customers/7', sha256Hex), hashed);
+  assert.equal(hashedName(hashed, sha256Hex), hashed);
 });

@@ -13,7 +13,7 @@ import {
   versionRequiredByRecord,
   versionRequiredByState,
 } from '../../../src/machine/stream/index.js';
-import { EMPTY_LOG_TAIL, type LogRecord, packBody, sealRecord, tailAfter } from '../../../src/wire/index.js';
+import { EMPTY_LOG_TAIL, type LogRecord, packBody, sealRecord, sha256Hex, tailAfter } from '../../../src/wire/index.js';
 
 const ACTOR = actorId(2);
 const BODY = packBody([{ namespace: '/a', data: new Uint8Array(1) }]);
@@ -59,7 +59,7 @@ class Leader {
   }
 
   apply(): void {
-    for (const record of this.log.slice(this.machine.appliedIndex)) this.machine.apply(record);
+    for (const record of this.log.slice(this.machine.appliedIndex)) this.machine.apply(record, sha256Hex);
     this.admission.applied(this.machine.appliedIndex);
   }
 }

@@ -1,4 +1,5 @@
 /** A stream's producer table is derived from its records, limited in size, and unchanged by encoding. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
@@ -19,6 +20,7 @@ import {
   openCommand,
   StreamMachine,
 } from '../../../src/machine/stream/index.js';
+import { sha256Hex } from '../../../src/wire/index.js';
 import { fc } from '../../support/fast-check.js';
 
 /** ANNA is a named producer, and BERT is anonymous. */
@@ -78,7 +80,7 @@ class Log {
   private apply(kind: 'producer' | 'events', eventCount: number, payload: Uint8Array): void {
     const { appliedIndex, nextCounter } = this.machine;
     const place = { index: logIndex(appliedIndex + 1), term: term(3), firstCounter: nextCounter };
-    this.machine.apply({ kind, ...place, eventCount, timeMs: this.timeMs, payload });
+    this.machine.apply({ kind, ...place, eventCount, timeMs: this.timeMs, payload }, sha256Hex);
   }
 }
 

@@ -28,6 +28,7 @@ import {
   StreamMachine,
   settingsCommand,
 } from '../../../src/machine/stream/index.js';
+import { sha256Hex } from '../../../src/wire/index.js';
 import { GROUP_SETTINGS, WEBHOOK } from '../../support/fakes/consumer-group.js';
 import { fc } from '../../support/fast-check.js';
 
@@ -83,13 +84,13 @@ function next(machine: StreamMachine, step: Step, timeMs = machine.timeMs): Comm
 
 function machineAfter(...steps: readonly Step[]): StreamMachine {
   const machine = StreamMachine.initial();
-  for (const step of steps) machine.apply(next(machine, step));
+  for (const step of steps) machine.apply(next(machine, step), sha256Hex);
   return machine;
 }
 
 test('apply counts events and keeps the log time of the last record', () => {
   const machine = machineAfter(events(3), { kind: 'no-op', eventCount: 0, payload: NOTHING });
-  machine.apply(next(machine, events(2), 1234));
+  machine.apply(next(machine, events(2), 1234), sha256Hex);
   assert.deepEqual([machine.appliedIndex, machine.nextCounter, machine.timeMs], [3, 6, 1234]);
   assert.equal(machine.settings, undefined);
   assert.deepEqual(machine.begin, { firstCounter: 1, index: 0 });
@@ -98,7 +99,7 @@ test('apply counts events and keeps the log time of the last record', () => {
 test('applying a record out of order throws', () => {
   const machine = machineAfter(events(1));
   assert.throws(
-    () => machine.apply({ ...next(machine, events(1)), index: logIndex(3) }),
+    () => machine.apply({ ...next(machine, events(1)), index: logIndex(3) }, sha256Hex),
     /cannot apply record 3 after record 1/,
   );
 });
@@ -124,9 +125,9 @@ test('initial settings are ignored once the stream has settings', () => {
 test('the start of the log never moves backwards', () => {
   const machine = machineAfter(events(10), events(10), logBegin(11, 1));
   assert.deepEqual(machine.begin, { firstCounter: 11, index: 1 });
-  machine.apply(next(machine, logBegin(5, 0)));
+  machine.apply(next(machine, logBegin(5, 0)), sha256Hex);
   assert.deepEqual(machine.begin, { firstCounter: 11, index: 1 });
-  machine.apply(next(machine, logBegin(21, 4)));
+  machine.apply(next(machine, logBegin(21, 4)), sha256Hex);
   assert.deepEqual(machine.begin, { firstCounter: 21, index: 4 }, 'all events can be removed');
 });
 
@@ -169,7 +170,7 @@ test('resuming from an encoded state gives the same result as applying all recor
       const whole = machineAfter(...steps);
       const half = machineAfter(...steps.slice(0, taken));
       const resumed = StreamMachine.decode(half.encode());
-      for (const each of steps.slice(taken)) resumed.apply(next(resumed, each));
+      for (const each of steps.slice(taken)) resumed.apply(next(resumed, each), sha256Hex);
       // Compare the objects too, because a field that is never encoded would be missing from both encodings.
       assert.deepEqual(resumed, whole);
       assert.deepEqual(resumed.encode(), whole.encode());
@@ -182,13 +183,16 @@ test("the state keeps each webhook's latest attempts and its pause reason", () =
   const attempt = { id: '1.1', attempt: 1, atMs: 5, tookMs: 1, status: 500, error: '', answer: 'é\n' };
   const progress = { position: 0, settled: [], failed: [], acknowledged: 0, parked: 0, skipped: 0 };
   const report = (group: string, generation: number, status: number, pausedFor?: string) =>
-    machine.groups.progress({
-      ...progress,
-      group,
-      generation,
-      failed: [[1, 1, 0, 0]],
-      reports: [{ attempt: { ...attempt, status }, pausedFor }],
-    });
+    machine.groups.progress(
+      {
+        ...progress,
+        group,
+        generation,
+        failed: [[1, 1, 0, 0]],
+        reports: [{ attempt: { ...attempt, status }, pausedFor }],
+      },
+      sha256Hex,
+    );
   for (let status = 1; status <= LIMITS.webhookAttempts + 5; status++) report('a', 2, status);
   report('b', 1, 410, 'gone');
   const decoded = StreamMachine.decode(machine.encode());

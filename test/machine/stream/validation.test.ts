@@ -1,4 +1,5 @@
 /** Validation rules are part of a stream's settings. Each batch is checked against the rules that precede it. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, FlotillaError, LIMITS, logIndex, term } from '../../../src/base/index.js';
@@ -17,6 +18,7 @@ import {
   settingsCommand,
   type ValidationChanges,
 } from '../../../src/machine/stream/index.js';
+import { sha256Hex } from '../../../src/wire/index.js';
 
 const LEADER = actorId(1);
 const BODY = { body: new Uint8Array(3), count: 1, checksum: 5 };
@@ -27,7 +29,7 @@ function machineAfter(...changes: readonly ValidationChanges[]): StreamMachine {
   for (const validation of changes) {
     const { payload } = settingsCommand(LEADER, { changes: {}, validation, onlyFirst: false });
     const place = { index: logIndex(machine.appliedIndex + 1), term: term(1), firstCounter: counter(1), timeMs: 0 };
-    machine.apply({ kind: 'settings', eventCount: 0, payload, ...place });
+    machine.apply({ kind: 'settings', eventCount: 0, payload, ...place }, sha256Hex);
   }
   return machine;
 }
@@ -70,7 +72,7 @@ test('initial validation rules are ignored once the stream has settings', () => 
   const apply = (validation: ValidationChanges, onlyFirst: boolean): void => {
     const { payload } = settingsCommand(LEADER, { changes: {}, validation, onlyFirst });
     const place = { index: logIndex(machine.appliedIndex + 1), term: term(1), firstCounter: counter(1), timeMs: 0 };
-    machine.apply({ kind: 'settings', eventCount: 0, payload, ...place });
+    machine.apply({ kind: 'settings', eventCount: 0, payload, ...place }, sha256Hex);
   };
   apply({ writer: 'import' }, true);
   assert.deepEqual(machine.validation, { schemas: [], deadLetters: false, writer: 'import' });

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { consecutive, LIMITS, logIndex } from '../../../src/base/index.js';
 import { StreamMachine } from '../../../src/machine/stream/index.js';
 import type { Delivery } from '../../../src/stream/index.js';
-import { compileErasureSelector, type LogRecord } from '../../../src/wire/index.js';
+import { compileErasureSelector, type LogRecord, sha256Hex } from '../../../src/wire/index.js';
 import { TestGroup } from './test-group.js';
 
 const isStuck = ({ event }: Delivery): boolean => event.namespace.startsWith('/stuck');
@@ -40,7 +40,7 @@ test("an erasure removes a deferred namespace's cursor, and the other cursors su
 
   const replayed = StreamMachine.initial();
   for (const record of await purgedLog(group)) {
-    replayed.apply(record);
+    replayed.apply(record, sha256Hex);
     assert.ok(!Buffer.concat([record.bytes, replayed.encode()]).includes('/stuck/ann'), `record ${record.index}`);
   }
   assert.deepEqual(Buffer.from(replayed.encode()), Buffer.from(group.stream.state.encode()));

@@ -27,6 +27,7 @@ import {
   type LogRecord,
   type LogTail,
   type Membership,
+  sha256Hex,
   tailAfter,
 } from '../../../src/wire/index.js';
 
@@ -290,7 +291,7 @@ function stateAt(
   index: LogIndex,
 ): Uint8Array {
   const machine = kind.decode(state);
-  for (const record of records) if (record.index <= index) machine.apply(record);
+  for (const record of records) if (record.index <= index) machine.apply(record, sha256Hex);
   return machine.encode();
 }
 
