@@ -38,7 +38,7 @@ const withPnpm: Install = async (cwd, specifier) => {
     return run(join(tools, 'node_modules/.bin/pnpm'), ['add', specifier], { cwd });
   };
   await add().catch(({ stdout, stderr }) => {
-    const [entry] = /flotilla@git\S+: true/.exec(`${stdout}${stderr}`) ?? assert.fail(`${stdout}${stderr}`);
+    const [entry] = /"?flotilla@git\S+: true/.exec(`${stdout}${stderr}`) ?? assert.fail(`${stdout}${stderr}`);
     return add(`  ${entry}\n`);
   });
 };

@@ -279,6 +279,7 @@ class Checkout {
     this.write('types.cjs', TYPES);
     this.write('src/index.ts', 'index');
     this.write('src/node/embedded/client-entry.ts', 'entry');
+    this.write('src/storage/index-files/merge-worker.ts', 'worker');
     this.write('cli/main.ts', 'main');
     this.write('web/main.tsx', 'console');
   }
