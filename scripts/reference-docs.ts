@@ -28,7 +28,8 @@ Empty variables are ignored. [Input formats](input.md) covers units, times, file
 | 4 | The outcome is unknown |
 | 5 | An append condition failed |`;
 
-const SHARED_INTRODUCTION = `Each command names the shared options that it accepts. \`--json\` prints the result as JSON.
+const SHARED_INTRODUCTION = `Each command names the shared options that it accepts.
+\`--json\` prints the result as JSON.
 Commands that do not ask for confirmation may still accept \`-y\` and \`--yes\`, for consistency.`;
 
 const CONFIGURATION_INTRODUCTION = `# Configuration

@@ -23,6 +23,8 @@ export interface AppendCondition extends Query {
   readonly steps: number;
   /** Only events after this counter match. 0 means the whole stream. */
   readonly afterCounter: number;
+  /** @deprecated Use `terms.types`. A condition can also select types through `terms.anyOf`. */
+  readonly types: readonly string[];
 }
 
 /**
@@ -76,6 +78,7 @@ function compileCondition(terms: ConditionTerms, field: string): AppendCondition
     items,
     steps,
     afterCounter: after?.counter ?? 0,
+    types,
   };
 }
 

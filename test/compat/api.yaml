@@ -138,6 +138,8 @@ exports:
       {
         backlog: Gauge,
         backlogAge: Gauge,
+        declined: Gauge,
+        failing: Gauge,
         inFlight: Gauge,
         lag: Gauge,
         parked: Gauge,
@@ -155,6 +157,7 @@ exports:
     diskRoom: { set: { (): { arg0: [ '"ample"', '"full"', '"low"' ], returns: void } } }
     electionsStarted: Counter
     electionsWon: Counter
+    erasedEvents: Counter
     eventLoopDelayMax: Gauge
     eventLoopDelayP50: Gauge
     eventLoopDelayP99: Gauge
@@ -244,11 +247,30 @@ exports:
     peerLinks:
       {
         reset: { (): { returns: void } },
-        set: { (): { arg0: { peer: number }, arg1: [ '"closed"', '"open"', '"refused"' ], returns: void } }
+        set: { (): { arg0: { peer: [ number, string ] }, arg1: [ '"closed"', '"open"', '"refused"' ], returns: void } }
       }
     persistRecords: Histogram
     persistSeconds: Histogram
     produceStreams: Gauge
+    projections:
+      {
+        lag: Gauge,
+        stalled: Gauge,
+        state:
+          {
+            reset: { (): { returns: void } },
+            set:
+              {
+                ():
+                  {
+                    arg0: { projection: [ number, string ], stream: [ number, string ] },
+                    arg1: [ '"events-missing"', '"failing"', '"mismatched"', '"not-started"', '"rebuilding"', '"running"', '"stopped"' ],
+                    returns: void
+                  }
+              }
+          }
+      }
+    purgePendingSeconds: Gauge
     quarantinedReplicas: Gauge
     quiescedGroups: Gauge
     quietGroups: Gauge
@@ -261,7 +283,7 @@ exports:
           {
             ():
               {
-                arg0: { action: [ '"admin"', '"append"', '"consume"', '"manage"', '"monitor"', '"read"' ] },
+                arg0: { action: [ '"admin"', '"append"', '"consume"', '"erase"', '"manage"', '"monitor"', '"read"' ] },
                 arg1?: number,
                 returns: void
               }
@@ -524,6 +546,8 @@ exports:
               {
                 backlog: Gauge,
                 backlogAge: Gauge,
+                declined: Gauge,
+                failing: Gauge,
                 inFlight: Gauge,
                 lag: Gauge,
                 parked: Gauge,
@@ -541,6 +565,7 @@ exports:
             diskRoom: { set: { (): { arg0: [ '"ample"', '"full"', '"low"' ], returns: void } } },
             electionsStarted: Counter,
             electionsWon: Counter,
+            erasedEvents: Counter,
             eventLoopDelayMax: Gauge,
             eventLoopDelayP50: Gauge,
             eventLoopDelayP99: Gauge,
@@ -630,11 +655,30 @@ exports:
             peerLinks:
               {
                 reset: { (): { returns: void } },
-                set: { (): { arg0: { peer: number }, arg1: [ '"closed"', '"open"', '"refused"' ], returns: void } }
+                set: { (): { arg0: { peer: [ number, string ] }, arg1: [ '"closed"', '"open"', '"refused"' ], returns: void } }
               },
             persistRecords: Histogram,
             persistSeconds: Histogram,
             produceStreams: Gauge,
+            projections:
+              {
+                lag: Gauge,
+                stalled: Gauge,
+                state:
+                  {
+                    reset: { (): { returns: void } },
+                    set:
+                      {
+                        ():
+                          {
+                            arg0: { projection: [ number, string ], stream: [ number, string ] },
+                            arg1: [ '"events-missing"', '"failing"', '"mismatched"', '"not-started"', '"rebuilding"', '"running"', '"stopped"' ],
+                            returns: void
+                          }
+                      }
+                  }
+              },
+            purgePendingSeconds: Gauge,
             quarantinedReplicas: Gauge,
             quiescedGroups: Gauge,
             quietGroups: Gauge,
@@ -647,7 +691,7 @@ exports:
                   {
                     ():
                       {
-                        arg0: { action: [ '"admin"', '"append"', '"consume"', '"manage"', '"monitor"', '"read"' ] },
+                        arg0: { action: [ '"admin"', '"append"', '"consume"', '"erase"', '"manage"', '"monitor"', '"read"' ] },
                         arg1?: number,
                         returns: void
                       }
@@ -944,6 +988,8 @@ exports:
               {
                 backlog: Gauge,
                 backlogAge: Gauge,
+                declined: Gauge,
+                failing: Gauge,
                 inFlight: Gauge,
                 lag: Gauge,
                 parked: Gauge,
@@ -961,6 +1007,7 @@ exports:
             diskRoom: { set: { (): { arg0: [ '"ample"', '"full"', '"low"' ], returns: void } } },
             electionsStarted: Counter,
             electionsWon: Counter,
+            erasedEvents: Counter,
             eventLoopDelayMax: Gauge,
             eventLoopDelayP50: Gauge,
             eventLoopDelayP99: Gauge,
@@ -1050,11 +1097,30 @@ exports:
             peerLinks:
               {
                 reset: { (): { returns: void } },
-                set: { (): { arg0: { peer: number }, arg1: [ '"closed"', '"open"', '"refused"' ], returns: void } }
+                set: { (): { arg0: { peer: [ number, string ] }, arg1: [ '"closed"', '"open"', '"refused"' ], returns: void } }
               },
             persistRecords: Histogram,
             persistSeconds: Histogram,
             produceStreams: Gauge,
+            projections:
+              {
+                lag: Gauge,
+                stalled: Gauge,
+                state:
+                  {
+                    reset: { (): { returns: void } },
+                    set:
+                      {
+                        ():
+                          {
+                            arg0: { projection: [ number, string ], stream: [ number, string ] },
+                            arg1: [ '"events-missing"', '"failing"', '"mismatched"', '"not-started"', '"rebuilding"', '"running"', '"stopped"' ],
+                            returns: void
+                          }
+                      }
+                  }
+              },
+            purgePendingSeconds: Gauge,
             quarantinedReplicas: Gauge,
             quiescedGroups: Gauge,
             quietGroups: Gauge,
@@ -1067,7 +1133,7 @@ exports:
                   {
                     ():
                       {
-                        arg0: { action: [ '"admin"', '"append"', '"consume"', '"manage"', '"monitor"', '"read"' ] },
+                        arg0: { action: [ '"admin"', '"append"', '"consume"', '"erase"', '"manage"', '"monitor"', '"read"' ] },
                         arg1?: number,
                         returns: void
                       }
@@ -1164,22 +1230,52 @@ exports:
   flotilla/client type AccessOptions: $AccessOptions
   flotilla/client type AccountInfo: $AccountInfo
   flotilla/client type AccountWebhook: $AccountWebhook
-  flotilla/client type Action: [ '"admin"', '"append"', '"consume"', '"manage"', '"monitor"', '"read"' ]
+  flotilla/client type Action: [ '"admin"', '"append"', '"consume"', '"erase"', '"manage"', '"monitor"', '"read"' ]
   flotilla/client type Aggregate: $Aggregate
+  flotilla/client type AggregateDefinition: $AggregateDefinition
   flotilla/client type AggregateOptions: $AggregateOptions
+  flotilla/client type AggregateRules: $AggregateRules
   flotilla/client type AggregateScope: $AggregateScope
+  flotilla/client type Aggregates: $Aggregates
   flotilla/client type AppendConditions: $AppendConditions
   flotilla/client type AppendOptions: $AppendOptions
   flotilla/client type BalanceOptions: $BalanceOptions
   flotilla/client type CallOptions: $CallOptions
   flotilla/client type CatalogueCopy: $CatalogueCopy
+  flotilla/client type ChangeOptions: $ChangeOptions_2
+  flotilla/client type ChangeReceipt:
+    count: number
+    deadLetters: { Array<0>: number }
+    eventId: $EventId
+    firstId: string
+    id: string
+    ids: { (): { returns: { Array<0>: string } } }
+    incarnation: string
+    isDuplicate: boolean
+    lastId: string
+    logIndex: number
+    position: generic
+    replicas: [ number, undefined ]
+    retriedAfterUnknown: boolean
+    state: generic
+    term: number
+    toJSON: { (): { returns: { "[key]": unknown } } }
   flotilla/client type Channel: $Channel
   flotilla/client type ChannelInfo: $ChannelInfo
   flotilla/client type CheckpointStore: $CheckpointStore
+  flotilla/client type ClientOf: generic
   flotilla/client type ClientOptions: $ClientOptions
+  flotilla/client type CommandOptions: $CommandOptions
   flotilla/client type ConsumerGroup: $ConsumerGroup
+  flotilla/client type Decide:
+    (): { arg0: generic, returns: [ { Array<0>: generic }, { Promise<0>: { Array<0>: generic } } ] }
   flotilla/client type Delivery: $Delivery
   flotilla/client type DiagnoseOptions: $DiagnoseOptions
+  flotilla/client type EntityScope: $EntityScope
+  flotilla/client type EraseOptions: $EraseOptions
+  flotilla/client type ErasedRanges: $ErasedRanges
+  flotilla/client type Erasure: $Erasure
+  flotilla/client type ErasureSelector: $ErasureSelector
   flotilla/client type ErrorCode:
     [
       '"ALREADY_EXISTS"',
@@ -1221,15 +1317,21 @@ exports:
     ]
   flotilla/client type ErrorReason:
     [
+      '"ALREADY_CANCELLED"',
+      '"ALREADY_DUE"',
       '"APPEND_OVERLOAD"',
       '"CONNECTION_LIMIT"',
       '"CONNECTION_REFUSED"',
+      '"EVENTS_ERASED"',
+      '"IDEMPOTENCY_KEY_REUSED"',
       '"INCARNATION_MISMATCH"',
       '"INVALID_TOKEN"',
       '"MALFORMED_MESSAGE"',
-      '"PROTOCOL_MISMATCH"'
+      '"PROTOCOL_MISMATCH"',
+      '"UNKNOWN_DEFINITION"'
     ]
   flotilla/client type Event: $Event
+  flotilla/client type EventDefinition: $EventDefinition
   flotilla/client type EventDefinitions: $EventDefinitions
   flotilla/client type EventInput: $EventInput
   flotilla/client type EventIterator: $EventIterator
@@ -1240,16 +1342,39 @@ exports:
   flotilla/client type Evolve:
     (): { arg0: generic, arg1: generic, returns: generic }
   flotilla/client type ExpectedLast: $ExpectedLast
+  flotilla/client type FilterOptions: $FilterOptions
   flotilla/client type Finding: $Finding
   flotilla/client type FlotillaClient: $FlotillaClient
   flotilla/client type FlotillaError: $FlotillaError
   flotilla/client type Grant: $Grant
+  flotilla/client type GroupChanges: $GroupChanges
   flotilla/client type GroupInfo: $GroupInfo
+  flotilla/client type GroupJob: $GroupJob
   flotilla/client type GroupMember: $GroupMember
   flotilla/client type GroupOptions: $GroupOptions
   flotilla/client type GroupStart: $GroupStart
   flotilla/client type IdempotentProducer: $Producer
   flotilla/client type InputOf: generic
+  flotilla/client type JobSelection: $JobSelection
+  flotilla/client type JobsOptions: $JobsOptions
+  flotilla/client type JointReceipt:
+    count: number
+    deadLetters: { Array<0>: number }
+    eventId: $EventId
+    firstId: string
+    id: string
+    ids: { (): { returns: { Array<0>: string } } }
+    incarnation: string
+    isDuplicate: boolean
+    lastId: string
+    logIndex: number
+    position: { "[key]": generic }
+    replicas: [ number, undefined ]
+    retriedAfterUnknown: boolean
+    state: { "[key]": generic }
+    term: number
+    toJSON: { (): { returns: { "[key]": unknown } } }
+  flotilla/client type Loaded: $Loaded
   flotilla/client type LogCopy: $LogCopy
   flotilla/client type LogOptions: $LogOptions
   flotilla/client type LogPart: $LogPart
@@ -1262,6 +1387,7 @@ exports:
   flotilla/client type NewToken: $NewToken
   flotilla/client type NodeStatus: $NodeStatus
   flotilla/client type NonDurableEventJson: $NonDurableEventJson
+  flotilla/client type OrderKey: $OrderKey
   flotilla/client type PageOptions: $PageOptions
   flotilla/client type ParkedEvent: $ParkedEvent
   flotilla/client type ParkedOptions: $ParkedOptions
@@ -1269,19 +1395,25 @@ exports:
   flotilla/client type Producer: $Producer
   flotilla/client type Projection: $Projection
   flotilla/client type ProjectionContext: $ProjectionContext
+  flotilla/client type ProjectionErrorContext: $ProjectionErrorContext
+  flotilla/client type ProjectionFailure: $ProjectionFailure
   flotilla/client type ProjectionHandler:
     (): { arg0: { Array<0>: generic }, arg1: { (of): $ProjectionContext, <0>: generic }, returns: unknown }
   flotilla/client type ProjectionInfo: $ProjectionInfo
-  flotilla/client type ProjectionOptions: $FilterOptions
+  flotilla/client type ProjectionOptions: $ProjectionOptions
   flotilla/client type ProjectionProgress: $ProjectionProgress
   flotilla/client type ProjectionRunOptions: $ProjectionRunOptions
+  flotilla/client type ProjectionState: [ '"events-missing"', '"failing"', '"mismatched"', '"not-started"', '"rebuilding"', '"running"', '"stopped"' ]
   flotilla/client type ProjectionWaitOptions: $ProjectionWaitOptions
+  flotilla/client type PurgedOptions: $PurgedOptions
   flotilla/client type QuarantinedReplica: $QuarantinedReplica
+  flotilla/client type QueryItem: $QueryItem
   flotilla/client type ReadOptions: $ReadOptions
   flotilla/client type ReadStarted: $ReadStarted
   flotilla/client type RebuildOptions: $RebuildOptions
   flotilla/client type Receipt: $Receipt
   flotilla/client type Replica: $Replica
+  flotilla/client type ReplicaPurge: $ReplicaPurge
   flotilla/client type RestoreLogOptions: $RestoreLogOptions
   flotilla/client type Retry: $Retry
   flotilla/client type RetryOptions: $RetryOptions
@@ -1291,14 +1423,19 @@ exports:
   flotilla/client type RotationOptions: $RotationOptions
   flotilla/client type RunOptions: $RunOptions
   flotilla/client type ScheduledOptions: $ScheduledOptions
+  flotilla/client type ScheduledState: [ '"cancelled"', '"due"', '"pending"' ]
   flotilla/client type SecretOptions: $SecretOptions
   flotilla/client type SnapshotOptions: $SnapshotOptions
   flotilla/client type StandardSchema: $StandardSchema
+  flotilla/client type StateOf: generic
+  flotilla/client type StatesOf:
+    "[key]": generic
   flotilla/client type StreamChanges: $StreamChanges
   flotilla/client type StreamInfo: $StreamInfo
   flotilla/client type StreamMove: $StreamMove
   flotilla/client type StreamSettings: $StreamSettings
   flotilla/client type StreamSummary: $StreamSummary
+  flotilla/client type TagValues: $TagValues
   flotilla/client type TokenOptions: $TokenOptions
   flotilla/client type Trace: $Trace
   flotilla/client type TraceOptions: $TraceOptions
@@ -1307,7 +1444,10 @@ exports:
   flotilla/client type TypedEvent: $TypedEvent
   flotilla/client type TypedEventInput: generic
   flotilla/client type TypedEvents: $TypedEvents
+  flotilla/client type TypedProducer: $TypedProducer
   flotilla/client type UnparkOptions: $UnparkOptions
+  flotilla/client type Upcast:
+    (): { arg0: unknown, returns: generic }
   flotilla/client type Webhook: $Webhook
   flotilla/client type WebhookAttempt: $WebhookAttempt
   flotilla/client type WebhookChanges: $WebhookChanges
@@ -1316,6 +1456,7 @@ exports:
   flotilla/client value Access:
     new(): { arg0: internal, returns: $Access }
   flotilla/client value Aggregate: {}
+  flotilla/client value AggregateDefinition: {}
   flotilla/client value Channel: {}
   flotilla/client value ConsumerGroup: {}
   flotilla/client value DEFAULT_PORT: "3000"
@@ -1376,13 +1517,18 @@ exports:
             leader?: string,
             reason?:
               [
+                '"ALREADY_CANCELLED"',
+                '"ALREADY_DUE"',
                 '"APPEND_OVERLOAD"',
                 '"CONNECTION_LIMIT"',
                 '"CONNECTION_REFUSED"',
+                '"EVENTS_ERASED"',
+                '"IDEMPOTENCY_KEY_REUSED"',
                 '"INCARNATION_MISMATCH"',
                 '"INVALID_TOKEN"',
                 '"MALFORMED_MESSAGE"',
-                '"PROTOCOL_MISMATCH"'
+                '"PROTOCOL_MISMATCH"',
+                '"UNKNOWN_DEFINITION"'
               ],
             retryAfterMs?: number
           },
@@ -1394,12 +1540,18 @@ exports:
     new(): { arg0: $EventId, arg1: number, arg2: $ReceiptEntry, arg3?: boolean, returns: $Receipt }
   flotilla/client value TypedClient: {}
   flotilla/client value TypedEvents: {}
+  flotilla/client value TypedProducer: {}
   flotilla/client value Webhook: {}
   flotilla/client value defineEvents:
-    (): { arg0: generic, returns: { (of): $EventDefinitions, <0>: generic } }
+    ():
+      [
+        { arg0: generic, returns: { (of): $EventDefinitions, <0>: generic, <1>: boolean } },
+        { arg0: {}, returns: { (of): $EventDefinitions, <0>: {}, <1>: "true" } }
+      ]
   flotilla/client value parseHost:
     (): { arg0: string, arg1?: number, returns: string }
   flotilla/offline type BackupAllOptions: $BackupAllOptions
+  flotilla/offline type BackupErasureOptions: $BackupErasureOptions
   flotilla/offline type BackupOptions: $BackupOptions
   flotilla/offline type BackupRun: $BackupRun
   flotilla/offline type BackupSummary: $BackupSummary
@@ -1411,6 +1563,7 @@ exports:
   flotilla/offline type DumpOptions: $DumpOptions
   flotilla/offline type DumpSink: $DumpSink
   flotilla/offline type DumpedEnd: $DumpedEnd
+  flotilla/offline type ExportedErasure: $ExportedErasure
   flotilla/offline type InspectedGroup: $InspectedGroup
   flotilla/offline type InspectedNode: $InspectedNode
   flotilla/offline type InspectedSegment: $InspectedSegment
@@ -1440,6 +1593,8 @@ exports:
     (): { arg0: string, returns: { Promise<0>: [ $ClusterBackupSummary, undefined ] } }
   flotilla/offline value dumpNode:
     (): { arg0: $DumpOptions, arg1: $DumpSink, returns: { Promise<0>: $DumpedEnd } }
+  flotilla/offline value eraseInBackup:
+    (): { arg0: $BackupErasureOptions, returns: { Promise<0>: { copies: number, events: number } } }
   flotilla/offline value inspectNode:
     (): { arg0: $StoppedNodeAddress, returns: { Promise<0>: $InspectedNode } }
   flotilla/offline value inspectSurvivor:
@@ -1574,8 +1729,10 @@ types:
     stream: string
   $AcquireProjectionRequest:
     create: boolean
-    filter: [ $Filter, undefined ]
+    filter: [ $FilterTerms, undefined ]
+    growFilter?: boolean
     instance: string
+    joinedGeneration?: number
     leaseMs: number
     name: string
     stream: string
@@ -1592,18 +1749,60 @@ types:
         ():
           {
             arg0: { (): { arg0: generic, returns: [ { Array<0>: generic }, { Promise<0>: { Array<0>: generic } } ] } },
-            arg1?: $CallOptions,
-            returns: { Promise<0>: [ $Receipt, undefined ] }
+            arg1?: $ChangeOptions_2,
+            returns:
+              {
+                Promise<0>:
+                  [
+                    undefined,
+                    {
+                        count: number,
+                        deadLetters: { Array<0>: number },
+                        eventId: $EventId,
+                        firstId: string,
+                        id: string,
+                        ids: { (): { returns: { Array<0>: string } } },
+                        incarnation: string,
+                        isDuplicate: boolean,
+                        lastId: string,
+                        logIndex: number,
+                        position: string,
+                        replicas: [ number, undefined ],
+                        retriedAfterUnknown: boolean,
+                        state: generic,
+                        term: number,
+                        toJSON: { (): { returns: { "[key]": unknown } } }
+                      }
+                  ]
+              }
           }
       }
+    load: { (): { arg0?: $CallOptions, returns: { Promise<0>: { (of): $Loaded, <0>: generic } } } }
     read: { (): { arg0?: $CallOptions, returns: { Promise<0>: generic } } }
+  $AggregateDefinition:
+    (class): "true"
+    initial: { (): { returns: generic } }
+    keys: { Array<0>: generic }
   $AggregateOptions:
     clone?: { (): { arg0: generic, returns: generic } }
     history?: [ '"complete"', '"partial"' ]
     snapshot?: { (of): $SnapshotOptions, <0>: generic }
+    unknownEvents?: [ '"fail"', '"ignore"' ]
+  $AggregateRules:
+    evolve: generic
+    history?: [ '"complete"', '"partial"' ]
+    initial: { (): { returns: generic } }
+    snapshot?: { (of): $SnapshotOptions, <0>: generic }
+    unknownEvents?: [ '"fail"', '"ignore"' ]
   $AggregateScope:
     - string
-    - { glob: [ string, { Array<0>: string } ] }
+    - {
+        anyOf?: { Array<0>: $QueryItem },
+        glob?: [ string, { Array<0>: string } ],
+        subtree?: [ string, { Array<0>: string } ],
+        tags?: { Array<0>: string },
+        types?: { Array<0>: string }
+      }
   $AggregateSnapshot:
     account?: string
     firstCounter: number
@@ -1624,6 +1823,8 @@ types:
             returns: { Promise<0>: [ '"outdated"', '"over-limit"', '"saved"', '"superseded"', undefined ] }
           }
       }
+  $Aggregates:
+    "[key]": [ { (of): $Loadable, <0>: unknown }, { Array<0>: { (of): $Loadable, <0>: unknown } } ]
   $ApiKey:
     createdMs: number
     hash: string
@@ -1643,12 +1844,14 @@ types:
             arg0: internal,
             arg1: $PackedBody,
             arg2: [ $Proposed, { Promise<0>: $Proposed } ],
+            arg3?: boolean,
             returns: { Promise<0>: $Receipt_2 }
           }
       }
     requireOpen: { (): { returns: void } }
     requireRoom: { (): { arg0: internal, arg1: $NewBatch, returns: void } }
     settled: { (): { returns: { Promise<0>: void } } }
+    storesKeys: boolean
     take: { (): { arg0: $Caller, arg1: $NewBatch, arg2: internal, returns: $SubmittedBatch } }
     takeNonDurable: { (): { arg0: $Caller, arg1: $NonDurableRequest, returns: $PackedBody } }
     toRelayed: { (): { arg0: $NewBatch, returns: $RelayedBatch } }
@@ -1665,6 +1868,7 @@ types:
     window: $AppendWindow
   $AppendCondition:
     afterCounter: number
+    items?: { Array<0>: $ItemMatcher }
     namespaces: $NamespaceFilter
     steps: number
     terms: $ConditionTerms
@@ -1672,11 +1876,12 @@ types:
   $AppendConditions:
     after?: string
     expectLast?: [ $ExpectedLast, { Array<0>: $ExpectedLast } ]
-    expectNone?: [ string, { Array<0>: string } ]
+    expectNone?: [ $QueryItem, string, { Array<0>: [ $QueryItem, string ] } ]
   $AppendOptions:
     after?: string
     expectLast?: [ $ExpectedLast, { Array<0>: $ExpectedLast } ]
-    expectNone?: [ string, { Array<0>: string } ]
+    expectNone?: [ $QueryItem, string, { Array<0>: [ $QueryItem, string ] } ]
+    idempotencyKey?: string
     signal?: AbortSignal
   $AppendWindow:
     (class): "true"
@@ -1711,6 +1916,12 @@ types:
             returns: { Promise<0>: $BackupRun }
           }
       }
+  $BackupErasureOptions:
+    directory: string
+    dryRun?: boolean
+    filter?: $FilterTerms
+    ids?: { Array<0>: string }
+    stream?: string
   $BackupOptions:
     client: { readLog: { (): { arg0?: $LogOptions, returns: { AsyncGenerator<0>: $LogPart } } } }
     directory: string
@@ -1755,7 +1966,7 @@ types:
     - { kind: '"packed"', packed: $PackedBody }
   $CallMeter:
     again: { (): { returns: $CallMeter } }
-    call: { (): { arg0: [ '"admin"', '"append"', '"consume"', '"manage"', '"monitor"', '"read"' ], returns: void } }
+    call: { (): { arg0: [ '"admin"', '"append"', '"consume"', '"erase"', '"manage"', '"monitor"', '"read"' ], returns: void } }
     events: { (): { arg0: number, returns: void } }
   $CallOptions:
     signal?: AbortSignal
@@ -1796,6 +2007,11 @@ types:
   $ChangeOptions:
     signal?: AbortSignal
     user?: string
+  $ChangeOptions_2:
+    delivery?: { acknowledge: { (): { arg0?: $CallOptions, returns: { Promise<0>: void } } }, attempt: number }
+    expectPosition?: string
+    idempotencyKey?: string
+    signal?: AbortSignal
   $ChangedPassword:
     newPassword: string
     password: string
@@ -1807,10 +2023,14 @@ types:
     info: { (): { arg0?: $CallOptions, returns: { Promise<0>: $ChannelInfo } } }
     name: string
   $ChannelInfo:
+    anyOf?: { Array<0>: $QueryItem }
     exclude: { Array<0>: string }
     glob: { Array<0>: string }
     ignoreCase: boolean
     name: string
+    subtree?: { Array<0>: string }
+    tags?: { Array<0>: string }
+    templates?: { Array<0>: string }
     type: { Array<0>: string }
     where: { Array<0>: string }
   $ChannelName:
@@ -1837,6 +2057,7 @@ types:
     load: { (): { returns: [ "null", string, undefined, { Promise<0>: [ "null", string, undefined ] } ] } }
     transaction: { (): { arg0: { (): { arg0: generic, returns: { Promise<0>: void } } }, returns: { Promise<0>: unknown } } }
   $ClientOptions:
+    aggregateCacheBytes?: number
     apiKey?: string
     ca?: string
     compression?: boolean
@@ -1896,11 +2117,21 @@ types:
     removeMember: { (): { arg0: $Caller, arg1: number, returns: { Promise<0>: { Array<0>: number } } } }
     status: { (): { arg0: $Caller, arg1?: { localOnly?: boolean }, returns: { Promise<0>: $ClusterStatus } } }
     transferLeadership: { (): { arg0: $Caller, arg1: number, returns: { Promise<0>: [ number, undefined ] } } }
+  $CommandOptions:
+    delivery?: { acknowledge: { (): { arg0?: $CallOptions, returns: { Promise<0>: void } } }, attempt: number }
+    idempotencyKey?: string
+    signal?: AbortSignal
   $ConditionTerms:
     after?: $EventId
+    anyOf?: { Array<0>: $QueryItem_2 }
+    erasureGeneration?: number
     exclude?: { Array<0>: string }
     globs: { Array<0>: string }
+    retainedFrom?: number
+    subtrees?: { Array<0>: string }
+    tags?: { Array<0>: string }
     types?: { Array<0>: string }
+    within?: { Array<0>: string }
   $ConfigInput:
     env: { "[key]": [ string, undefined ] }
     flags:
@@ -1948,11 +2179,12 @@ types:
     outgoing: { Array<0>: number }
     voters: { Array<0>: number }
   $ConnectOptions:
+    aggregateCacheBytes?: number
     compression?: boolean
     connectTimeoutMs?: number
     followLeader?: boolean
     maxEventBytes?: number
-    onRetry?: { (): { arg0: $Retry_2, returns: void } }
+    onRetry?: { (): { arg0: $Retry$1, returns: void } }
     onUnknown?: [ '"fail"', '"retry"' ]
     stream?: string
     timeoutMs?: number
@@ -1964,12 +2196,15 @@ types:
     deliveries: { (): { arg0?: $LoopOptions, returns: { AsyncGenerator<0>: { (of): $Delivery, <0>: generic, <1>: generic } } } }
     dropParked: { (): { arg0?: $UnparkOptions, returns: { Promise<0>: number } } }
     info: { (): { arg0?: $CallOptions, returns: { Promise<0>: $GroupInfo } } }
+    jobs: { (): { arg0?: $JobsOptions, returns: { Promise<0>: { Array<0>: $GroupJob } } } }
     name: string
+    parkNow: { (): { arg0: { ids: { Array<0>: string }, signal?: AbortSignal }, returns: { Promise<0>: number } } }
     parked: { (): { arg0?: $ParkedOptions, returns: { AsyncGenerator<0>: $ParkedEvent } } }
     pause: { (): { arg0?: $CallOptions, returns: { Promise<0>: $GroupInfo } } }
     replayParked: { (): { arg0?: $UnparkOptions, returns: { Promise<0>: number } } }
     reset: { (): { arg0: $GroupStart, arg1?: $CallOptions, returns: { Promise<0>: $GroupInfo } } }
     resume: { (): { arg0?: $CallOptions, returns: { Promise<0>: $GroupInfo } } }
+    retryNow: { (): { arg0?: $JobSelection, returns: { Promise<0>: number } } }
     run:
       {
         ():
@@ -1979,29 +2214,8 @@ types:
             returns: { Promise<0>: void }
           }
       }
-    set:
-      {
-        ():
-          {
-            arg0:
-              {
-                ackTimeoutMs?: number,
-                backoffMaxMs?: number,
-                backoffMs?: number,
-                exclude?: [ string, { Array<0>: string } ],
-                glob?: [ string, { Array<0>: string } ],
-                ignoreCase?: boolean,
-                maxDeliveries?: number,
-                maxInFlight?: number,
-                maxInFlightPerMember?: number,
-                order?: [ '"all"', '"namespace"', '"none"' ],
-                type?: [ string, { Array<0>: string } ],
-                where?: [ string, { Array<0>: string } ]
-              },
-            arg1?: $CallOptions,
-            returns: { Promise<0>: $GroupInfo }
-          }
-      }
+    set: { (): { arg0: $GroupChanges, arg1?: $CallOptions, returns: { Promise<0>: $GroupInfo } } }
+    setFilter: { (): { arg0?: $CallOptions, returns: { Promise<0>: $GroupInfo } } }
   $Contexts:
     byName:
       {
@@ -2034,6 +2248,26 @@ types:
   $CreatedApiKey:
     apiKey: $ApiKey
     secret: string
+  $CreatedGroup:
+    acknowledged: number
+    backlog?: number
+    backlogAgeMs?: number
+    backlogComplete?: boolean
+    backlogCountedThrough?: number
+    declined?: number
+    failing?: number
+    generation: number
+    inFlight: number
+    lag: number
+    members: { Array<0>: { address: string, inFlight: number, name?: string } }
+    missedEvent?: string
+    name: string
+    parked: number
+    paused?: boolean
+    position: number
+    redelivered: number
+    settings: $GroupSettings
+    skipped: number
   $CreatedToken:
     expiresMs: number
     token: string
@@ -2133,6 +2367,80 @@ types:
   $EncodedSink:
     format: $EventFormat
     send: { (): { arg0: $EncodedEvents, returns: [ undefined, { Promise<0>: void } ] } }
+  $EntityScope:
+    - string
+    - { tags: { Array<0>: string } }
+  $EraseOptions:
+    dryRun?: boolean
+    reason?: string
+    signal?: AbortSignal
+  $EraseRequest:
+    dryRun?: boolean
+    filter?: $FilterTerms
+    ids?: { Array<0>: string }
+    incarnation?: string
+    reason?: string
+    stream: string
+  $ErasedRanges:
+    incarnation: string
+    incomplete?: "true"
+    ranges: { Array<0>: { Tuple<0>: number, Tuple<1>: number } }
+  $Erasure:
+    (class): "true"
+    account: string
+    complete: boolean
+    copies: number
+    events: number
+    id: number
+    progress: { (): { arg0?: $CallOptions, returns: { Promise<0>: { Array<0>: $ReplicaPurge } } } }
+    purged: { (): { arg0?: $PurgedOptions, returns: { Promise<0>: void } } }
+    reason: string
+    time: [ Date, undefined ]
+  $ErasureResponse:
+    erasure: $Erasure_2
+    incarnation: string
+  $ErasureSelector:
+    anyOf?: { Array<0>: $QueryItem }
+    exclude?: [ string, { Array<0>: string } ]
+    glob?: [ string, { Array<0>: string } ]
+    ids?: { Array<0>: string }
+    ignoreCase?: boolean
+    subtree?: [ string, { Array<0>: string } ]
+    tags?: { Array<0>: string }
+    templates?: { Array<0>: string }
+    type?: [ string, { Array<0>: string } ]
+    types?: { Array<0>: string }
+    where?: [ string, { Array<0>: string } ]
+  $ErasureUseCases:
+    (class): "true"
+    erase: { (): { arg0: $Caller, arg1: $EraseRequest, returns: { Promise<0>: $ErasureResponse } } }
+    export:
+      {
+        (): { arg0: $Caller, arg1: $ExportErasuresRequest, arg2?: AbortSignal, returns: { Promise<0>: $ExportErasuresResponse } }
+      }
+    list:
+      {
+        ():
+          {
+            arg0: $Caller,
+            arg1: { before?: number, stream: string },
+            arg2?: AbortSignal,
+            returns: { Promise<0>: $ListErasuresResponse }
+          }
+      }
+    progress:
+      {
+        (): { arg0: $Caller, arg1: $ProgressRequest, arg2?: AbortSignal, returns: { Promise<0>: { Array<0>: $ReplicaPurge_2 } } }
+      }
+  $Erasure_2:
+    account: string
+    complete: boolean
+    copies: number
+    events: number
+    id: number
+    lastIndex: number
+    reason: string
+    timeMs: number
   $Event:
     (class): "true"
     actor: number
@@ -2146,17 +2454,46 @@ types:
     metadata: { Map<0>: string, Map<1>: string }
     namespace: string
     parentId: [ string, undefined ]
+    tags: { Array<0>: string }
     text: { (): { returns: string } }
     timestamp: Date
     timestampMs: number
     toJSON: { (): { returns: [ $EventJson, $NonDurableEventJson ] } }
     type: [ string, undefined ]
     value: { (): { returns: unknown } }
+  $EventDefinition:
+    compatibleSince?: number
+    data?: generic
+    orderBy?: [ string, { tag: string } ]
+    tags?: { (): { arg0: { data: generic, params: {} }, returns: $TagValues } }
+    type?: string
+    upcast?: { Tuple<0>: { (): { arg0: unknown, returns: unknown } }, Tuple<1>: { (): { arg0: unknown, returns: generic } } }
+    version?: number
   $EventDefinitions:
     (class): "true"
+    aggregate:
+      {
+        ():
+          {
+            arg0: generic,
+            arg1: { (of): $AggregateRules, <0>: generic, <1>: generic, <2>: generic },
+            returns: { (of): $AggregateDefinition, <0>: generic, <1>: generic }
+          }
+      }
     decode: { (): { arg0: $Event, returns: generic } }
     encode: { (): { arg0: { Array<0>: generic }, returns: { Array<0>: $EventInput } } }
+    event: { (): { arg0: generic, arg1: {}, arg2?: generic, returns: generic } }
+    glob: { (): { arg0: generic, arg1?: {}, returns: generic } }
     globs: { Array<0>: string }
+    isStrict: generic
+    merge:
+      {
+        ():
+          {
+            arg0: { (of): $EventDefinitions, <0>: generic, <1>: generic },
+            returns: { (of): $EventDefinitions, <0>: generic, <1>: generic }
+          }
+      }
   $EventFormat: [ '"cloud-events"', '"json"', '"ndjson"', '"protobuf"', '"sse"' ]
   $EventId:
     actor: number
@@ -2169,6 +2506,7 @@ types:
     metadata?: [ { Map<0>: string, Map<1>: string }, { "[key]": string } ]
     namespace: string
     parentId?: string
+    tags?: { Array<0>: string }
     type?: string
   $EventIterator:
     (class): "true"
@@ -2184,6 +2522,7 @@ types:
     metadata?: { "[key]": string }
     namespace: string
     parentId?: string
+    tags?: { Array<0>: string }
     timestamp: string
     type?: string
   $EventSchema:
@@ -2197,6 +2536,10 @@ types:
   $EventUseCases:
     (class): "true"
     append: { (): { arg0: $Caller, arg1: $NewBatch, returns: { Promise<0>: $Receipt_2 } } }
+    findReceipt:
+      {
+        (): { arg0: $Caller, arg1: $FindReceiptRequest, arg2?: AbortSignal, returns: { Promise<0>: [ $Receipt_2, undefined ] } }
+      }
     get: { (): { arg0: $Caller, arg1: $GetRequest, arg2?: AbortSignal, returns: { Promise<0>: $Event_2 } } }
     openProducer: { (): { arg0: $Caller, arg1: $ProducerName, returns: { Promise<0>: $OpenedAs } } }
     produce: { (): { arg0: $Caller, arg1: $ProducerStream, returns: { Promise<0>: void } } }
@@ -2213,6 +2556,7 @@ types:
             returns: { Promise<0>: void }
           }
       }
+    storesKeys: boolean
   $Event_2:
     contentType: string
     data: Uint8Array
@@ -2221,31 +2565,65 @@ types:
     metadata: { Map<0>: string, Map<1>: string }
     namespace: string
     parentId: $EventId
+    tags?: { Array<0>: string }
     timestampMs: number
     type: string
   $ExpectedLast:
     id: [ "null", string ]
     namespace: string
+  $ExportErasuresRequest:
+    from: number
+    incarnation: string
+    stream: string
+  $ExportErasuresResponse:
+    deltas: { Array<0>: number }
+    incarnation: string
+    next: number
+    removed: boolean
+  $ExportedErasure:
+    incarnation: string
+    ranges: { Array<0>: { Tuple<0>: number, Tuple<1>: number } }
+  $FailureReport:
+    eventId: string
+    isMismatch: boolean
+    message: string
+    through: string
   $FileOptions:
     isJournal?: boolean
   $Filter:
+    anyOf: { Array<0>: $QueryItem_3 }
     exclude: { Array<0>: string }
     globs: { Array<0>: string }
     ignoreCase: boolean
+    subtrees: { Array<0>: string }
+    tags: { Array<0>: string }
+    templates: { Array<0>: string }
     types: { Array<0>: string }
     where: { Array<0>: string }
   $FilterOptions:
+    anyOf?: { Array<0>: $QueryItem }
     exclude?: [ string, { Array<0>: string } ]
     glob?: [ string, { Array<0>: string } ]
     ignoreCase?: boolean
+    subtree?: [ string, { Array<0>: string } ]
+    tags?: { Array<0>: string }
+    templates?: { Array<0>: string }
     type?: [ string, { Array<0>: string } ]
+    types?: { Array<0>: string }
     where?: [ string, { Array<0>: string } ]
   $FilterTerms:
+    anyOf?: { Array<0>: $QueryItem_2 }
     exclude?: { Array<0>: string }
     globs?: { Array<0>: string }
     ignoreCase?: boolean
+    subtrees?: { Array<0>: string }
+    tags?: { Array<0>: string }
+    templates?: { Array<0>: string }
     types?: { Array<0>: string }
     where?: { Array<0>: string }
+  $FindReceiptRequest:
+    idempotencyKey: string
+    stream: string
   $Finding:
     check: string
     command: string
@@ -2271,6 +2649,43 @@ types:
     append: { (): { arg0: { Array<0>: $EventInput }, arg1?: $AppendOptions, returns: { Promise<0>: $Receipt } } }
     balanceStreams: { (): { arg0?: { dryRun?: boolean, signal?: AbortSignal }, returns: { Promise<0>: { Array<0>: $StreamMove } } } }
     cancelScheduled: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: void } } }
+    change:
+      {
+        ():
+          {
+            arg0: generic,
+            arg1:
+              {
+                (): { arg0: { "[key]": generic }, returns: [ { Array<0>: $EventInput }, { Promise<0>: { Array<0>: $EventInput } } ] }
+              },
+            arg2?: $CommandOptions,
+            returns:
+              {
+                Promise<0>:
+                  [
+                    undefined,
+                    {
+                        count: number,
+                        deadLetters: { Array<0>: number },
+                        eventId: $EventId,
+                        firstId: string,
+                        id: string,
+                        ids: { (): { returns: { Array<0>: string } } },
+                        incarnation: string,
+                        isDuplicate: boolean,
+                        lastId: string,
+                        logIndex: number,
+                        position: { "[key]": generic },
+                        replicas: [ number, undefined ],
+                        retriedAfterUnknown: boolean,
+                        state: { "[key]": generic },
+                        term: number,
+                        toJSON: { (): { returns: { "[key]": unknown } } }
+                      }
+                  ]
+              }
+          }
+      }
     channel: { (): { arg0: string, returns: $Channel } }
     channels: { (): { arg0?: $PageOptions, returns: { Promise<0>: { Array<0>: $ChannelInfo } } } }
     close: { (): { returns: { Promise<0>: void } } }
@@ -2298,6 +2713,10 @@ types:
     drainMember: { (): { arg0: number, arg1?: $CallOptions, returns: { Promise<0>: { Array<0>: string } } } }
     drained: { (): { arg0?: $CallOptions, returns: [ undefined, { Promise<0>: void } ] } }
     endDrain: { (): { arg0: number, arg1?: $CallOptions, returns: { Promise<0>: void } } }
+    erase: { (): { arg0: $ErasureSelector, arg1?: $EraseOptions, returns: { Promise<0>: $Erasure } } }
+    erasures: { (): { arg0?: $CallOptions, returns: { AsyncGenerator<0>: $Erasure } } }
+    exportErasures: { (): { arg0?: $CallOptions, returns: { AsyncGenerator<0>: $ErasedRanges } } }
+    findReceipt: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: [ $Receipt, undefined ] } } }
     forStream: { (): { arg0: string, returns: $FlotillaClient } }
     formCluster: { (): { arg0: { Array<0>: string }, arg1?: $CallOptions, returns: { Promise<0>: { Array<0>: number } } } }
     get: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: $Event } } }
@@ -2306,7 +2725,7 @@ types:
     namespaces: { (): { arg0?: string, arg1?: $NamespacesOptions, returns: { AsyncGenerator<0>: $NamespaceSummary } } }
     openProducer: { (): { arg0?: string, arg1?: $CallOptions, returns: { Promise<0>: $Producer } } }
     produce: { (): { arg0: $EventInput, arg1?: $CallOptions, returns: { Promise<0>: $Receipt } } }
-    projection: { (): { arg0: string, arg1?: $FilterOptions, returns: { (of): $Projection, <0>: $Event } } }
+    projection: { (): { arg0: string, arg1?: $ProjectionOptions, returns: { (of): $Projection, <0>: $Event } } }
     projections: { (): { arg0?: $CallOptions, returns: { Promise<0>: { Array<0>: $ProjectionInfo } } } }
     publish: { (): { arg0: { Array<0>: $EventInput }, arg1?: $CallOptions, returns: { Promise<0>: number } } }
     read: { (): { arg0?: $ReadOptions, returns: $EventIterator } }
@@ -2320,6 +2739,7 @@ types:
       }
     restoreLog: { (): { arg0: string, arg1: $LogCopy, arg2?: $RestoreLogOptions, returns: { Promise<0>: { incarnation: string } } } }
     scheduled: { (): { arg0?: $ScheduledOptions, returns: { AsyncGenerator<0>: $Event } } }
+    scheduledState: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: [ '"cancelled"', '"due"', '"pending"' ] } } }
     setStream: { (): { arg0: $StreamChanges, arg1?: $CallOptions, returns: { Promise<0>: $StreamInfo } } }
     status: { (): { arg0?: $CallOptions, returns: { Promise<0>: { Array<0>: $NodeStatus } } } }
     stream: { (): { arg0?: $CallOptions, returns: { Promise<0>: $StreamInfo } } }
@@ -2330,6 +2750,7 @@ types:
           {
             arg0?:
               {
+                anyOf?: { Array<0>: $QueryItem },
                 backwards?: boolean,
                 channel?: string,
                 consistency?: [ '"confirmed"', '"local"' ],
@@ -2351,7 +2772,11 @@ types:
                 since?: [ Date, number, string ],
                 startAfter?: string,
                 startAt?: string,
+                subtree?: [ string, { Array<0>: string } ],
+                tags?: { Array<0>: string },
+                templates?: { Array<0>: string },
                 type?: [ string, { Array<0>: string } ],
+                types?: { Array<0>: string },
                 until?: [ Date, number, string ],
                 where?: [ string, { Array<0>: string } ]
               },
@@ -2360,7 +2785,14 @@ types:
       }
     trace: { (): { arg0: string, arg1?: $TraceOptions, returns: { Promise<0>: $Trace } } }
     transferLeadership: { (): { arg0?: number, arg1?: $CallOptions, returns: { Promise<0>: [ number, undefined ] } } }
-    typed: { (): { arg0: { (of): $EventDefinitions, <0>: generic }, returns: { (of): $TypedClient, <0>: generic } } }
+    typed:
+      {
+        ():
+          {
+            arg0: { (of): $EventDefinitions, <0>: generic, <1>: generic },
+            returns: { (of): $TypedClient, <0>: generic, <1>: generic }
+          }
+      }
     webhook: { (): { arg0: string, returns: $Webhook } }
     webhooks: { (): { arg0?: $PageOptions, returns: { Promise<0>: { Array<0>: $WebhookInfo } } } }
     writable: boolean
@@ -2410,13 +2842,18 @@ types:
     name: '"FlotillaError"'
     reason?:
       [
+        '"ALREADY_CANCELLED"',
+        '"ALREADY_DUE"',
         '"APPEND_OVERLOAD"',
         '"CONNECTION_LIMIT"',
         '"CONNECTION_REFUSED"',
+        '"EVENTS_ERASED"',
+        '"IDEMPOTENCY_KEY_REUSED"',
         '"INCARNATION_MISMATCH"',
         '"INVALID_TOKEN"',
         '"MALFORMED_MESSAGE"',
-        '"PROTOCOL_MISMATCH"'
+        '"PROTOCOL_MISMATCH"',
+        '"UNKNOWN_DEFINITION"'
       ]
     retryAfterMs: [ number, undefined ]
     retryable: boolean
@@ -2433,24 +2870,49 @@ types:
     incarnation?: string
     stream: string
   $Grant:
-    actions: { Array<0>: [ '"admin"', '"append"', '"consume"', '"consumer"', '"manage"', '"monitor"', '"producer"', '"read"' ] }
+    actions:
+      {
+        Array<0>: [ '"admin"', '"append"', '"consume"', '"consumer"', '"erase"', '"manage"', '"monitor"', '"producer"', '"read"' ]
+      }
     groups?: { Array<0>: string }
     namespaces?: { Array<0>: string }
     streams?: { Array<0>: string }
   $GroupChanges:
+    ackTimeoutMs?: number
+    anyOf?: { Array<0>: $QueryItem }
+    backoffMaxMs?: number
+    backoffMs?: number
+    exclude?: [ string, { Array<0>: string } ]
+    glob?: [ string, { Array<0>: string } ]
+    ignoreCase?: boolean
+    maxDeliveries?: number
+    maxInFlight?: number
+    maxInFlightPerMember?: number
+    order?: [ '"all"', '"entity"', '"namespace"', '"none"' ]
+    orderBy?: [ string, { Array<0>: $OrderKey }, { namespace?: string, tag?: string } ]
+    subtree?: [ string, { Array<0>: string } ]
+    tags?: { Array<0>: string }
+    templates?: { Array<0>: string }
+    type?: [ string, { Array<0>: string } ]
+    types?: { Array<0>: string }
+    where?: [ string, { Array<0>: string } ]
+  $GroupChanges_2:
     name: string
     settings: $NewGroupSettings
     stream: string
   $GroupInfo:
     ackTimeoutMs: number
     acknowledged: number
+    anyOf?: { Array<0>: $QueryItem }
     backlog: number
     backlogAgeMs: number
     backlogComplete: boolean
     backlogCountedThrough: number
     backoffMaxMs: number
     backoffMs: number
+    declined: number
     exclude: { Array<0>: string }
+    failing: number
     generation: number
     glob: { Array<0>: string }
     ignoreCase: boolean
@@ -2462,10 +2924,14 @@ types:
     members: { Array<0>: $GroupMember }
     name: string
     order: [ '"all"', '"namespace"', '"none"' ]
+    orderBy?: { Array<0>: $OrderKey }
     parked: number
     paused: boolean
     redelivered: number
     skipped: number
+    subtree?: { Array<0>: string }
+    tags?: { Array<0>: string }
+    templates?: { Array<0>: string }
     type: { Array<0>: string }
     where: { Array<0>: string }
   $GroupInfo_2:
@@ -2474,10 +2940,12 @@ types:
     backlogAgeMs?: number
     backlogComplete?: boolean
     backlogCountedThrough?: number
+    declined?: number
+    failing?: number
     generation: number
     inFlight: number
     lag: number
-    members: { Array<0>: { address: string, inFlight: number } }
+    members: { Array<0>: { address: string, inFlight: number, name?: string } }
     name: string
     parked: number
     paused?: boolean
@@ -2485,25 +2953,43 @@ types:
     redelivered: number
     settings: $GroupSettings
     skipped: number
+  $GroupJob:
+    attempt: number
+    consumer: string
+    id: string
+    lastError: string
+    namespace: string
+    nextTryAt?: Date
+    state: [ '"declined"', '"retrying"', '"running"' ]
+    type: string
   $GroupMember:
     address: string
     inFlight: number
+    name?: string
   $GroupName:
     name: string
     stream: string
   $GroupOptions:
     ackTimeoutMs?: number
+    anyOf?: { Array<0>: $QueryItem }
+    applySettings?: boolean
     backoffMaxMs?: number
     backoffMs?: number
     exclude?: [ string, { Array<0>: string } ]
     glob?: [ string, { Array<0>: string } ]
+    growFilter?: boolean
     ignoreCase?: boolean
     maxDeliveries?: number
     maxInFlight?: number
     maxInFlightPerMember?: number
-    order?: [ '"all"', '"namespace"', '"none"' ]
+    order?: [ '"all"', '"entity"', '"namespace"', '"none"' ]
+    orderBy?: [ string, { Array<0>: $OrderKey }, { namespace?: string, tag?: string } ]
     start?: [ '"beginning"', '"end"', { after: string }, { since: [ Date, number, string ] } ]
+    subtree?: [ string, { Array<0>: string } ]
+    tags?: { Array<0>: string }
+    templates?: { Array<0>: string }
     type?: [ string, { Array<0>: string } ]
+    types?: { Array<0>: string }
     where?: [ string, { Array<0>: string } ]
   $GroupReset:
     name: string
@@ -2513,11 +2999,13 @@ types:
     ackTimeoutMs: number
     backoffMaxMs: number
     backoffMs: number
+    derivedOrder?: "true"
     filter: $StoredFilter
     maxDeliveries: number
     maxInFlight: number
     maxInFlightPerMember: number
     order: [ '"all"', '"namespace"', '"none"' ]
+    orderBy?: { Array<0>: $OrderRule }
   $GroupStart:
     - '"beginning"'
     - '"end"'
@@ -2530,11 +3018,12 @@ types:
     - { sinceMs: number }
   $GroupUseCases:
     (class): "true"
-    change: { (): { arg0: $Caller, arg1: $GroupChanges, arg2?: AbortSignal, returns: { Promise<0>: $GroupInfo_2 } } }
+    change: { (): { arg0: $Caller, arg1: $GroupChanges_2, arg2?: AbortSignal, returns: { Promise<0>: $GroupInfo_2 } } }
     consume: { (): { arg0: $Caller, arg1: $MemberStream, returns: { Promise<0>: void } } }
-    create: { (): { arg0: $Caller, arg1: $NewGroup, arg2?: AbortSignal, returns: { Promise<0>: $GroupInfo_2 } } }
+    create: { (): { arg0: $Caller, arg1: $NewGroup, arg2?: AbortSignal, returns: { Promise<0>: $CreatedGroup } } }
     delete: { (): { arg0: $Caller, arg1: $GroupName, arg2?: AbortSignal, returns: { Promise<0>: void } } }
     drop: { (): { arg0: $Caller, arg1: $UnparkRequest, arg2?: AbortSignal, returns: { Promise<0>: number } } }
+    jobs: $JobUseCases
     list:
       {
         (): { arg0: $Caller, arg1: { stream: string }, arg2?: AbortSignal, returns: { Promise<0>: { Array<0>: $GroupInfo_2 } } }
@@ -2587,6 +3076,9 @@ types:
   $HardState:
     term: number
     vote: [ number, undefined ]
+  $HashedKey:
+    bornAfter?: number
+    hash: Uint8Array
   $Identity:
     certificate: string
     key: string
@@ -2643,14 +3135,58 @@ types:
     state: [ '"ahead"', '"damaged"', '"open"', '"sealed"' ]
     terms?: { from: number, to: number }
     why?: string
+  $ItemMatcher:
+    namespaces: $NamespaceFilter
+    tags: { Array<0>: string }
+    types: { Array<0>: string }
+  $Job:
+    attempt: number
+    consumer: string
+    id: string
+    lastError: string
+    namespace: string
+    nextTryMs: number
+    state: $JobState
+    type: string
+  $JobSelection:
+    ids?: { Array<0>: string }
+    signal?: AbortSignal
+  $JobSelection_2:
+    ids: { Array<0>: string }
+    name: string
+    stream: string
+  $JobState: [ '"declined"', '"retrying"', '"running"' ]
+  $JobUseCases:
+    (class): "true"
+    list: { (): { arg0: $Caller, arg1: $JobsRequest, arg2?: AbortSignal, returns: { Promise<0>: { Array<0>: $Job } } } }
+    park: { (): { arg0: $Caller, arg1: $JobSelection_2, arg2?: AbortSignal, returns: { Promise<0>: number } } }
+    retry: { (): { arg0: $Caller, arg1: $JobSelection_2, arg2?: AbortSignal, returns: { Promise<0>: number } } }
+  $JobsOptions:
+    limit?: number
+    signal?: AbortSignal
+  $JobsRequest:
+    limit?: number
+    name: string
+    stream: string
   $JoinRequest:
+    consumerName?: string
+    followsChanges?: boolean
     group: string
     incarnation?: string
     leaderOnly?: boolean
     stream: string
     tracksLeases?: boolean
+  $ListErasuresResponse:
+    erasures: { Array<0>: $Erasure_2 }
+    incarnation: string
+    more: boolean
   $ListProjectionsRequest:
     stream: string
+  $Loadable:
+    load: { (): { returns: { Promise<0>: { (of): $Loaded, <0>: generic } } } }
+  $Loaded:
+    position: string
+    state: generic
   $LogCopy:
     checkpoint: Uint8Array
     records: { (): { returns: { AsyncIterable<0>: { Array<0>: { bytes: Uint8Array } } } } }
@@ -2709,6 +3245,7 @@ types:
         '"channel"',
         '"cluster"',
         '"configuration"',
+        '"erasure"',
         '"events"',
         '"group"',
         '"log-begin"',
@@ -2734,6 +3271,7 @@ types:
       ]
     payload: Uint8Array
     previousChecksum: number
+    purgedBy?: number
     term: number
     timeMs: number
   $LogRequest:
@@ -2768,6 +3306,7 @@ types:
     levels: $LogLevels
     onDrop?: { (): { returns: void } }
   $LoopOptions:
+    consumerName?: string
     prefetch?: number
     signal?: AbortSignal
     stopTimeoutMs?: number
@@ -2790,8 +3329,9 @@ types:
   $MemberAnswer:
     - { ackTimeoutMs: number, kind: '"changed"' }
     - { deliveries: { Array<0>: $Delivery_2 }, kind: '"deliveries"' }
-    - { group: $GroupInfo_2, incarnation: string, kind: '"joined"', tracksLeases?: boolean }
+    - { followsChanges?: "true", group: $GroupInfo_2, incarnation: string, kind: '"joined"', tracksLeases?: boolean }
     - { ids: { Array<0>: number }, kind: '"expired"' }
+    - { kind: '"settings"', settings: $GroupSettings }
     - { kind: '"settled"', outcome: [ $FlotillaError, $Receipt_2, undefined ], requestId: string }
   $MemberRequest:
     credit: number
@@ -2807,6 +3347,7 @@ types:
   $Nack:
     error?: string
     id: number
+    isDeclined?: boolean
     isReleased?: boolean
     parkedFor?: string
     retryMs?: number
@@ -2850,6 +3391,7 @@ types:
     conditions?: { Array<0>: $ConditionTerms }
     content: $BatchContent
     firstSentAfterMs?: number
+    idempotencyKey?: string
     incarnation?: string
     stamp?: $ProducerStamp
     stream: string
@@ -2868,8 +3410,11 @@ types:
     metadata?: { Map<0>: string, Map<1>: string }
     namespace: string
     parentId?: $EventId
+    tags?: { Array<0>: string }
     type?: string
   $NewGroup:
+    derivedOrderBy?: { Array<0>: $OrderRule }
+    growFilter?: boolean
     name: string
     settings: $NewGroupSettings
     start: $GroupStart_2
@@ -2878,12 +3423,15 @@ types:
     ackTimeoutMs?: number
     backoffMaxMs?: number
     backoffMs?: number
+    derivedOrder?: "true"
     filter?: $FilterTerms
     maxDeliveries?: number
     maxInFlight?: number
     maxInFlightPerMember?: number
     order?: [ '"all"', '"namespace"', '"none"' ]
+    orderBy?: { Array<0>: $OrderRule }
   $NewSnapshot:
+    filter?: $FilterTerms
     firstCounter: number
     globs: { Array<0>: string }
     incarnation: string
@@ -2972,6 +3520,7 @@ types:
     metadata: { Map<0>: string, Map<1>: string }
     namespace: string
     parentId: $EventId
+    tags?: { Array<0>: string }
     timestampMs: number
     type: string
   $NonDurableEventJson:
@@ -2983,6 +3532,7 @@ types:
     metadata?: { "[key]": string }
     namespace: string
     parentId?: string
+    tags?: { Array<0>: string }
     timestamp: string
     type?: string
   $NonDurableRequest:
@@ -3051,6 +3601,12 @@ types:
     id: number
     incarnation: string
     sequence: number
+  $OrderKey:
+    - string
+    - { namespace?: string, tag?: string }
+  $OrderRule:
+    namespace?: string
+    tag?: string
   $OutboundCall:
     cancel: { (): { returns: void } }
     hasGoneOut: { (): { returns: boolean } }
@@ -3093,7 +3649,7 @@ types:
     actorId: number
     skewMs: number
   $Permission:
-    actions: { Array<0>: [ '"admin"', '"append"', '"consume"', '"manage"', '"monitor"', '"read"' ] }
+    actions: { Array<0>: [ '"admin"', '"append"', '"consume"', '"erase"', '"manage"', '"monitor"', '"read"' ] }
     groups?: { Array<0>: string }
     namespaces: { Array<0>: string }
     streams: { Array<0>: string }
@@ -3136,8 +3692,12 @@ types:
       {
         (): { arg0: { (): { arg0: $NumberedBatch, returns: [ undefined, { Promise<0>: void } ] } }, returns: { Promise<0>: void } }
       }
+  $ProgressRequest:
+    incarnation?: string
+    stream: string
   $Projection:
     (class): "true"
+    create: { (): { arg0?: $CallOptions, returns: { Promise<0>: void } } }
     delete: { (): { arg0?: $CallOptions, returns: { Promise<0>: void } } }
     info: { (): { arg0?: $CallOptions, returns: { Promise<0>: $ProjectionInfo } } }
     name: string
@@ -3152,38 +3712,95 @@ types:
           }
       }
     seek: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: void } } }
+    setFilter: { (): { arg0?: $CallOptions, returns: { Promise<0>: void } } }
+    skip: { (): { arg0?: string, arg1?: $CallOptions, returns: { Promise<0>: string } } }
     waitFor: { (): { arg0?: string, arg1?: $ProjectionWaitOptions, returns: { Promise<0>: void } } }
   $ProjectionContext:
     signal: AbortSignal
     transaction: generic
+  $ProjectionDetails:
+    acceptsGap: boolean
+    baseGeneration: number
+    failure: [ $ProjectionFailure_2, undefined ]
+    firstCounter: number
+    isMismatched: boolean
+    missedEvent: string
+    resumableCounter: number
+    skipped: { Array<0>: string }
+  $ProjectionErrorContext:
+    eventId: [ string, undefined ]
+  $ProjectionFailure:
+    attempts: number
+    eventId: [ string, undefined ]
+    last: Date
+    message: [ string, undefined ]
+    since: Date
+  $ProjectionFailure_2:
+    attempts: number
+    eventId: string
+    lastMs: number
+    message: string
+    sinceMs: number
+  $ProjectionHealth:
+    batch: [ $RunningBatch, undefined ]
+    lag: number
+    rebuild: [ undefined, { done: number, total: number } ]
+    stalledMs: number
+    state: [ '"events-missing"', '"failing"', '"mismatched"', '"not-started"', '"rebuilding"', '"running"', '"stopped"' ]
   $ProjectionInfo:
+    anyOf?: { Array<0>: $QueryItem }
+    batch: [ undefined, { events: number, firstId: string, runningMs: number } ]
     checkpoint: [ string, undefined ]
     exclude: { Array<0>: string }
+    failure: [ $ProjectionFailure, undefined ]
     glob: { Array<0>: string }
     ignoreCase: boolean
     instance: [ string, undefined ]
     lag: number
+    missedEvent: [ string, undefined ]
     name: string
+    rebuild: [ undefined, { done: number, total: number } ]
+    skipped: { Array<0>: string }
+    stalledMs: number
+    state: [ '"events-missing"', '"failing"', '"mismatched"', '"not-started"', '"rebuilding"', '"running"', '"stopped"' ]
+    subtree?: { Array<0>: string }
+    tags?: { Array<0>: string }
+    templates?: { Array<0>: string }
     type: { Array<0>: string }
     where: { Array<0>: string }
+  $ProjectionOptions:
+    anyOf?: { Array<0>: $QueryItem }
+    exclude?: [ string, { Array<0>: string } ]
+    glob?: [ string, { Array<0>: string } ]
+    growFilter?: boolean
+    ignoreCase?: boolean
+    subtree?: [ string, { Array<0>: string } ]
+    tags?: { Array<0>: string }
+    templates?: { Array<0>: string }
+    type?: [ string, { Array<0>: string } ]
+    types?: { Array<0>: string }
+    where?: [ string, { Array<0>: string } ]
   $ProjectionProgress:
     end: number
     position: number
   $ProjectionRunOptions:
     batchSize?: number
+    batchTimeoutMs?: number
     checkpoint?: { (of): $CheckpointStore, <0>: generic }
     leaseMs?: number
     onActive?: { (): { arg0: boolean, returns: void } }
-    onError?: { (): { arg0: unknown, returns: unknown } }
+    onError?: { (): { arg0: unknown, arg1: $ProjectionErrorContext, returns: unknown } }
     onProgress?: { (): { arg0: $ProjectionProgress, returns: void } }
     reset?: { (): { arg0: { (of): $ProjectionContext, <0>: generic }, returns: unknown } }
     signal?: AbortSignal
   $ProjectionStatus:
     checkpoint: string
+    details?: $ProjectionDetails
     endCounter: number
     epoch: number
     filter: $StoredFilter
     generation: number
+    health?: $ProjectionHealth
     incarnation: string
     instance: string
     leaseMs: number
@@ -3207,12 +3824,15 @@ types:
           }
       }
     reset: { (): { arg0: $Caller, arg1: $ResetProjectionRequest, arg2?: AbortSignal, returns: { Promise<0>: void } } }
+    setFilter: { (): { arg0: $Caller, arg1: $SetProjectionFilterRequest, arg2?: AbortSignal, returns: { Promise<0>: void } } }
     show: { (): { arg0: $Caller, arg1: $GetProjectionRequest, arg2?: AbortSignal, returns: { Promise<0>: $ProjectionStatus } } }
+    skip: { (): { arg0: $Caller, arg1: $SkipProjectionEventRequest, arg2?: AbortSignal, returns: { Promise<0>: string } } }
     update:
       {
         (): { arg0: $Caller, arg1: $UpdateProjectionRequest, arg2?: AbortSignal, returns: { Promise<0>: $ProjectionStatus } }
       }
   $ProjectionWaitOptions:
+    checkpoint?: { load: { (): { returns: [ "null", string, undefined, { Promise<0>: [ "null", string, undefined ] } ] } } }
     onProgress?: { (): { arg0: $ProjectionProgress, returns: void } }
     signal?: AbortSignal
     timeoutMs?: number
@@ -3221,7 +3841,11 @@ types:
     actor: number
     firstCounter: number
     index: number
+    isDuplicate?: "true"
     term: number
+  $PurgedOptions:
+    onProgress?: { (): { arg0: { Array<0>: $ReplicaPurge }, returns: void } }
+    signal?: AbortSignal
   $QuarantinedReplica:
     group: number
     path: string
@@ -3236,12 +3860,31 @@ types:
     sinceMs: number
     state: string
     stream: string
+  $QueryItem:
+    glob?: [ string, { Array<0>: string } ]
+    subtree?: [ string, { Array<0>: string } ]
+    tags?: { Array<0>: string }
+    templates?: { Array<0>: string }
+    types?: { Array<0>: string }
+  $QueryItem_2:
+    globs?: { Array<0>: string }
+    subtrees?: { Array<0>: string }
+    tags?: { Array<0>: string }
+    templates?: { Array<0>: string }
+    types?: { Array<0>: string }
+  $QueryItem_3:
+    globs: { Array<0>: string }
+    subtrees: { Array<0>: string }
+    tags: { Array<0>: string }
+    templates: { Array<0>: string }
+    types: { Array<0>: string }
   $RateLimit:
-    action: [ '"admin"', '"append"', '"consume"', '"manage"', '"monitor"', '"read"' ]
+    action: [ '"admin"', '"append"', '"consume"', '"erase"', '"manage"', '"monitor"', '"read"' ]
     amount: number
     isGlobal?: "true"
     per: [ '"h"', '"m"', '"s"' ]
   $ReadOptions:
+    anyOf?: { Array<0>: $QueryItem }
     backwards?: boolean
     channel?: string
     consistency?: [ '"confirmed"', '"local"' ]
@@ -3263,8 +3906,12 @@ types:
     since?: [ Date, number, string ]
     startAfter?: string
     startAt?: string
+    subtree?: [ string, { Array<0>: string } ]
+    tags?: { Array<0>: string }
     tail?: boolean
+    templates?: { Array<0>: string }
     type?: [ string, { Array<0>: string } ]
+    types?: { Array<0>: string }
     until?: [ Date, number, string ]
     where?: [ string, { Array<0>: string } ]
   $ReadPart:
@@ -3275,6 +3922,7 @@ types:
     - { gathered: { Array<0>: Uint8Array }, kind: '"gathered"' }
     - { id: $EventId, kind: '"checkpoint"' }
     - { kind: '"caught-up"' }
+    - { kind: '"rows"', rows: Uint8Array }
   $ReadRequest:
     backwards?: boolean
     channel?: string
@@ -3288,10 +3936,13 @@ types:
     last?: number
     latest?: boolean
     limit?: number
+    listTargets?: boolean
     nonDurable?: boolean
     packed?: boolean
+    rows?: boolean
     sinceMs?: number
     snapshotKey?: string
+    spread?: { minCounter: number }
     startAfter?: string
     startAt?: string
     stream: string
@@ -3304,10 +3955,16 @@ types:
   $ReadStarted_2:
     confirmed: boolean
     endId: [ $EventId, undefined ]
+    erasureGeneration?: number
     firstCounter?: number
     incarnation: string
     kind: '"started"'
     snapshot?: $SnapshotStart
+    targets?: $ReadTargets
+  $ReadTargets:
+    isBusy: boolean
+    isLeader: boolean
+    replicas: { Array<0>: string }
   $RebuildOptions:
     history?: [ '"complete"', '"partial"' ]
     signal?: AbortSignal
@@ -3320,6 +3977,7 @@ types:
     id: string
     ids: { (): { returns: { Array<0>: string } } }
     incarnation: string
+    isDuplicate: boolean
     lastId: string
     logIndex: number
     replicas: [ number, undefined ]
@@ -3329,18 +3987,22 @@ types:
   $ReceiptEntry:
     deadLetters?: { Array<0>: number }
     incarnation: string
+    isDuplicate?: boolean
     logIndex: number
     replicas?: number
     term: number
+    timestampMs?: number
   $Receipt_2:
     count: number
     deadLetters: { Array<0>: number }
     firstId: $EventId
     incarnation: string
+    isDuplicate?: "true"
     lastId: $EventId
     logIndex: number
     replicas?: number
     term: number
+    timestampMs?: number
   $RelayHandler:
     (): { arg0: $Caller, arg1: $InboundRelay, returns: { Promise<0>: void } }
   $RelayOptions:
@@ -3351,6 +4013,7 @@ types:
     conditions?: { Array<0>: $ConditionTerms }
     content: { kind: '"packed"', packed: $PackedBody }
     firstSentMsAgo: [ number, undefined ]
+    idempotencyKey?: string
     incarnation?: string
     stamp?: $ProducerStamp
     stream: string
@@ -3400,6 +4063,18 @@ types:
     actor: number
     instance: string
     replica?: number
+  $ReplicaPurge:
+    actorId: number
+    problem: string
+    processedBytes: number
+    state: [ '"hidden"', '"pending"', '"purged"', '"unreachable"' ]
+  $ReplicaPurge_2:
+    actorId: number
+    hiddenThrough: number
+    problem: string
+    processedBytes: number
+    purgedThrough: number
+    reachable: boolean
   $ReplicaReport:
     group: number
     leaderActorId: number
@@ -3412,7 +4087,8 @@ types:
     voter: boolean
   $ResetProjectionRequest:
     allowPartial: boolean
-    filter: [ $Filter, undefined ]
+    filter: [ $FilterTerms, undefined ]
+    growFilter?: boolean
     name: string
     startAfter: string
     stream: string
@@ -3425,6 +4101,7 @@ types:
       {
         restoreLog: { (): { arg0: string, arg1: $LogCopy, arg2?: $RestoreLogOptions, returns: { Promise<0>: { incarnation: string } } } }
       }
+    erasures?: { Array<0>: $ExportedErasure }
     onProgress?: { (): { arg0: number, returns: void } }
     point?: [ { counter: number, id?: $EventId, kind: '"event"' }, { kind: '"time"', utcMs: number } ]
     replicas?: number
@@ -3438,6 +4115,7 @@ types:
     backupDirectory: string
     dataDir: string
     disk?: $Disk
+    erasures?: { Array<0>: $ExportedErasure }
     onProgress?: { (): { arg0: number, returns: void } }
     point?: [ { counter: number, id?: $EventId, kind: '"event"' }, { kind: '"time"', utcMs: number } ]
     segmentBytes?: number
@@ -3465,12 +4143,12 @@ types:
   $Retry:
     cause: $FlotillaError
     events: number
+  $Retry$1:
+    cause: internal
+    events: number
   $RetryOptions:
     afterMs?: number
     signal?: AbortSignal
-  $Retry_2:
-    cause: internal
-    events: number
   $Revocation:
     uncheckedStreams: { Array<0>: string }
     webhooks: { Array<0>: $AccountWebhook }
@@ -3489,9 +4167,18 @@ types:
     signal?: AbortSignal
   $RunOptions:
     concurrency?: number
+    consumerName?: string
     onFailure?: { (): { arg0: unknown, arg1: { (of): $Delivery, <0>: generic, <1>: generic }, returns: void } }
     signal?: AbortSignal
     stopTimeoutMs?: number
+  $RunningBatch:
+    events: number
+    firstId: string
+    runningMs: number
+  $RunningBatch_2:
+    events: number
+    firstId: string
+    runningMs: number
   $RunningNode:
     actor: number
     address: string
@@ -3525,6 +4212,7 @@ types:
     (class): "true"
     cancel: { (): { arg0: $Caller, arg1: $CancelRequest, arg2?: AbortSignal, returns: { Promise<0>: void } } }
     list: { (): { arg0: $Caller, arg1: $ScheduleRequest, arg2?: AbortSignal, returns: { Promise<0>: $ScheduledPage } } }
+    show: { (): { arg0: $Caller, arg1: $CancelRequest, arg2?: AbortSignal, returns: { Promise<0>: $ScheduledState } } }
   $ScheduledOptions:
     glob?: [ string, { Array<0>: string } ]
     limit?: number
@@ -3533,6 +4221,7 @@ types:
     events: { Array<0>: $Event_2 }
     next: [ string, undefined ]
     total: [ number, undefined ]
+  $ScheduledState: [ '"cancelled"', '"due"', '"pending"' ]
   $SchemaIssue:
     message: string
     path?: { Array<0>: [ number, string, symbol, { key: $PropertyKey } ] }
@@ -3627,6 +4316,7 @@ types:
     channels: $ChannelUseCases
     cluster: $ClusterUseCases
     diagnostics: $DiagnosticsUseCases
+    erasures: $ErasureUseCases
     events: $EventUseCases
     groups: $GroupUseCases
     intake: $AppendAdmission
@@ -3639,6 +4329,10 @@ types:
     tokens: $TokenUseCases
     traces: $TraceUseCases
     webhooks: $WebhookUseCases
+  $SetProjectionFilterRequest:
+    filter: [ $Filter, undefined ]
+    name: string
+    stream: string
   $ShownIdentity:
     actor: number
     bootCounter: number
@@ -3656,6 +4350,10 @@ types:
     encoded?: $EncodedSink
     send: { (): { arg0: generic, returns: [ undefined, { Promise<0>: void } ] } }
     whenOpen?: { (): { returns: [ undefined, { Promise<0>: void } ] } }
+  $SkipProjectionEventRequest:
+    eventId: string
+    name: string
+    stream: string
   $SnapshotOptions:
     deserialize?: { (): { arg0: unknown, returns: generic } }
     every?: number
@@ -3703,9 +4401,13 @@ types:
     closed: { Promise<0>: void }
     connect: { (): { arg0?: $ConnectOptions, returns: internal } }
   $StoredFilter:
+    anyOf?: { Array<0>: $QueryItem_2 }
     exclude: { Array<0>: string }
     globs: { Array<0>: string }
     ignoreCase: boolean
+    subtrees?: { Array<0>: string }
+    tags?: { Array<0>: string }
+    templates?: { Array<0>: string }
     types: { Array<0>: string }
     where: { Array<0>: string }
   $StreamBackup:
@@ -3805,6 +4507,7 @@ types:
     body: $PackedBody
     conditions?: { Array<0>: $AppendCondition }
     isOwn?: boolean
+    key?: $HashedKey
     receivedBy?: number
     stamp?: $ProducerStamp
     takenInBy?: number
@@ -3833,6 +4536,9 @@ types:
     dataDir: string
     disk?: $Disk
     from?: { Array<0>: string }
+  $TagValue: [ number, string ]
+  $TagValues:
+    "[key]": [ number, string, undefined, { Array<0>: $TagValue } ]
   $TestCluster:
     advanceTime: { (): { arg0: number, returns: { Promise<0>: void } } }
     client: $FlotillaClient
@@ -3843,6 +4549,7 @@ types:
           {
             arg0?:
               {
+                aggregateCacheBytes?: number,
                 compression?: boolean,
                 connectTimeoutMs?: number,
                 followLeader?: boolean,
@@ -3915,19 +4622,118 @@ types:
     type: string
   $TypedClient:
     (class): "true"
+    Symbol.asyncDispose: { (): { returns: { Promise<0>: void } } }
+    access: $Access
     aggregate:
+      {
+        ():
+          [
+            {
+                arg0: { (of): $AggregateDefinition, <0>: generic, <1>: generic },
+                arg1: {},
+                returns: { (of): $Aggregate, <0>: generic, <1>: { (of): $TypedEvent, <0>: string, <1>: unknown }, <2>: generic }
+              },
+            {
+                arg0: generic,
+                arg1: generic,
+                arg2: { (): { arg0: generic, arg1: generic, returns: generic } },
+                arg3?: { (of): $AggregateOptions, <0>: generic },
+                returns: { (of): $Aggregate, <0>: generic, <1>: generic, <2>: generic }
+              }
+          ]
+      }
+    append: { (): { arg0: { Array<0>: generic }, arg1?: $AppendOptions, returns: { Promise<0>: $Receipt } } }
+    balanceStreams: { (): { arg0?: { dryRun?: boolean, signal?: AbortSignal }, returns: { Promise<0>: { Array<0>: $StreamMove } } } }
+    cancelScheduled: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: void } } }
+    change:
       {
         ():
           {
             arg0: generic,
-            arg1: generic,
-            arg2: { (): { arg0: generic, arg1: generic, returns: generic } },
-            arg3?: { (of): $AggregateOptions, <0>: generic },
-            returns: { (of): $Aggregate, <0>: generic, <1>: generic, <2>: generic }
+            arg1: { (): { arg0: { "[key]": generic }, returns: [ { Array<0>: generic }, { Promise<0>: { Array<0>: generic } } ] } },
+            arg2?: $CommandOptions,
+            returns:
+              {
+                Promise<0>:
+                  [
+                    undefined,
+                    {
+                        count: number,
+                        deadLetters: { Array<0>: number },
+                        eventId: $EventId,
+                        firstId: string,
+                        id: string,
+                        ids: { (): { returns: { Array<0>: string } } },
+                        incarnation: string,
+                        isDuplicate: boolean,
+                        lastId: string,
+                        logIndex: number,
+                        position: { "[key]": generic },
+                        replicas: [ number, undefined ],
+                        retriedAfterUnknown: boolean,
+                        state: { "[key]": generic },
+                        term: number,
+                        toJSON: { (): { returns: { "[key]": unknown } } }
+                      }
+                  ]
+              }
           }
       }
-    append: { (): { arg0: { Array<0>: generic }, arg1?: $AppendOptions, returns: { Promise<0>: $Receipt } } }
+    channel: { (): { arg0: string, returns: $Channel } }
+    channels: { (): { arg0?: $PageOptions, returns: { Promise<0>: { Array<0>: $ChannelInfo } } } }
+    close: { (): { returns: { Promise<0>: void } } }
+    createStream:
+      {
+        ():
+          {
+            arg0: string,
+            arg1?:
+              {
+                deadLetters?: boolean,
+                maxAgeMs?: [ "null", number ],
+                maxBytes?: [ "null", number ],
+                maxEvents?: [ "null", number ],
+                replicas?: number,
+                signal?: AbortSignal,
+                writer?: [ "null", string ]
+              },
+            returns: { Promise<0>: $StreamSummary }
+          }
+      }
+    deleteStream: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: void } } }
+    diagnose: { (): { arg0?: $DiagnoseOptions, returns: { Promise<0>: { Array<0>: $Finding } } } }
     discardSnapshots: { (): { arg0?: $CallOptions, returns: { Promise<0>: void } } }
+    drainMember: { (): { arg0: number, arg1?: $CallOptions, returns: { Promise<0>: { Array<0>: string } } } }
+    drained: { (): { arg0?: $CallOptions, returns: [ undefined, { Promise<0>: void } ] } }
+    endDrain: { (): { arg0: number, arg1?: $CallOptions, returns: { Promise<0>: void } } }
+    erase:
+      {
+        ():
+          {
+            arg0:
+              {
+                anyOf?: { Array<0>: $QueryItem },
+                exclude?: [ string, { Array<0>: string } ],
+                glob?: [ generic, { Array<0>: generic } ],
+                ids?: { Array<0>: string },
+                ignoreCase?: boolean,
+                subtree?: [ string, { Array<0>: string } ],
+                tags?: [ $TagValues, { Array<0>: string } ],
+                templates?: { Array<0>: string },
+                type?: [ string, { Array<0>: string } ],
+                types?: { Array<0>: string },
+                where?: [ string, { Array<0>: string } ]
+              },
+            arg1?: $EraseOptions,
+            returns: { Promise<0>: $Erasure }
+          }
+      }
+    erasures: { (): { arg0?: $CallOptions, returns: { AsyncGenerator<0>: $Erasure } } }
+    event: { (): { arg0: generic, arg1: {}, arg2?: generic, returns: generic } }
+    exportErasures: { (): { arg0?: $CallOptions, returns: { AsyncGenerator<0>: $ErasedRanges } } }
+    findReceipt: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: [ $Receipt, undefined ] } } }
+    forStream: { (): { arg0: string, returns: $TypedClient } }
+    formCluster: { (): { arg0: { Array<0>: string }, arg1?: $CallOptions, returns: { Promise<0>: { Array<0>: number } } } }
     get: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: generic } } }
     group:
       {
@@ -3937,22 +4743,33 @@ types:
             arg1?:
               {
                 ackTimeoutMs?: number,
+                anyOf?: { Array<0>: $QueryItem },
+                applySettings?: boolean,
                 backoffMaxMs?: number,
                 backoffMs?: number,
                 exclude?: [ string, { Array<0>: string } ],
                 glob?: [ generic, { Array<0>: generic } ],
+                growFilter?: boolean,
                 ignoreCase?: boolean,
                 maxDeliveries?: number,
                 maxInFlight?: number,
                 maxInFlightPerMember?: number,
-                order?: [ '"all"', '"namespace"', '"none"' ],
+                order?: [ '"all"', '"entity"', '"namespace"', '"none"' ],
+                orderBy?: [ string, { Array<0>: $OrderKey }, { namespace?: string, tag?: string } ],
                 start?: [ '"beginning"', '"end"', { after: string }, { since: [ Date, number, string ] } ],
+                subtree?: [ string, { Array<0>: string } ],
+                tags?: [ $TagValues, { Array<0>: string } ],
+                templates?: { Array<0>: string },
                 type?: [ string, { Array<0>: string } ],
+                types?: { Array<0>: string },
                 where?: [ string, { Array<0>: string } ]
               },
             returns: { (of): $ConsumerGroup, <0>: generic, <1>: generic }
           }
       }
+    groups: { (): { arg0?: $PageOptions, returns: { Promise<0>: { Array<0>: $GroupInfo } } } }
+    namespaces: { (): { arg0?: string, arg1?: $NamespacesOptions, returns: { AsyncGenerator<0>: $NamespaceSummary } } }
+    openProducer: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: { (of): $TypedProducer, <0>: generic } } } }
     produce: { (): { arg0: generic, arg1?: $CallOptions, returns: { Promise<0>: $Receipt } } }
     projection:
       {
@@ -3961,15 +4778,22 @@ types:
             arg0: string,
             arg1?:
               {
+                anyOf?: { Array<0>: $QueryItem },
                 exclude?: [ string, { Array<0>: string } ],
                 glob?: [ generic, { Array<0>: generic } ],
+                growFilter?: boolean,
                 ignoreCase?: boolean,
+                subtree?: [ string, { Array<0>: string } ],
+                tags?: [ $TagValues, { Array<0>: string } ],
+                templates?: { Array<0>: string },
                 type?: [ string, { Array<0>: string } ],
+                types?: { Array<0>: string },
                 where?: [ string, { Array<0>: string } ]
               },
             returns: { (of): $Projection, <0>: generic }
           }
       }
+    projections: { (): { arg0?: $CallOptions, returns: { Promise<0>: { Array<0>: $ProjectionInfo } } } }
     publish: { (): { arg0: { Array<0>: generic }, arg1?: $CallOptions, returns: { Promise<0>: number } } }
     read:
       {
@@ -3977,6 +4801,7 @@ types:
           {
             arg0?:
               {
+                anyOf?: { Array<0>: $QueryItem },
                 backwards?: boolean,
                 channel?: string,
                 consistency?: [ '"confirmed"', '"local"' ],
@@ -3998,14 +4823,120 @@ types:
                 since?: [ Date, number, string ],
                 startAfter?: string,
                 startAt?: string,
+                subtree?: [ string, { Array<0>: string } ],
+                tags?: [ $TagValues, { Array<0>: string } ],
                 tail?: boolean,
+                templates?: { Array<0>: string },
                 type?: [ string, { Array<0>: string } ],
+                types?: { Array<0>: string },
                 until?: [ Date, number, string ],
                 where?: [ string, { Array<0>: string } ]
               },
             returns: { (of): $TypedEvents, <0>: generic }
           }
       }
+    readBatches:
+      {
+        ():
+          {
+            arg0?:
+              {
+                anyOf?: { Array<0>: $QueryItem },
+                backwards?: boolean,
+                channel?: string,
+                consistency?: [ '"confirmed"', '"local"' ],
+                endAt?: string,
+                endBefore?: string,
+                exclude?: [ string, { Array<0>: string } ],
+                fromNow?: boolean,
+                glob?: [ generic, { Array<0>: generic } ],
+                ignoreCase?: boolean,
+                last?: number,
+                latest?: boolean,
+                limit?: number,
+                nonDurable?: boolean,
+                onCaughtUp?: { (): { returns: void } },
+                onDropped?: { (): { arg0: number, returns: void } },
+                onReconnect?: { (): { arg0: $FlotillaError, returns: void } },
+                onStarted?: { (): { arg0: $ReadStarted, returns: void } },
+                signal?: AbortSignal,
+                since?: [ Date, number, string ],
+                startAfter?: string,
+                startAt?: string,
+                subtree?: [ string, { Array<0>: string } ],
+                tags?: [ $TagValues, { Array<0>: string } ],
+                tail?: boolean,
+                templates?: { Array<0>: string },
+                type?: [ string, { Array<0>: string } ],
+                types?: { Array<0>: string },
+                until?: [ Date, number, string ],
+                where?: [ string, { Array<0>: string } ]
+              },
+            returns: { AsyncGenerator<0>: { Array<0>: generic } }
+          }
+      }
+    readCatalogue: { (): { arg0?: $CallOptions, returns: { Promise<0>: $CatalogueCopy } } }
+    readLog: { (): { arg0?: $LogOptions, returns: { AsyncGenerator<0>: $LogPart } } }
+    removeMember: { (): { arg0: number, arg1?: $CallOptions, returns: { Promise<0>: { Array<0>: number } } } }
+    respond: { (): { arg0: { id: string }, arg1: { Array<0>: generic }, arg2?: $AppendOptions, returns: { Promise<0>: $Receipt } } }
+    restoreLog: { (): { arg0: string, arg1: $LogCopy, arg2?: $RestoreLogOptions, returns: { Promise<0>: { incarnation: string } } } }
+    scheduled:
+      {
+        ():
+          {
+            arg0?: { glob?: [ generic, { Array<0>: generic } ], limit?: number, signal?: AbortSignal },
+            returns: { AsyncGenerator<0>: generic }
+          }
+      }
+    scheduledState: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: [ '"cancelled"', '"due"', '"pending"' ] } } }
+    setStream: { (): { arg0: $StreamChanges, arg1?: $CallOptions, returns: { Promise<0>: $StreamInfo } } }
+    status: { (): { arg0?: $CallOptions, returns: { Promise<0>: { Array<0>: $NodeStatus } } } }
+    stream: { (): { arg0?: $CallOptions, returns: { Promise<0>: $StreamInfo } } }
+    streams: { (): { arg0?: $PageOptions, returns: { Promise<0>: { Array<0>: $StreamSummary } } } }
+    tail:
+      {
+        ():
+          {
+            arg0?:
+              {
+                anyOf?: { Array<0>: $QueryItem },
+                backwards?: boolean,
+                channel?: string,
+                consistency?: [ '"confirmed"', '"local"' ],
+                endAt?: string,
+                endBefore?: string,
+                exclude?: [ string, { Array<0>: string } ],
+                fromNow?: boolean,
+                glob?: [ generic, { Array<0>: generic } ],
+                ignoreCase?: boolean,
+                last?: number,
+                latest?: boolean,
+                limit?: number,
+                nonDurable?: boolean,
+                onCaughtUp?: { (): { returns: void } },
+                onDropped?: { (): { arg0: number, returns: void } },
+                onReconnect?: { (): { arg0: $FlotillaError, returns: void } },
+                onStarted?: { (): { arg0: $ReadStarted, returns: void } },
+                signal?: AbortSignal,
+                since?: [ Date, number, string ],
+                startAfter?: string,
+                startAt?: string,
+                subtree?: [ string, { Array<0>: string } ],
+                tags?: [ $TagValues, { Array<0>: string } ],
+                templates?: { Array<0>: string },
+                type?: [ string, { Array<0>: string } ],
+                types?: { Array<0>: string },
+                until?: [ Date, number, string ],
+                where?: [ string, { Array<0>: string } ]
+              },
+            returns: { (of): $TypedEvents, <0>: generic }
+          }
+      }
+    trace: { (): { arg0: string, arg1?: $TraceOptions, returns: { Promise<0>: $Trace } } }
+    transferLeadership: { (): { arg0?: number, arg1?: $CallOptions, returns: { Promise<0>: [ number, undefined ] } } }
+    webhook: { (): { arg0: string, returns: $Webhook } }
+    webhooks: { (): { arg0?: $PageOptions, returns: { Promise<0>: { Array<0>: $WebhookInfo } } } }
+    writable: boolean
   $TypedEvent:
     data: generic
     deliverAt?: Date
@@ -4014,6 +4945,7 @@ types:
     namespace: generic
     params: {}
     parentId: [ string, undefined ]
+    tags?: { Array<0>: string }
     template: generic
     timestamp: Date
     type: [ string, undefined ]
@@ -4022,6 +4954,17 @@ types:
     Symbol.asyncIterator: { (): { returns: $TypedEvents } }
     next: { (): { returns: { Promise<0>: [ { IteratorReturnResult<0>: undefined }, { IteratorYieldResult<0>: generic } ] } } }
     return: { (): { returns: { Promise<0>: [ { IteratorReturnResult<0>: undefined }, { IteratorYieldResult<0>: generic } ] } } }
+  $TypedProducer:
+    (class): "true"
+    Symbol.asyncDispose: { (): { returns: { Promise<0>: void } } }
+    append: { (): { arg0: { Array<0>: generic }, arg1?: $AppendOptions, returns: { Promise<0>: $Receipt } } }
+    close: { (): { returns: { Promise<0>: void } } }
+    drained: { (): { arg0?: $CallOptions, returns: [ undefined, { Promise<0>: void } ] } }
+    lastSequence: number
+    name: string
+    produce: { (): { arg0: generic, arg1?: $CallOptions, returns: { Promise<0>: $Receipt } } }
+    respond: { (): { arg0: { id: string }, arg1: { Array<0>: generic }, arg2?: $AppendOptions, returns: { Promise<0>: $Receipt } } }
+    writable: boolean
   $UncheckedPermission:
     actions: { Array<0>: string }
     groups?: { Array<0>: string }
@@ -4040,8 +4983,10 @@ types:
     limit?: number
     stream: string
   $UpdateProjectionRequest:
+    batch?: $RunningBatch_2
     commit: [ $CheckpointCommit, undefined ]
     epoch: number
+    failure?: $FailureReport
     instance: string
     name: string
     release: boolean
@@ -4087,6 +5032,7 @@ types:
                 Promise<0>:
                   {
                     acknowledged: number,
+                    anyOf?: { Array<0>: $QueryItem },
                     backlog: number,
                     backlogAgeMs: number,
                     backlogComplete: boolean,
@@ -4095,6 +5041,7 @@ types:
                     backoffMs: number,
                     createdBy?: string,
                     exclude: { Array<0>: string },
+                    failing: number,
                     format: [ '"cloudevents"', '"json"' ],
                     glob: { Array<0>: string },
                     headerNames: { Array<0>: string },
@@ -4107,12 +5054,16 @@ types:
                     name: string,
                     onUndeliverable: [ '"park"', '"pause"' ],
                     order: [ '"all"', '"namespace"', '"none"' ],
+                    orderBy?: { Array<0>: $OrderKey },
                     parked: number,
                     paused: boolean,
                     pausedFor: string,
                     redelivered: number,
                     secret: string,
                     skipped: number,
+                    subtree?: { Array<0>: string },
+                    tags?: { Array<0>: string },
+                    templates?: { Array<0>: string },
                     timeoutMs: number,
                     type: { Array<0>: string },
                     uniqueIds: boolean,
@@ -4147,6 +5098,7 @@ types:
     status: number
     tookMs: number
   $WebhookChanges:
+    anyOf?: { Array<0>: $QueryItem }
     backoffMaxMs?: number
     backoffMs?: number
     exclude?: [ string, { Array<0>: string } ]
@@ -4159,8 +5111,13 @@ types:
     maxRedirects?: number
     onUndeliverable?: [ '"park"', '"pause"' ]
     order?: [ '"all"', '"namespace"', '"none"' ]
+    orderBy?: [ string, { Array<0>: $OrderKey }, { namespace?: string, tag?: string } ]
+    subtree?: [ string, { Array<0>: string } ]
+    tags?: { Array<0>: string }
+    templates?: { Array<0>: string }
     timeoutMs?: number
     type?: [ string, { Array<0>: string } ]
+    types?: { Array<0>: string }
     uniqueIds?: boolean
     url?: string
     where?: [ string, { Array<0>: string } ]
@@ -4170,6 +5127,7 @@ types:
     stream: string
   $WebhookInfo:
     acknowledged: number
+    anyOf?: { Array<0>: $QueryItem }
     backlog: number
     backlogAgeMs: number
     backlogComplete: boolean
@@ -4178,6 +5136,7 @@ types:
     backoffMs: number
     createdBy?: string
     exclude: { Array<0>: string }
+    failing: number
     format: [ '"cloudevents"', '"json"' ]
     glob: { Array<0>: string }
     headerNames: { Array<0>: string }
@@ -4190,11 +5149,15 @@ types:
     name: string
     onUndeliverable: [ '"park"', '"pause"' ]
     order: [ '"all"', '"namespace"', '"none"' ]
+    orderBy?: { Array<0>: $OrderKey }
     parked: number
     paused: boolean
     pausedFor: string
     redelivered: number
     skipped: number
+    subtree?: { Array<0>: string }
+    tags?: { Array<0>: string }
+    templates?: { Array<0>: string }
     timeoutMs: number
     type: { Array<0>: string }
     uniqueIds: boolean
@@ -4207,6 +5170,8 @@ types:
     backlogComplete?: boolean
     backlogCountedThrough?: number
     createdBy?: string
+    declined?: number
+    failing?: number
     format: [ '"cloudevents"', '"json"' ]
     generation: number
     headerNames?: { Array<0>: string }
@@ -4214,7 +5179,7 @@ types:
     lag: number
     maxPerMinute: number
     maxRedirects: number
-    members: { Array<0>: { address: string, inFlight: number } }
+    members: { Array<0>: { address: string, inFlight: number, name?: string } }
     name: string
     onUndeliverable: [ '"park"', '"pause"' ]
     parked: number
@@ -4228,6 +5193,7 @@ types:
     uniqueIds?: boolean
     url: string
   $WebhookOptions:
+    anyOf?: { Array<0>: $QueryItem }
     backoffMaxMs?: number
     backoffMs?: number
     exclude?: [ string, { Array<0>: string } ]
@@ -4240,10 +5206,15 @@ types:
     maxRedirects?: number
     onUndeliverable?: [ '"park"', '"pause"' ]
     order?: [ '"all"', '"namespace"', '"none"' ]
+    orderBy?: [ string, { Array<0>: $OrderKey }, { namespace?: string, tag?: string } ]
     secret?: string
     start?: [ '"beginning"', '"end"', { after: string }, { since: [ Date, number, string ] } ]
+    subtree?: [ string, { Array<0>: string } ]
+    tags?: { Array<0>: string }
+    templates?: { Array<0>: string }
     timeoutMs?: number
     type?: [ string, { Array<0>: string } ]
+    types?: { Array<0>: string }
     uniqueIds?: boolean
     url: string
     where?: [ string, { Array<0>: string } ]
@@ -4258,6 +5229,7 @@ types:
     maxRedirects?: number
     onUndeliverable?: [ '"park"', '"pause"' ]
     order?: [ '"all"', '"namespace"', '"none"' ]
+    orderBy?: { Array<0>: $OrderRule }
     timeoutMs?: number
     uniqueIds?: boolean
     url?: string

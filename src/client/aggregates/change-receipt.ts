@@ -1,7 +1,7 @@
 import type { Receipt } from '../produce/receipt.js';
 
 /** The receipt of a command, which is a call to `change`. */
-export interface ChangeReceipt<State, Position = string> extends Receipt {
+export type ChangeReceipt<State, Position = string> = Receipt & {
   /**
    * The state after the appended events, computed on first access. Accessing it throws if `evolve` throws, or if the
    * events had to be read back and that read failed. The command has succeeded in either case.
@@ -9,7 +9,7 @@ export interface ChangeReceipt<State, Position = string> extends Receipt {
   readonly state: State;
   /** The position after the appended events, for `expectPosition`. */
   readonly position: Position;
-}
+};
 
 /**
  * Builds the receipt. `state` and `position` are lazy, so that a command does not spend time computing them and cannot

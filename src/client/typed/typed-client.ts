@@ -177,10 +177,10 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
   /**
    * Returns a consumer group for the defined events, or those that match a glob. See {@link FlotillaClient.group}.
    *
-   * A new group delivers the events of each entity in order. If `glob` is omitted or lists templates, the group's filter
-   * grows with each deployment. If this program has no definition for an event, the event waits for a consumer that has
-   * one. If an event has invalid data, the delivery's `event` throws UNEXPECTED_EVENT, so it is redelivered and
-   * eventually parked.
+   * A new group delivers the events of each entity in order. If `glob` is omitted or lists templates, the group's
+   * filter grows with each deployment. If this program has no definition for an event, the event waits for a consumer
+   * that has one. If an event has invalid data, the delivery's `event` throws UNEXPECTED_EVENT, so it is redelivered
+   * and eventually parked.
    */
   group<const Glob extends string = string>(
     name: string,

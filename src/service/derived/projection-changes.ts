@@ -1,4 +1,5 @@
 /** The calls that change which events a projection handles next. */
+
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { checkProjectionName, formatEventId, parseEventId } from '../../event/index.js';
 import type { Projection, StoredFilter } from '../../machine/stream/index.js';
@@ -10,11 +11,12 @@ import { addedNamespaces, grownFilter, isSameFilter } from '../read/stored-filte
 import type { StreamContext } from '../routing/dispatcher.js';
 import { findProjection, permittedFilter } from './projection-access.js';
 import { isTracking } from './projection-leases.js';
+import type { ResetProjectionRequest } from './projection-requests.js';
 import { changedConcurrently, type LeaseContext } from './projection-status.js';
 
 type Origin = Pick<Projection, 'limitedTo'>;
 
-export async function reset(context: StreamContext, request: proto.ResetProjectionRequest): Promise<void> {
+export async function reset(context: StreamContext, request: ResetProjectionRequest): Promise<void> {
   const { stream, scope } = context;
   const { name, startAfter, allowPartial } = request;
   checkProjectionName(name, 'name');

@@ -11,6 +11,11 @@ import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
 import { findProjection, isVisible, permittedFilter, requireWhole } from './projection-access.js';
 import { begin, changeFilter, remove, reset, setFilter, skip } from './projection-changes.js';
 import { isTracking, type LeaseOptions, Leases } from './projection-leases.js';
+import type {
+  AcquireProjectionRequest,
+  ResetProjectionRequest,
+  UpdateProjectionRequest,
+} from './projection-requests.js';
 import {
   changedConcurrently,
   type LeaseContext,
@@ -21,11 +26,11 @@ import {
 
 /** Leases and checkpoints of projections. See proto/flotilla/v1/projection_service.proto. */
 export class ProjectionUseCases {
-  readonly acquire: Call<proto.AcquireProjectionRequest, ProjectionStatus>;
-  readonly update: Call<proto.UpdateProjectionRequest, ProjectionStatus>;
+  readonly acquire: Call<AcquireProjectionRequest, ProjectionStatus>;
+  readonly update: Call<UpdateProjectionRequest, ProjectionStatus>;
   readonly show: Call<proto.GetProjectionRequest, ProjectionStatus>;
   readonly list: Call<proto.ListProjectionsRequest, ProjectionStatus[]>;
-  readonly reset: Call<proto.ResetProjectionRequest, void>;
+  readonly reset: Call<ResetProjectionRequest, void>;
   /** Returns the id of the skipped event. */
   readonly skip: Call<proto.SkipProjectionEventRequest, string>;
   readonly setFilter: Call<proto.SetProjectionFilterRequest, void>;
@@ -47,7 +52,7 @@ export class ProjectionUseCases {
   }
 }
 
-async function acquire(context: LeaseContext, request: proto.AcquireProjectionRequest): Promise<ProjectionStatus> {
+async function acquire(context: LeaseContext, request: AcquireProjectionRequest): Promise<ProjectionStatus> {
   const { stream, caller, scope, leases, view } = context;
   const { name, instance, leaseMs } = request;
   const { projections } = stream;
@@ -108,7 +113,7 @@ function requireResumable(stream: Stream, { name, filter, incarnation }: Project
     );
 }
 
-async function update(context: LeaseContext, request: proto.UpdateProjectionRequest): Promise<ProjectionStatus> {
+async function update(context: LeaseContext, request: UpdateProjectionRequest): Promise<ProjectionStatus> {
   const { stream, caller, scope, leases, view } = context;
   const { name, instance, epoch, release } = request;
   checkProjectionName(name, 'name');
@@ -139,7 +144,7 @@ async function commit(stream: Stream, projection: Projection, request: proto.Che
   if (checkpoint !== expected) stream.projectionMonitor.moved(projection);
 }
 
-async function report(stream: Stream, projection: Projection, request: proto.UpdateProjectionRequest): Promise<void> {
+async function report(stream: Stream, projection: Projection, request: UpdateProjectionRequest): Promise<void> {
   const { projectionMonitor } = stream;
   const { batch, failure } = request;
   const running = batch && { ...batch, firstId: existingId(stream, batch.firstId, 'batch.first_id') };

@@ -1,0 +1,20 @@
+/** Requests about projections. Fields added after 0.2.0 are optional, because older programs and nodes omit them. */
+
+import type { FilterTerms, proto } from '../../wire/index.js';
+
+export interface AcquireProjectionRequest
+  extends Omit<proto.AcquireProjectionRequest, 'filter' | 'growFilter' | 'joinedGeneration'> {
+  readonly filter: FilterTerms | undefined;
+  readonly growFilter?: boolean | undefined;
+  readonly joinedGeneration?: number | undefined;
+}
+
+export interface UpdateProjectionRequest extends Omit<proto.UpdateProjectionRequest, 'failure' | 'batch'> {
+  readonly failure?: proto.FailureReport | undefined;
+  readonly batch?: proto.RunningBatch | undefined;
+}
+
+export interface ResetProjectionRequest extends Omit<proto.ResetProjectionRequest, 'filter' | 'growFilter'> {
+  readonly filter: FilterTerms | undefined;
+  readonly growFilter?: boolean | undefined;
+}
