@@ -10,7 +10,7 @@ import MarkdownIt from 'markdown-it';
 
 const ROOT = resolve(process.argv[2] ?? fileURLToPath(new URL('..', import.meta.url)));
 // Tests contain deliberately broken paths, and files of earlier releases.
-const SKIPPED = /^(\..*|node_modules|dist|api-docs|test)$/;
+const SKIPPED = /^(\..*|node_modules|dist|test)$/;
 const markdown = new MarkdownIt({ html: true });
 
 function filesIn(directory) {

@@ -18,6 +18,7 @@ import {
 } from '@bufbuild/protobuf/wkt';
 import { slug } from 'github-slugger';
 import MarkdownIt from 'markdown-it';
+import { escaped, table } from './markdown.js';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 
@@ -122,20 +123,10 @@ function typeLink(typeName: string): string {
 const linkTo = (heading: string): string => `[${heading}](#${slug(heading)})`;
 const titleOf = ({ name }: FileDescriptorProto): string => name.replace('flotilla/v1/', '');
 
-/** Joins the wrapped lines of each paragraph. Comments are plain text, except for code in backticks. */
+/** Joins the wrapped lines of each paragraph. */
 function commentToMarkdown(comment: string): string {
-  return comment
-    .replace(/^ /gm, '')
-    .trim()
-    .replace(/([^\n])\n(?=[^\n])/g, '$1 ')
-    .replace(/(`[^`]+`)|[\\*<[$]/g, (match, code?: string) => code ?? `\\${match}`);
-}
-
-function table(headings: readonly string[], rows: readonly (readonly string[])[]): string {
-  if (rows.length === 0) return '';
-  const line = (cells: readonly string[]): string =>
-    `| ${cells.map((cell) => cell.replaceAll('|', '\\|').replaceAll('\n\n', ' ')).join(' | ')} |`;
-  return [line(headings), `|${'---|'.repeat(headings.length)}`, ...rows.map(line)].join('\n');
+  const text = comment.replace(/^ /gm, '').trim();
+  return escaped(text.replace(/([^\n])\n(?=[^\n])/g, '$1 '));
 }
 
 function toHtml(page: string): string {

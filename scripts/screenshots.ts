@@ -9,7 +9,7 @@ import { parseArgs } from 'node:util';
 import { launchChromium } from '../test/support/browser/chromium.js';
 import { consoleUrl, DESKTOP, PHONE, Tab } from '../test/support/browser/tab.js';
 import { Cluster } from '../test/support/processes/cluster.js';
-import { CART, createShop, PASSWORD, runShop } from './screenshots/shop.js';
+import { CART, createShop, PASSWORD, runIncident, runShop } from './screenshots/shop.js';
 
 const { all } = parseArgs({ options: { all: { type: 'string' } } }).values;
 const IMAGES = fileURLToPath(new URL('../docs/images', import.meta.url));
@@ -41,17 +41,23 @@ const stop = new AbortController();
 try {
   await cluster.start();
   const connect = (stream: string) => cluster.client({ ca: cluster.key.ca, identity: cluster.key.identity, stream });
-  await createShop(connect);
+  const incident = { hasStarted: false };
+  await createShop(connect, incident);
   await using browser = await launchChromium();
-  await using tab = await Tab.open(browser, consoleUrl(cluster.node(1)), '#/streams/shop/groups/billing', {
+  await using tab = await Tab.open(browser, consoleUrl(cluster.node(1)), '#/streams', {
     deviceScaleFactor: all ? 1 : 1.5,
   });
   await capture(tab, 'login');
-  const traffic = runShop(connect, stop.signal);
+  const traffic = runShop(connect, incident, stop.signal);
   await tab.logIn('ada', PASSWORD);
   await sleep(HISTORY_MS);
+  await tab.go('#/');
+  await tab.sees('All checks pass');
+  await capture(tab, 'overview');
+  const failures = runIncident(connect, incident, stop.signal);
+  await tab.go('#/streams/shop/groups/billing');
+  await sleep(HISTORY_MS);
   await capture(tab, 'group');
-  await capture(tab, 'overview', '');
   await tab.go('#/streams/shop/events?live=true');
   await tab.button('Expand /orders/').click();
   await capture(tab, 'events');
@@ -59,7 +65,7 @@ try {
     for (const name of ['', 'revenue', 'search-index'])
       await capture(tab, name ? `projection-${name}` : 'projections', `streams/shop/projections/${name}`);
   stop.abort();
-  await traffic;
+  await Promise.all([traffic, failures]);
   if (all) {
     await tab.button('Produce event').click();
     await capture(tab, 'produce');

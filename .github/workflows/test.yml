@@ -44,3 +44,4 @@ jobs:
           cache: npm
       - run: npm run setup
       - run: npm run check
+      - run: npm run site

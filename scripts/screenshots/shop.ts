@@ -5,6 +5,11 @@ import { Receiver } from '../../test/support/clients/receiver.js';
 
 type Connect = (stream: string) => FlotillaClient;
 
+/** The shop is healthy until its incident starts. Then handlers and the webhook's receiver fail or slow down. */
+export interface Incident {
+  hasStarted: boolean;
+}
+
 export const PASSWORD = 'sample password';
 export const CART = '/carts/a540ba21-3888-4b8e-b426-6f1c0d7e92aa';
 const DAY_MS = 86_400_000;
@@ -12,7 +17,7 @@ const REGIONS = ['eu', 'us', 'eu', 'apac', 'us'];
 const CUSTOMERS = ['ada', 'grace', 'edsger', 'barbara', 'leslie', 'radia', 'alan'];
 const ERRORS = ['Tax service timed out after 5000 ms', 'Unknown VAT number DE000000000', 'Invoice address is missing'];
 
-export async function createShop(connect: Connect): Promise<void> {
+export async function createShop(connect: Connect, incident: Incident): Promise<void> {
   const client = connect('shop');
   for (const [name, days] of Object.entries({ shop: 90, clicks: 7, audit: 365, emails: 30, telemetry: 1 }))
     await client.createStream(name, { maxAgeMs: days * DAY_MS });
@@ -25,10 +30,11 @@ export async function createShop(connect: Connect): Promise<void> {
   await access.createKey('billing', [{ actions: ['consumer'], streams: ['shop', 'emails'] }]);
   const receiver = await Receiver.start(
     (_, count) => (response) =>
-      count % 6 === 0 ? response.writeHead(503).end('{"error":"try again later"}') : response.end('{"received":true}'),
+      incident.hasStarted && count % 6 === 0
+        ? response.writeHead(503).end('{"error":"try again later"}')
+        : response.end('{"received":true}'),
   );
   await client.webhook('warehouse').create({ url: receiver.url, glob: '/shipments/**' });
-  await client.group('analytics').create();
   for (let number = 1000; number < 1030; number++) await placeOrder(client, number);
   for (const kind of ['opened', 'item-added', 'checked-out'])
     await client.produce({ namespace: `${CART}/${kind}`, type: kind, data: { customer: 'ada', sku: 'ROPE-12' } });
@@ -68,7 +74,7 @@ async function placeOrder(client: FlotillaClient, number: number): Promise<void>
     ]);
 }
 
-export async function runShop(connect: Connect, signal: AbortSignal): Promise<void> {
+export async function runShop(connect: Connect, incident: Incident, signal: AbortSignal): Promise<void> {
   const [shop, clicks, telemetry] = [connect('shop'), connect('clicks'), connect('telemetry')];
   const errors = [...ERRORS];
   const bill = (): Promise<void> =>
@@ -76,8 +82,8 @@ export async function runShop(connect: Connect, signal: AbortSignal): Promise<vo
       .group('billing', { glob: '/orders/**' })
       .run(
         async (delivery) => {
-          const error = errors.pop();
-          await (error ? delivery.park(error) : sleep(2000));
+          const error = incident.hasStarted && errors.pop();
+          await (error ? delivery.park(error) : sleep(incident.hasStarted ? 3000 : 100));
         },
         { signal, concurrency: 1 },
       );
@@ -87,19 +93,12 @@ export async function runShop(connect: Connect, signal: AbortSignal): Promise<vo
       .run(handler, { signal, batchSize, onError: () => undefined });
   const projections = [
     project('order-history', () => undefined),
-    project('search-index', () => sleep(1500), 1),
-    project('revenue', (events) => {
-      if (events.some(({ namespace }) => namespace.endsWith('/1021')))
+    project('search-index', () => sleep(incident.hasStarted ? 3000 : 0), 1),
+    project('revenue', () => {
+      if (incident.hasStarted)
         throw new Error('insert or update on table "revenue" violates foreign key constraint "revenue_customer_fkey"');
     }),
   ];
-  const mail = (): Promise<void> =>
-    shop.group('mailer', { glob: '/carts/**', orderBy: '/carts/{id}', backoffMs: 240_000 }).run(
-      () => {
-        throw new Error('SMTP refused the login');
-      },
-      { signal, consumerName: 'mailer-1', onFailure: () => undefined },
-    );
   const produce = async (): Promise<void> => {
     for (let tick = 0; !signal.aborted; tick++) {
       const batch = (size: number, period: number) =>
@@ -122,8 +121,21 @@ export async function runShop(connect: Connect, signal: AbortSignal): Promise<vo
     ...projections,
     bill(),
     bill(),
-    mail(),
+    shop.group('analytics').run(() => undefined, { signal }),
     produce(),
     read().catch((error) => signal.aborted || Promise.reject(error)),
   ]);
+}
+
+/** Starts the incident, and a worker whose jobs all fail. */
+export function runIncident(connect: Connect, incident: Incident, signal: AbortSignal): Promise<void> {
+  incident.hasStarted = true;
+  return connect('shop')
+    .group('mailer', { glob: '/carts/**', orderBy: '/carts/{id}', backoffMs: 240_000 })
+    .run(
+      () => {
+        throw new Error('SMTP refused the login');
+      },
+      { signal, consumerName: 'mailer-1', onFailure: () => undefined },
+    );
 }

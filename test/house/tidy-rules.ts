@@ -8,7 +8,7 @@ export type Finding = string;
 const COLUMNS_MAX = 120;
 const VAGUE_NAMES = /^(utils?|helpers?|commons?|managers?|misc|stuff)$|[-.](utils?|helpers?|manager)$/;
 const CODE = new Set(['.ts', '.tsx', '.mjs', '.cjs', '.js']);
-const UNTRACKED = new Set(['node_modules', 'dist', '.git', '.setup', '.flotilla', 'coverage', 'api-docs']);
+const UNTRACKED = new Set(['node_modules', 'dist', '.git', '.setup', '.flotilla', 'coverage']);
 const GENERATED = /^(src\/wire|web)\/gen\//;
 
 /** Lists all files relative to `root`, except dependencies, build output and generated code. */
