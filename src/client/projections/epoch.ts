@@ -165,9 +165,10 @@ export class Epoch<Out, Transaction> {
   private async handle(batch: Batch): Promise<void> {
     const { lease } = this;
     const { definition, handler, options, retries } = this.run;
-    // If the batch extends past the stream end in the leader's last response, the filter may have grown in the
-    // meantime, so confirm the lease first.
-    if (this.mayGrow && counterOf(batch.position) > lease.latest.endCounter) await lease.confirm();
+    // Events past the stream end in the leader's last response may follow a change that ended this epoch. A grown
+    // filter would then miss some of them, and a seek would apply them to the application's database a second time.
+    const mustBeCurrent = this.mayGrow || (options.checkpoint !== undefined && batch.events.length > 0);
+    if (mustBeCurrent && counterOf(batch.position) > lease.latest.endCounter) await lease.confirm();
     const { sources, events, position, rejected } = decoded(batch, definition.form, lease.status.details?.skipped);
     if (position !== undefined) {
       const work = (transaction: Transaction): unknown => {

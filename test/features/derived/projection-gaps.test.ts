@@ -138,6 +138,20 @@ test(
 );
 
 test(
+  'an event that is appended after a seek is applied once, although the instance has not noticed the seek yet',
+  withStream(async ({ client }) => {
+    const database = new Database();
+    const projection = client.projection('p');
+    database.run(projection, { leaseMs: 60_000 });
+    const id = await fill(client, '/a', 3);
+    await projection.waitFor(id);
+    await projection.seek(id);
+    await projection.waitFor(await fill(client, '/a', 1));
+    assert.deepEqual(database.tables.counters, range(1, 4));
+  }),
+);
+
+test(
   'a stopped projection continues after retention has removed only events that its filter skips',
   withStream(async ({ client }) => {
     const database = new Database();

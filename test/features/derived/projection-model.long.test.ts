@@ -43,6 +43,16 @@ function stepsOf(cluster: TestCluster, { client, random, count }: World, log: Lo
   const injectFault = (subject: Subject): void => {
     subject.fault = (['throw', 'hang', 'hang', 'lost-commit'] as const)[below(4)];
   };
+  // No event follows the restore, so only the checkpoint in the database reveals that rows are gone.
+  const restoreWhileIdle = async (subject: Subject): Promise<void> => {
+    await settle(subject);
+    subject.backUp();
+    await append(() => '/orders/1');
+    await settle(subject);
+    if (random() < 0.5) for (const instance of [...subject.instances]) await instance.stop();
+    if (await subject.restore(0)) count('rows lost while idle');
+    await subject.verify(1 + below(60));
+  };
   const restartLeader = async (): Promise<void> => {
     await cluster.restart(cluster.leader() ?? 1);
     count('node crash');
@@ -61,6 +71,7 @@ function stepsOf(cluster: TestCluster, { client, random, count }: World, log: Lo
     [2, 'delete', (subject) => subject.delete()],
     [6, 'back up', (subject) => subject.backUp()],
     [7, 'restore', (subject) => subject.restore()],
+    [3, 'restore while idle', restoreWhileIdle],
     [5, 'retention', retain],
     [2, 'expire the leases', () => cluster.advanceTime(2 * LEASE_MS)],
     [2, 'crash the leader', restartLeader],
@@ -114,6 +125,7 @@ test('a read model equals a replay of the log whenever waitFor resolves', async 
   if (SEEDS === 1) return;
   const faults = ['throw', 'hang', 'lost-commit', 'node crash', 'restore', 'retention', 'events-missing', 'mismatched'];
   const repairs = ['complete rebuild', 'partial rebuild', 'seek', 'skip', 'deletion'];
-  const missing = [...faults, ...repairs, 'verified database', 'verified flotilla'].filter((each) => !counts.has(each));
+  const checks = ['verified database', 'verified flotilla', 'rows lost while idle'];
+  const missing = [...faults, ...repairs, ...checks].filter((each) => !counts.has(each));
   assert.deepEqual(missing, []);
 });

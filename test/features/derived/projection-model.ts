@@ -149,16 +149,21 @@ export class Subject {
     this.backups.push(structuredClone(this.database.tables));
   }
 
-  /** Waits for the running transaction, as a database would. */
-  async restore(): Promise<void> {
-    if (this.name !== 'database') return;
+  /**
+   * Waits for the running transaction, as a database would. `age` is 0 for the newest backup. Returns whether the read
+   * model lost rows.
+   */
+  async restore(age = Math.floor(this.world.random() ** 2 * this.backups.length)): Promise<boolean> {
+    if (this.name !== 'database') return false;
     await this.endHang();
-    const backup = structuredClone(this.backups.at(-1 - Math.floor(this.world.random() ** 2 * this.backups.length)));
+    const backup = structuredClone(this.backups.at(-1 - age));
+    const rowsBefore = this.database.tables.counters.length;
     await this.database.transaction(async (tables) => void Object.assign(tables, backup));
     this.verified = 0;
     // If no instance has started a pending seek yet, that seek applies to the restored data.
     if (this.seekTarget > 0) this.allowSeek(this.seekTarget);
     this.world.count('restore');
+    return (backup?.counters.length ?? 0) < rowsBefore;
   }
 
   /** Returns whether `waitFor()` resolved. If it does, the read model must be complete. */
