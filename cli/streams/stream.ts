@@ -294,7 +294,7 @@ function replicaText({ actorId, leader, voter, lag }: Replica): string {
 }
 
 function textOf(info: StreamInfo): string {
-  const { name, incarnation, settings, firstId, lastId, events, storedBytes, beginIndex, replicas } = info;
+  const { name, incarnation, settings, firstId, lastId, events, storedBytes, beginIndex, replicas, snapshots } = info;
   const { maxEvents, maxBytes, maxAgeMs, schemas, deadLetters, writer } = settings;
   const rows: [string, string][] = [
     ['stream', name],
@@ -303,6 +303,7 @@ function textOf(info: StreamInfo): string {
     ['last id', lastId ?? 'none'],
     ['events', String(events)],
     ['stored here', `${storedBytes} bytes, after log index ${beginIndex}`],
+    ...(snapshots?.bytes ? ([['snapshots', `${snapshots.bytes} bytes`]] as [string, string][]) : []),
     ...replicas.map((replica): [string, string] => ['replica', replicaText(replica)]),
     ['max events', maxEvents === null ? 'none' : String(maxEvents)],
     ['max bytes', maxBytes === null ? 'none' : String(maxBytes)],

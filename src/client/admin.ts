@@ -66,6 +66,11 @@ export interface StreamInfo {
   readonly beginIndex: number;
   /** The replicas, in ascending order of actor id. */
   readonly replicas: readonly Replica[];
+  /**
+   * The size of the aggregate snapshots in the log, including superseded and discarded ones, and its limit. Absent
+   * until cluster version 5 is active.
+   */
+  readonly snapshots?: { readonly bytes: number; readonly maxBytes: number | null };
 }
 
 /** One node's copy of a stream. */
@@ -135,7 +140,7 @@ export async function deleteStream(context: ClientContext, name: string, options
 
 export function streamInfoFrom({ stream }: proto.GetStreamResponse): StreamInfo {
   if (stream === undefined) throw new FlotillaError('INTERNAL', "the node's response is missing the stream");
-  const { name, incarnation, settings, firstId, lastId, logTimeMs: _, replicas, ...counts } = stream;
+  const { name, incarnation, settings, firstId, lastId, logTimeMs: _, replicas, snapshots, ...counts } = stream;
   return {
     name,
     incarnation,
@@ -153,6 +158,7 @@ export function streamInfoFrom({ stream }: proto.GetStreamResponse): StreamInfo 
     lastId: lastId || null,
     ...counts,
     replicas: replicas.map((replica) => ({ ...replica, lag: replica.lag < 0 ? null : replica.lag })),
+    ...(snapshots && { snapshots: { bytes: snapshots.bytes, maxBytes: limitFrom(snapshots.maxBytes) } }),
   };
 }
 

@@ -6,7 +6,10 @@ import {
   discardSnapshotsCommand,
   EMPTY_LEDGER,
   isPurgedSnapshot,
+  NO_BOUND,
   SkippedSnapshot,
+  snapshotBudget,
+  snapshotBytes,
   snapshotCommand,
 } from '../machine/stream/index.js';
 import { type EventIndex, newestSnapshot } from './event-index/index.js';
@@ -43,6 +46,14 @@ export class AggregateSnapshots {
     // The stream's log can show that version 5 is active before this node's copy of the cluster state does.
     const ledger = group.state.machine.snapshotLedger;
     return ledger?.validFrom ?? (activeVersion.current >= VERSION_5 ? EMPTY_LEDGER.validFrom : 0);
+  }
+
+  /** The space that the snapshots take, and may take. Undefined before cluster version 5, which starts to track it. */
+  get usage(): { readonly bytes: number; readonly maxBytes: number } | undefined {
+    if (this.generation === 0) return undefined;
+    const { snapshotLedger, settings } = this.options.group.state.machine;
+    const budget = snapshotBudget(settings);
+    return { bytes: snapshotBytes(snapshotLedger), maxBytes: Number.isSafeInteger(budget) ? budget : NO_BOUND };
   }
 
   /**

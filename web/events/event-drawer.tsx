@@ -11,6 +11,7 @@ import { Loaded } from '../ui/feedback.js';
 import { shortId } from '../ui/format.js';
 import { Card, Facts } from '../ui/layout.js';
 import { CausationTree } from './causation-tree.js';
+import { Delivery, deliveryStateOf } from './delivery.js';
 import { entityOf } from './entity.js';
 import { EventLink, TagLink, TypeBadge } from './event-table.js';
 import { timelineHref } from './namespace.js';
@@ -51,6 +52,11 @@ function EventDetail({ path }: { path: { stream: string; id: string } }): VNode 
   );
 }
 
+function CurrentDelivery({ stream, id, deliverAt }: { stream: string; id: string; deliverAt: string }): VNode {
+  const { data = 'unknown' } = useQuery([stream, id], (signal) => deliveryStateOf(stream, id, signal));
+  return <Delivery state={data} deliverAt={deliverAt} />;
+}
+
 function Summary({ stream, event }: { stream: string; event: StoredEvent }): VNode {
   const actions = (
     <>
@@ -80,6 +86,7 @@ function Summary({ stream, event }: { stream: string; event: StoredEvent }): VNo
           ),
           Appended: event.timestamp,
           'Deliver at': event.deliverAt,
+          Delivery: event.deliverAt && <CurrentDelivery stream={stream} id={event.id} deliverAt={event.deliverAt} />,
           Id: <code>{event.id}</code>,
           Parent: event.parentId && <EventLink id={event.parentId} />,
           'Content type': event.contentType,

@@ -10,11 +10,14 @@ export interface EventRow {
   readonly namespace: string;
   readonly type?: string;
   readonly tags?: readonly string[];
+  readonly deliverAt?: string;
   readonly preview: string;
 }
 
-export function rowOf({ id, timestamp, namespace, type, tags, data = '', dataBase64 }: StoredEvent): EventRow {
-  return { id, timestamp, namespace, type, tags, preview: dataBase64 ? describeBinary(dataBase64) : shorten(data) };
+export function rowOf(event: StoredEvent): EventRow {
+  const { id, timestamp, namespace, type, tags, deliverAt, data = '', dataBase64 } = event;
+  const preview = dataBase64 ? describeBinary(dataBase64) : shorten(data);
+  return { id, timestamp, namespace, type, tags, deliverAt, preview };
 }
 
 function describeBinary(base64: string): string {

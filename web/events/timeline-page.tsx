@@ -1,4 +1,5 @@
 import type { VNode } from 'preact';
+import type { ReadQuery } from '../api/types.js';
 import { refresh, useQuery } from '../state/query.js';
 import { href, navigate, useRoute, withQuery } from '../state/route.js';
 import { Button } from '../ui/button.js';
@@ -6,17 +7,27 @@ import { Empty, Loaded } from '../ui/feedback.js';
 import { formatDuration, shortId } from '../ui/format.js';
 import { Card, Page, Time } from '../ui/layout.js';
 import { Pager } from '../ui/table.js';
+import { Delivery, type DeliveryState, deliveryStateOf } from './delivery.js';
 import { literalGlob } from './entity.js';
 import type { EventRow } from './event-row.js';
 import { EventLink, TypeBadge } from './event-table.js';
 import { timelineHref } from './namespace.js';
 import { readPage } from './read.js';
 
+type Row = EventRow & { readonly delivery?: DeliveryState };
+
+async function loadPage(stream: string, query: ReadQuery, signal: AbortSignal) {
+  const page = await readPage(stream, query, signal);
+  const withDelivery = async (row: EventRow): Promise<Row> =>
+    row.id && row.deliverAt ? { ...row, delivery: await deliveryStateOf(stream, row.id, signal) } : row;
+  return { ...page, rows: await Promise.all(page.rows.map(withDelivery)) };
+}
+
 /** The events in a namespace and below it, oldest first. */
 export function TimelinePage({ stream, entity }: { stream: string; entity: string }): VNode {
   const startAfter = useRoute().query.get('after') ?? undefined;
   const glob = [literalGlob(entity), `${literalGlob(entity)}/**`];
-  const query = useQuery([stream, entity, startAfter], (signal) => readPage(stream, { glob, startAfter }, signal));
+  const query = useQuery([stream, entity, startAfter], (signal) => loadPage(stream, { glob, startAfter }, signal));
   const parent = entity.slice(0, Math.max(0, entity.lastIndexOf('/')));
   const actions = (
     <>
@@ -54,17 +65,19 @@ export function TimelinePage({ stream, entity }: { stream: string; entity: strin
   );
 }
 
-function Step({ row, before, entity }: { row: EventRow; before: EventRow | undefined; entity: string }): VNode {
-  const { id = '', namespace, type, timestamp, preview } = row;
+function Step({ row, before, entity }: { row: Row; before: Row | undefined; entity: string }): VNode {
+  const { id = '', namespace, type, timestamp, preview, deliverAt, delivery } = row;
   const name = namespace.slice(entity.length + 1) || type || namespace;
   const gapMs = before === undefined ? 0 : Date.parse(timestamp) - Date.parse(before.timestamp);
   return (
-    <li>
+    <li data-delivery={delivery}>
       <div>
         <strong>{name}</strong>
         {type && type !== name && <TypeBadge type={type} />}
         <EventLink id={id} />
+        {delivery && deliverAt && <Delivery state={delivery} deliverAt={deliverAt} />}
         <span class="muted">
+          {delivery && 'appended '}
           <Time value={timestamp} />
           {gapMs > 0 && `, ${formatDuration(gapMs)} later`}
         </span>

@@ -1349,6 +1349,10 @@ export interface operations {
                             voter: boolean;
                             lag: number | null;
                         }[];
+                        snapshots?: {
+                            bytes: number;
+                            maxBytes: number | null;
+                        };
                     };
                 };
             };
@@ -1444,6 +1448,10 @@ export interface operations {
                             voter: boolean;
                             lag: number | null;
                         }[];
+                        snapshots?: {
+                            bytes: number;
+                            maxBytes: number | null;
+                        };
                     };
                 };
             };

@@ -5,7 +5,7 @@ import type { Group, Named } from '../api/types.js';
 import { POLL_MS, useQuery } from '../state/query.js';
 import { href, navigate } from '../state/route.js';
 import { FilterSummary } from '../streams/filter.js';
-import { Chart, withPoint } from '../ui/chart.js';
+import { Chart, FAILURE_COLORS, withPoint } from '../ui/chart.js';
 import { ActionButton, FormButton } from '../ui/dialog.js';
 import { Empty, Loaded } from '../ui/feedback.js';
 import type { Values } from '../ui/form.js';
@@ -70,7 +70,13 @@ export function GroupPage({ path }: { path: Named }): VNode {
             <JobsCard path={path} />
             <div class="columns wide-left">
               <Card title="Backlog over time">
-                <Chart label="Backlog in events" points={history} series={SERIES} format={formatCompact} />
+                <Chart
+                  label="Backlog in events"
+                  points={history}
+                  series={SERIES}
+                  colors={FAILURE_COLORS}
+                  format={formatCompact}
+                />
               </Card>
               <Card title="Consumers">
                 <Table

@@ -55,7 +55,7 @@ export function SettingsPage({ stream }: { stream: string }): VNode {
             </div>
             <SchemasCard info={info} mayManage={mayManage} />
             <ChannelsCard stream={stream} mayManage={mayManage} />
-            {mayManage && <SnapshotsCard stream={stream} />}
+            <SnapshotsCard info={info} mayManage={mayManage} />
             {rights.all('erase', stream) && <ErasuresCard stream={stream} />}
           </>
         )}

@@ -1,9 +1,12 @@
 import type { VNode } from 'preact';
 import { api } from '../api/client.js';
+import type { Stream } from '../api/types.js';
 import { FormButton } from '../ui/dialog.js';
-import { Card } from '../ui/layout.js';
+import { formatBytes } from '../ui/format.js';
+import { Card, Facts } from '../ui/layout.js';
 
-export function SnapshotsCard({ stream }: { stream: string }): VNode {
+export function SnapshotsCard({ info, mayManage }: { info: Stream; mayManage: boolean }): VNode {
+  const { name: stream, snapshots } = info;
   const discard = async (): Promise<string> => {
     await api.DELETE('/v1/streams/{stream}/snapshots', { params: { path: { stream } } });
     return `Discarded the snapshots of ${stream}`;
@@ -18,8 +21,18 @@ export function SnapshotsCard({ stream }: { stream: string }): VNode {
   );
   const subtitle = 'Clients save snapshots to load aggregates faster. Discard them if one may hold a false state.';
   return (
-    <Card title="Aggregate snapshots" subtitle={subtitle} actions={action}>
-      {null}
+    <Card title="Aggregate snapshots" subtitle={subtitle} actions={mayManage && action}>
+      {snapshots && (
+        <Facts
+          facts={{
+            Size:
+              snapshots.bytes === 0
+                ? 'No snapshots'
+                : `${formatBytes(snapshots.bytes)}, including superseded and discarded ones`,
+            Limit: snapshots.maxBytes === null ? 'Unlimited' : formatBytes(snapshots.maxBytes),
+          }}
+        />
+      )}
     </Card>
   );
 }

@@ -9,6 +9,8 @@ const HEIGHT = 220;
 
 /** These colors have enough contrast in both themes. */
 const COLORS = ['#3b82f6', '#14b8a6'];
+/** For a chart whose second series counts failures. */
+export const FAILURE_COLORS = ['#3b82f6', '#ef4444'];
 const GRID_COLOR = '#8090a826';
 
 interface Timed {
@@ -26,9 +28,11 @@ interface ChartProps<Point> {
   /** A function for each series, by name, that returns its value at a point. */
   readonly series: Readonly<Record<string, (point: Point) => number | null>>;
   readonly format: (value: number) => string;
+  readonly colors?: readonly string[];
 }
 
-export function Chart<Point extends Timed>({ label, points, series, format }: ChartProps<Point>): VNode {
+export function Chart<Point extends Timed>(props: ChartProps<Point>): VNode {
+  const { label, points, series, format, colors = COLORS } = props;
   const container = useRef<HTMLDivElement>(null);
   const [plot, setPlot] = useState<Plot>();
   const [hovered, setHovered] = useState<number>();
@@ -36,7 +40,7 @@ export function Chart<Point extends Timed>({ label, points, series, format }: Ch
   useEffect(() => {
     const element = container.current;
     if (element === null) return;
-    const created = new Plot(optionsOf(element, count, format, setHovered), undefined, element);
+    const created = new Plot(optionsOf(element, colors.slice(0, count), format, setHovered), undefined, element);
     const observer = new ResizeObserver(() => created.setSize({ width: element.clientWidth, height: HEIGHT }));
     observer.observe(element);
     setPlot(created);
@@ -44,7 +48,7 @@ export function Chart<Point extends Timed>({ label, points, series, format }: Ch
       observer.disconnect();
       created.destroy();
     };
-  }, [count, format]);
+  }, [colors, count, format]);
   useEffect(() => {
     plot?.setData([points.map(({ atMs }) => atMs / 1000), ...Object.values(series).map((read) => points.map(read))]);
   }, [plot, points, series]);
@@ -56,7 +60,7 @@ export function Chart<Point extends Timed>({ label, points, series, format }: Ch
           const value = shown ? read(shown) : null;
           return (
             <span key={name}>
-              <i style={{ background: COLORS[index] }} />
+              <i style={{ background: colors[index] }} />
               {name} <b>{value === null ? NO_VALUE : format(value)}</b>
             </span>
           );
@@ -70,7 +74,7 @@ export function Chart<Point extends Timed>({ label, points, series, format }: Ch
 
 function optionsOf(
   element: HTMLElement,
-  count: number,
+  colors: readonly string[],
   format: (value: number) => string,
   onHover: (index: number | undefined) => void,
 ): Plot.Options {
@@ -94,7 +98,7 @@ function optionsOf(
       { ...axis, size: 30, gap: 10, space: 80, grid: { show: false }, values: '{HH}:{mm}:{ss}' },
       { ...axis, size: 56, grid: { stroke: GRID_COLOR, width: 1 }, values: (_, ticks) => ticks.map(format) },
     ],
-    series: [{}, ...COLORS.slice(0, count).map(lineOf)],
+    series: [{}, ...colors.map(lineOf)],
   };
 }
 

@@ -94,25 +94,28 @@ const LAG: Schema = { type: ['integer', 'null'], description: 'lag in log entrie
 export const STREAM_SUMMARY = object({ name: TEXT, incarnation: INCARNATION, actorIds: listOf(COUNT) });
 export const STREAMS = page('streams', STREAM_SUMMARY);
 
-export const STREAM = object({
-  name: TEXT,
-  incarnation: INCARNATION,
-  settings: object({
-    maxEvents: LIMIT,
-    maxBytes: LIMIT,
-    maxAgeMs: LIMIT,
-    schemas: { type: 'object', description: 'JSON Schemas by glob', additionalProperties: {} },
-    deadLetters: FLAG,
-    writer: TEXT_OR_NONE,
-  }),
-  firstId: TEXT_OR_NONE,
-  lastId: TEXT_OR_NONE,
-  nextCounter: COUNT,
-  events: COUNT,
-  storedBytes: count('size on the responding node'),
-  beginIndex: count("the responding node's log starts after this index"),
-  replicas: listOf(object({ actorId: COUNT, leader: FLAG, voter: FLAG, lag: LAG })),
-});
+export const STREAM = object(
+  {
+    name: TEXT,
+    incarnation: INCARNATION,
+    settings: object({
+      maxEvents: LIMIT,
+      maxBytes: LIMIT,
+      maxAgeMs: LIMIT,
+      schemas: { type: 'object', description: 'JSON Schemas by glob', additionalProperties: {} },
+      deadLetters: FLAG,
+      writer: TEXT_OR_NONE,
+    }),
+    firstId: TEXT_OR_NONE,
+    lastId: TEXT_OR_NONE,
+    nextCounter: COUNT,
+    events: COUNT,
+    storedBytes: count('size on the responding node'),
+    beginIndex: count("the responding node's log starts after this index"),
+    replicas: listOf(object({ actorId: COUNT, leader: FLAG, voter: FLAG, lag: LAG })),
+  },
+  { snapshots: object({ bytes: count('size of the aggregate snapshots in the log'), maxBytes: LIMIT }) },
+);
 
 export const NAMESPACES = page('namespaces', object({ namespace: TEXT, count: COUNT, firstId: ID, lastId: ID }));
 

@@ -218,6 +218,7 @@ function infoToJson({
   lastId,
   logTimeMs: _,
   replicas,
+  snapshots,
   ...info
 }: StreamInfo): Record<string, unknown> {
   const { maxEvents = null, maxBytes = null, maxAgeMs = null } = settings;
@@ -229,6 +230,7 @@ function infoToJson({
     firstId: firstId === undefined ? null : formatEventId(firstId),
     lastId: lastId === undefined ? null : formatEventId(lastId),
     replicas: replicas.map((replica) => ({ ...replica, lag: replica.lag < 0 ? null : replica.lag })),
+    snapshots: snapshots && { bytes: snapshots.bytes, maxBytes: snapshots.maxBytes < 0 ? null : snapshots.maxBytes },
   };
 }
 

@@ -16,7 +16,13 @@ export * from './recent-events.js';
 export * from './recent-keys.js';
 export * from './required-version.js';
 export * from './schedule.js';
-export { EMPTY_LEDGER, SkippedSnapshot, type SnapshotLedger } from './snapshot-ledger.js';
+export {
+  EMPTY_LEDGER,
+  SkippedSnapshot,
+  type SnapshotLedger,
+  snapshotBudget,
+  snapshotBytes,
+} from './snapshot-ledger.js';
 export { STREAM_KIND, StreamAdmission } from './stream-kind.js';
 export * from './stream-machine.js';
 export * from './validation.js';

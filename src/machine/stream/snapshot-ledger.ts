@@ -29,6 +29,11 @@ export function snapshotBudget({ maxBytes = Infinity, maxEvents = Infinity }: St
   return Math.min(maxBytes, maxEvents * LIMITS.aggregateSnapshotBytes);
 }
 
+/** The space that the snapshots in the retained log take. */
+export function snapshotBytes({ ranges }: SnapshotLedger = EMPTY_LEDGER): number {
+  return sizeOf(ranges);
+}
+
 export function ledgerAfterSave(ledger: SnapshotLedger, index: LogIndex, payloadBytes: number): SnapshotLedger {
   const ranges: Range[] = [...ledger.ranges, [index, snapshotCost(payloadBytes)]];
   if (ranges.length > LIMITS.aggregateSnapshotRanges) mergeSmallestPair(ranges);

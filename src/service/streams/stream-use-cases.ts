@@ -180,6 +180,7 @@ function infoOf(catalogue: Catalogue, stream: Stream): Promise<StreamInfo> {
       beginIndex: begin.index,
       logTimeMs: timeMs,
       replicas: replicasOf(stream),
+      snapshots: stream.aggregateSnapshots.usage,
     };
   });
 }

@@ -56,6 +56,7 @@ describe('the console on a secured cluster', () => {
       [await load(client, { every: 1 }, '/other'), await load(client, {}, '/other')],
       ['1 of 1', '0 of 1'],
     );
+    await tab.sees(/Size\s+\d+ B.*Limit\s+4\.9 GiB/s, tab.card('Aggregate snapshots'));
     await tab.submit('Discard snapshots');
     await tab.sees('Discarded the snapshots of orders');
     assert.equal(await load(client, {}, '/other'), '1 of 1');

@@ -4,6 +4,7 @@ import { describe, it } from 'node:test';
 import type { Locator } from 'playwright-core';
 import { consoleFixture } from '../../support/browser/console-fixture.js';
 import { MARKUP, PHONE } from '../../support/browser/tab.js';
+import { until } from '../../support/until.js';
 
 const HOUR_MS = 3_600_000;
 
@@ -71,6 +72,23 @@ describe('jobs and entities in the console', () => {
     await tab.go('#/streams/orders/events?event=2.1');
     await tab.button('Entity timeline').click();
     await tab.sees('placed', tab.card(other));
+  });
+
+  it('marks scheduled events in the timeline as pending, cancelled or due', async () => {
+    const client = await newStream('timers');
+    const delays = { placed: undefined, reminded: 1, expired: HOUR_MS, archived: HOUR_MS };
+    const events = Object.entries(delays).map(([name, delayMs]) => ({ namespace: `/orders/7/${name}`, delayMs }));
+    const [, due = '', cancelled = ''] = (await client.append(events)).ids();
+    await client.cancelScheduled(cancelled);
+    await until('the reminder is due', async () => (await client.scheduledState(due)) === 'due');
+    await using tab = await open('#/streams/timers/events?event=3.1');
+    await tab.sees('Cancelled', tab.card('Details'));
+    await tab.button('Entity timeline').click();
+    await tab.sees('archived', tab.card('/orders/7'));
+    const steps = await tab.card('/orders/7').getByRole('listitem').allInnerTexts();
+    const marks = steps.map((step) => /Pending|Cancelled|Due|Scheduled/.exec(step)?.[0]);
+    assert.deepEqual(marks, [undefined, 'Due', 'Cancelled', 'Pending']);
+    await tab.checkAccessibility();
   });
 
   it('shows events first on a phone, with the filters behind a button', async () => {

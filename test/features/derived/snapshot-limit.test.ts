@@ -16,14 +16,16 @@ test(
   'saves past max-bytes are skipped with a warning, and resume after retention',
   withStream(async ({ client, context }) => {
     const warnings = captureWarnings(context);
+    assert.deepEqual((await client.stream()).snapshots, { bytes: 0, maxBytes: null });
     await client.setStream({ maxBytes: MAX_BYTES });
     for (let round = 1; round <= 10; round++) {
       await fill(client, '/a/1', 5);
       assert.equal(await load(client, LARGE), `${5 * Math.max(1, round - 3)} of ${5 * round}`);
     }
-    const { events, storedBytes } = await client.stream();
+    const { events, storedBytes, snapshots } = await client.stream();
     assert.equal(events, 50);
     assert.ok(storedBytes < MAX_BYTES, `${storedBytes} bytes are stored`);
+    assert.deepEqual([Math.floor((snapshots?.bytes ?? 0) / 300_000), snapshots?.maxBytes], [3, MAX_BYTES]);
     assert.equal(warnings.length, 1);
     assert.match(warnings[0] ?? '', /count@1 was not saved: .* size limit/);
 

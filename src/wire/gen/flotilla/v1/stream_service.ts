@@ -43,6 +43,12 @@ export interface StreamInfo {
   beginIndex: number;
   logTimeMs: number;
   replicas: Replica[];
+  snapshots: SnapshotUsage | undefined;
+}
+
+export interface SnapshotUsage {
+  bytes: number;
+  maxBytes: number;
 }
 
 export interface Replica {
@@ -319,6 +325,7 @@ function createBaseStreamInfo(): StreamInfo {
     beginIndex: 0,
     logTimeMs: 0,
     replicas: [],
+    snapshots: undefined,
   };
 }
 
@@ -356,6 +363,9 @@ export const StreamInfo: MessageFns<StreamInfo> = {
     }
     for (const v of message.replicas) {
       Replica.encode(v!, writer.uint32(90).fork()).join();
+    }
+    if (message.snapshots !== undefined) {
+      SnapshotUsage.encode(message.snapshots, writer.uint32(98).fork()).join();
     }
     return writer;
   },
@@ -459,6 +469,71 @@ export const StreamInfo: MessageFns<StreamInfo> = {
             }
 
             message.replicas.push(Replica.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.snapshots = SnapshotUsage.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSnapshotUsage(): SnapshotUsage {
+  return { bytes: 0, maxBytes: 0 };
+}
+
+export const SnapshotUsage: MessageFns<SnapshotUsage> = {
+  encode(message: SnapshotUsage, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.bytes !== 0) {
+      writer.uint32(8).uint64(message.bytes);
+    }
+    if (message.maxBytes !== 0) {
+      writer.uint32(16).int64(message.maxBytes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SnapshotUsage {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSnapshotUsage();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.bytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.maxBytes = longToNumber(reader.int64());
             continue;
           }
         }
