@@ -13,7 +13,10 @@ export interface CommittedRecord {
   readonly payload: Uint8Array;
 }
 
-/** Returns the SHA-256 of some bytes in hexadecimal. State machines cannot import one, so their callers pass it. */
+/**
+ * Returns the SHA-256 of some bytes in hexadecimal. State machines cannot import Node.js modules, so their callers pass
+ * this function in.
+ */
 export type Sha256 = (bytes: Uint8Array) => string;
 
 /** A proposal to a Raft group. Each state machine extends it with its own fields. */

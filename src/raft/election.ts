@@ -76,10 +76,10 @@ export function handleVoteRequest(server: ServerState, from: ActorId, request: V
 }
 
 /**
- * Whether this non-voter should campaign after rejecting a candidate with an older log. The candidate counts it as a
- * voter, and if the other voters are even further behind, no other server can win. This server cannot know that, so it
- * may cause one unnecessary election. It needs a majority of its own configuration, leads until its first entry
- * commits, and then transfers leadership like a removed leader (section 4.2.2).
+ * Whether this non-voter should campaign after rejecting a candidate with an older log. The candidate still counts this
+ * server as a voter, and if the other voters are even further behind, only this server can win. It cannot see their
+ * logs, so it may start one unnecessary election. To win, it needs a majority of its own configuration. It then leads
+ * until its first entry commits, and transfers leadership like a removed leader (section 4.2.2).
  */
 function blocksElection(server: ServerState): boolean {
   if (server.mayCampaign || !server.mayCampaignIfNeeded) return false;

@@ -310,7 +310,8 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
   private flow(): void {
     if (this.giving) return;
     this.giving = true;
-    // A single request is delivered only after the request stream ends, so that it can be evicted until then.
+    // A unary request is delivered only after the request stream ends. Until then, the call can be rejected to free
+    // buffer memory.
     while (this.wanted && this.canDeliver()) {
       const message = this.messages[this.given];
       if (message === undefined) break;

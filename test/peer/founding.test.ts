@@ -37,7 +37,7 @@ const round = (changes: Partial<Round>): Round => ({
   ...changes,
 });
 
-test('a node promises to found the cluster once all nodes report the same founders for a full round', () => {
+test('a node agrees to bootstrap once all nodes have reported the same initial members for a full round', () => {
   assert.deepEqual(nextStep(round({})), { kind: 'promise', founders: [ONE, TWO] });
 });
 

@@ -58,7 +58,7 @@ test('rejects a successor that does not name its predecessor', async () => {
   assert.equal(view.cluster?.state, before);
 });
 
-test('a successor must wait if its predecessor is connected or the others lack a majority', async () => {
+test('a replacement node must wait while the old node is connected or the others lack a majority', async () => {
   const linked = await viewOf((other, third) => [other, third]);
   await assert.rejects(addMember(linked.view, linked.successor, linked.other.instance), { code: 'NOT_READY' });
   const alone = await viewOf(() => []);

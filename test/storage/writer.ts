@@ -1,5 +1,5 @@
 /**
- * Writes until it is killed or the disk is full. Started by crash.test.ts.
+ * Writes until it is killed or the disk is full. Started by crash.long.test.ts.
  *
  * Prints `t KEEP` before each truncation and `a INDEX CHECKSUM` after each acknowledged record. This order ensures that
  * the test never expects a record that may be missing.

@@ -55,7 +55,7 @@ test('gathered events round-trip through packing', () => {
   );
 });
 
-test('detects any changed or missing byte in gathered events', () => {
+test('detects any changed or missing byte in a block of events from several batches', () => {
   const event = {
     namespace: '/a',
     timestampMs: 7,

@@ -55,8 +55,8 @@ export function oldestOf({ snapshot, events }: History): number | undefined {
 }
 
 /**
- * Returns the `after` id for conditions and further reads. It is the end of the read instead of the aggregate's last
- * event, because retention removes that position later and the leader has fewer events to search.
+ * Returns the `after` id for conditions and further reads. It is the position where the read ended, which is newer than
+ * the aggregate's last event, so it survives retention longer and leaves the leader fewer events to search.
  */
 export function afterIdOf({ count, endId }: History): string | undefined {
   return count === 0 ? undefined : endId;

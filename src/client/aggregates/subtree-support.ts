@@ -12,8 +12,9 @@ export function supportsSubtrees({ pool }: ClientContext): boolean {
 }
 
 /**
- * Asks for the cluster's version before a client's first load, so that all its loads use one selector and find the same
- * snapshots. It does not wait for an upgrade, because globs work too. Returns undefined if there is no need to ask.
+ * Fetches the cluster version before a client's first load, so that all its loads select events in the same way (by
+ * subtree or by glob) and find the same snapshots. Does not wait for an upgrade, because older clusters support globs.
+ * Returns undefined if no request is needed.
  */
 export function askForSubtrees(context: ClientContext, signal: AbortSignal | undefined): Promise<void> | undefined {
   return supportsSubtrees(context) || ASKED.has(context.pool) ? undefined : ask(context, signal);

@@ -16,7 +16,7 @@ export class ErasureHistory {
   /** The first erasure record that covers each event, by counter. */
   private readonly erasedBy = new Map<number, number>();
   private readonly counterOfMarker = new Map<string, number>();
-  /** The last record of the complete erasure that covers each event and its copies, by counter. */
+  /** Maps an event's counter to the last record of the completed erasure that covers the event and its copies. */
   private readonly completedBy = new Map<number, number>();
   /** The counters of the events that the records of the latest erasure have covered so far. */
   private running: number[] = [];

@@ -15,7 +15,10 @@ interface Fault {
 /** A leader is deposed after leading for this duration. */
 const LEADERSHIP_MS_MAX = 2000;
 
-/** Corruption is retried, because the cluster often cannot spare a disk: a node is down, or membership is changing. */
+/**
+ * Injecting corruption is retried, because it is often unsafe to corrupt a disk: a node is down, or membership is
+ * changing.
+ */
 const DAMAGE_TRIES = 20;
 const DAMAGE_RETRY_MS = 50;
 

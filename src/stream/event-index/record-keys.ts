@@ -28,8 +28,8 @@ const GROWTH_BYTES = 256;
 /** The approximate size of a copy's fixed fields. */
 const ROW_OVERHEAD_BYTES = 12;
 /**
- * An event with more tags than this is not copied under its tags. Neither are the events that exceed `TAG_COPY_BYTES`
- * in one record.
+ * The index stores a copy of an event under each of its tags, unless the event has more tags than this or its record's
+ * copies would exceed `TAG_COPY_BYTES`.
  */
 const COPIED_TAGS = 4;
 const TAG_COPY_BYTES = COPIED_TAGS * LIMITS.entryBytes;

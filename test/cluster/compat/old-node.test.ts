@@ -10,7 +10,7 @@ const permissions = [{ actions: ['consume'], groups: ['books'] }] as const;
 const where = 'data.title = war or peace';
 
 test(
-  'the current client works with a node of ad8c9e0, and with its filters after the upgrade',
+  'the current client works with a 0.1.0b node, and the filters that it stored work after the upgrade',
   withCluster({ nodes: 1, isSecure: true }, async (cluster) => {
     await start(cluster, 'ad8c9e0');
     const node = cluster.node(1);

@@ -21,7 +21,7 @@ describe('events in the console', () => {
     return client;
   };
 
-  it('loads under 200 KB behind a path prefix and shows a working first command', async (context) => {
+  it('the console loads behind a path prefix in under 200 KB, and its getting-started command works', async (context) => {
     const proxy = createServer((incoming, outgoing) => {
       const { method, headers, url = '' } = incoming;
       const forwarded = request(consoleUrl(cluster().node(1)), {

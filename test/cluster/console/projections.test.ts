@@ -44,7 +44,7 @@ describe('projections in the console', () => {
     assert.deepEqual([...rows], [1, 2, 3, 4, 5, 7, 8, 9, 10]);
   });
 
-  it('shows the progress of a rebuild, and seeks and deletes', async (context) => {
+  it('shows the progress of a rebuild, and can reposition and delete a projection', async (context) => {
     const client = await newStream('rebuilt');
     await fill(client, '/a', 4);
     const projection = client.projection('search');

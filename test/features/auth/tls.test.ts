@@ -57,7 +57,7 @@ test(
       assert.equal((await node.dump(proto.Consistency.CONFIRMED)).length, 1);
     });
 
-    await context.test('let buf curl append and read only with a valid API key', async () => {
+    await context.test('buf curl needs a valid API key to append or read', async () => {
       const file = join(cluster.dataDir, '..', 'ca.pem');
       writeFileSync(file, ca);
       const permission = { actions: ['append', 'read'], streams: [], namespaces: [] } as const;

@@ -49,7 +49,7 @@ test(
 );
 
 test(
-  'an idle instance notices a restored database without a new event',
+  'an idle projection notices that its database was restored, even if no new event arrives',
   withStream(async ({ client }) => {
     const database = new Database();
     const projection = client.projection('p');

@@ -160,7 +160,7 @@ test('a second vote in a term violates an invariant', async (t) => {
   assert.deepEqual(file.current, { term: 4, vote: 1 });
 });
 
-test('a lowered marker is written to both slots', async (t) => {
+test('a marker that moves to a lower log index is written to both slots of the file', async (t) => {
   const path = join(await scratchDirectory(t), 'marker');
   const at = (index: number): Marker => ({
     index: logIndex(index),
