@@ -17,6 +17,7 @@ export interface ClientContext {
   readonly pool: ConnectionPool;
   readonly stream: string;
   readonly incarnation: IncarnationPin;
+  /** @internal Its type would pull the generated protocol into the published declarations. */
   readonly spreader: ReadSpreader;
   readonly followLeader: boolean;
   readonly compression?: boolean;
