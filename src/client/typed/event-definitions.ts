@@ -12,7 +12,16 @@ import {
 import { EventCatalog } from './event-catalog.js';
 import type { EventForm } from './event-form.js';
 import { type EventDefinition, EventKind, type SchemaOrNone } from './event-kind.js';
-import type { CheckedGlob, DataArguments, EventAt, EventSchemas, InputAt, TemplateOf } from './event-types.js';
+import type {
+  CheckedGlob,
+  CreatedEvent,
+  DataArguments,
+  EventAt,
+  EventSchemas,
+  InputAt,
+  LiteralAt,
+  TemplateOf,
+} from './event-types.js';
 import type { NamespaceOf, ParameterNames, Values } from './namespace-template.js';
 import type { StandardSchema } from './standard-schema.js';
 import { globOf } from './template-globs.js';
@@ -48,11 +57,12 @@ export class EventDefinitions<Schemas extends EventSchemas, IsStrict extends boo
     template: Template,
     params: Values<ParameterNames<Template>>,
     ...[data, options = {}]: DataArguments<Schemas[Template]>
-  ): InputAt<Schemas> {
+  ): CreatedEvent<TemplateOf<Schemas>> {
     const kind = this.catalog.kindOf(template, 'template');
     checkOptions(options, {});
     const namespace = kind.template.fill((name) => kind.componentOf(params, name));
-    return kind.describe(Object.assign({}, options, { namespace, data }) as EventInput, template) as InputAt<Schemas>;
+    const input = Object.assign({}, options, { namespace, data }) as EventInput;
+    return kind.describe(input, template) as CreatedEvent<TemplateOf<Schemas>>;
   }
 
   /**
@@ -116,8 +126,16 @@ export class EventDefinitions<Schemas extends EventSchemas, IsStrict extends boo
 /** The union of events that a typed client reads: `type ShopEvent = EventOf<typeof shop>`. */
 export type EventOf<Definitions> = Definitions extends EventDefinitions<infer Schemas> ? EventAt<Schemas> : never;
 
-/** The union of events that a typed client can append. */
-export type InputOf<Definitions> = Definitions extends EventDefinitions<infer Schemas> ? InputAt<Schemas> : never;
+/**
+ * The union of events that a typed client can append. If all definitions are bare schemas, it omits the result of
+ * `event()`, so that programs written for 0.2.0 can still narrow it by namespace.
+ */
+export type InputOf<Definitions> =
+  Definitions extends EventDefinitions<infer Schemas, infer IsStrict>
+    ? [IsStrict] extends [true]
+      ? InputAt<Schemas>
+      : LiteralAt<Schemas>
+    : never;
 
 /** The state of a kind of aggregate: `type Cart = StateOf<typeof Cart>`. */
 export type StateOf<Definition> = Definition extends AggregateDefinition<string, infer State> ? State : never;

@@ -1,5 +1,5 @@
 import type { EventInput } from '../produce/event-input.js';
-import type { MaySelect, NamespaceOf, ParametersOf } from './namespace-template.js';
+import type { NamespaceOf, ParametersOf, SelectedBy } from './namespace-template.js';
 import type { SchemaInput, SchemaOutput, StandardSchema } from './standard-schema.js';
 
 /** Event data schemas, keyed by namespace template. */
@@ -40,14 +40,31 @@ export type TypedEventInput<Template extends string = string, Data = unknown> = 
 export type TemplateOf<Schemas extends EventSchemas> = keyof Schemas & string;
 
 /** The defined events that a glob can match, or all of them if no glob is given. */
-export type EventAt<Schemas extends EventSchemas, Glob extends string = string> = {
-  [Template in TemplateOf<Schemas>]: true extends (Glob extends string ? MaySelect<Glob, Template> : never)
-    ? TypedEvent<Template, SchemaOutput<Schemas[Template]>>
-    : never;
-}[TemplateOf<Schemas>];
+export type EventAt<Schemas extends EventSchemas, Glob extends string = string> = EventsOf<
+  Schemas,
+  SelectedBy<Glob, TemplateOf<Schemas>>
+>;
+
+type EventsOf<Schemas extends EventSchemas, Templates extends TemplateOf<Schemas>> = {
+  [Template in Templates]: TypedEvent<Template, SchemaOutput<Schemas[Template]>>;
+}[Templates];
+
+declare const createdFrom: unique symbol;
+
+/**
+ * An event that `event()` has created from one of the templates. It is one type instead of a union with a member per
+ * template, because the compiler would compare each pair of those members in an array literal.
+ */
+export interface CreatedEvent<Templates extends string = string> extends EventInput {
+  /** Exists only at compile time. */
+  readonly [createdFrom]: Templates;
+}
 
 /** The events that may be appended. */
-export type InputAt<Schemas extends EventSchemas> = {
+export type InputAt<Schemas extends EventSchemas> = LiteralAt<Schemas> | CreatedEvent<TemplateOf<Schemas>>;
+
+/** The events that may be appended without `event()`. */
+export type LiteralAt<Schemas extends EventSchemas> = {
   [Template in TemplateOf<Schemas>]: TypedEventInput<Template, SchemaInput<Schemas[Template]>>;
 }[TemplateOf<Schemas>];
 
@@ -71,14 +88,8 @@ export type CheckedGlob<
   Below extends string = never,
 > = [IsStrict] extends [true]
   ? Glob extends unknown
-    ? true extends MaySelectAny<Glob | `${Glob}${Below}`, TemplateOf<Schemas>>
-      ? Glob
-      : `no defined event matches ${Glob}`
+    ? [SelectedBy<Glob | `${Glob}${Below}`, TemplateOf<Schemas>>] extends [never]
+      ? `no defined event matches ${Glob}`
+      : Glob
     : never
   : Glob;
-
-type MaySelectAny<Glob extends string, Template extends string> = Glob extends Template
-  ? true
-  : Template extends unknown
-    ? MaySelect<Glob, Template>
-    : never;

@@ -17,8 +17,37 @@ export type NamespaceOf<Template extends string> = Template extends `${infer Bef
   ? `${Before}${string}${NamespaceOf<After>}`
   : Template;
 
+/**
+ * The templates that a glob can match. Comparing each glob of a program with each template would take quadratic time,
+ * so a template selects itself (definitions cannot overlap), and other globs are looked up by their first component.
+ */
+export type SelectedBy<Glob extends string, Templates extends string> = Templates &
+  (string extends Glob | Templates
+    ? Templates
+    : Glob extends Templates
+      ? Glob
+      : Matching<Glob, CandidatesFor<RootOf<Glob>, ByRoot<Templates>>>);
+
+type Matching<Glob extends string, Template> = Template extends string
+  ? true extends MaySelect<Glob, Template>
+    ? Template
+    : never
+  : never;
+
+/** The first path component, or `*` for a parameter. */
+type RootOf<Pattern extends string> = `${Pattern}/` extends `/${infer Root}/${string}`
+  ? Root extends `{${string}}`
+    ? '*'
+    : Root
+  : '*';
+
+type ByRoot<Templates extends string> = { [Template in Templates as RootOf<Template>]: Template };
+
+type CandidatesFor<Root, Index> =
+  Root extends Exclude<keyof Index, '*'> ? Index[Root | ('*' & keyof Index)] : Index[keyof Index];
+
 /** Whether a glob can match any namespace of a template. */
-export type MaySelect<Glob extends string, Template extends string> = string extends Glob
+type MaySelect<Glob extends string, Template extends string> = string extends Glob
   ? true
   : Glob extends '**' | `**/${string}`
     ? true

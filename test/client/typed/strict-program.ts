@@ -60,6 +60,7 @@ export async function commands(client: ClientOf<typeof shop>, id: string): Promi
   }
   for await (const { data } of client.read({ glob: shop.glob('/stock/{sku}', { sku: id }) }))
     same<Same<typeof data, number>>();
+  await client.append([orders.event('/orders/{id}/shipped', { id }), { namespace: '/stock/a', data: 1 }]);
   client.read({ glob: id, tags: { customer: 'ann' } });
   client.aggregate(`/orders/${id}`, 0, (sum, event) => sum + event.params.id.length);
   client.aggregate({ glob: ['/orders/{id}/paid', '/stock/*'] }, 0, (sum) => sum + 1);
@@ -77,6 +78,8 @@ export function mistakes(client: ClientOf<typeof shop>, id: string): void {
   shop.event('/orders/{id}/paid', { id }, { by: 'cheque' });
   // @ts-expect-error 'euros' does not exist
   shop.event('/orders/{id}/placed', { id }, { customer: 'ann', euros: 1 });
+  // @ts-expect-error '"/other"' is not assignable
+  void client.produce(defineEvents({ '/other': {} }).event('/other', {}));
   // @ts-expect-error no defined event matches /order/*
   client.read({ glob: '/order/*' });
   // @ts-expect-error "/orders/{id}/payed"
