@@ -91,10 +91,13 @@ function rowsOf(info: ProjectionInfo): string[][] {
 
 function adviceOf({ name, state, failure, missedEvent }: ProjectionInfo): string | undefined {
   if (state === 'mismatched') return 'rebuild it, or seek to keep its data';
-  if (state === 'events-missing') return 'rebuild it with --history partial, or seek past the gap';
+  if (state === 'events-missing' && missedEvent === undefined)
+    return 'rebuild it with --history partial, or seek past the gap';
   if (failure?.eventId !== undefined)
     return `fix the handler, or run "flotilla projection skip ${name} ${failure.eventId}"`;
-  return missedEvent && 'rebuild it to include the events that its filter came to match too late';
+  return (
+    missedEvent && 'rebuild it to include the events that its filter came to match too late, or seek to its checkpoint'
+  );
 }
 
 const REBUILD_HELP = `The active instance clears the read model and starts from the first event. Filter

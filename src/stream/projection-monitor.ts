@@ -3,6 +3,7 @@ import { FlotillaError, LIMITS, type ProjectionState, VERSION_5 } from '../base/
 import { type Event, formatEventId } from '../event/index.js';
 import {
   acceptsGap,
+  type CounterRange,
   checkpointCounter,
   type Projection,
   type ProjectionFailure,
@@ -80,7 +81,7 @@ export class ProjectionMonitor {
     isLeased = this.projections.isLeased(projection, projection.leaseMs),
   ): Promise<ProjectionHealth> {
     const { clock, group } = this.options;
-    const { pending, failure, build } = projection;
+    const { pending, failure, build, missed } = projection;
     const end = group.state.machine.nextCounter - 1;
     const { firstCounter } = firstOf(group);
     const batch = isLeased ? this.batchOf(projection) : undefined;
@@ -102,8 +103,10 @@ export class ProjectionMonitor {
         : undefined;
     let state: ProjectionState = rebuild === undefined ? 'running' : 'rebuilding';
     if (!isLeased) state = isNew ? 'not-started' : 'stopped';
+    if (missed !== undefined) state = 'events-missing';
     if (failure !== undefined) state = 'failing';
-    return { state, lag: end - position, stalledMs: Math.max(0, Math.round(waitedMs)), rebuild, batch };
+    const lag = Math.max(end - position, missed === undefined ? 0 : 1);
+    return { state, lag, stalledMs: Math.max(0, Math.round(waitedMs)), rebuild, batch };
   }
 
   failureOf(projection: Projection): FailureInfo | undefined {
@@ -165,17 +168,15 @@ export class ProjectionMonitor {
     return condition === undefined || (await runSliced(this.log.turns, condition(event)));
   }
 
-  /** Searches briefly for an event up to the checkpoint that matches `added`, but not the previous filter. */
-  async findMissed({ checkpoint }: Projection, added: StoredFilter, previous: StoredFilter): Promise<string> {
-    const { clock } = this.options;
-    const untilMs = clock.nowMs() + LIMITS.projectionSearchMs;
+  /** Returns the id of the first event in a range that matches `added`, but not the previous filter. */
+  async findAdded(added: StoredFilter, previous: StoredFilter, range: CounterRange): Promise<string | undefined> {
     const { namespaces } = compileStoredFilter(previous);
-    let missed: Event | undefined;
-    await scanToCount(this.log, compileStoredFilter(added), [1, checkpointCounter(checkpoint)], ({ events }) => {
-      missed = events.find(({ namespace }) => !namespaces.matches(namespace));
-      return missed === undefined && clock.nowMs() < untilMs;
+    let found: Event | undefined;
+    await scanToCount(this.log, compileStoredFilter(added), range, ({ events }) => {
+      found = events.find(({ namespace }) => !namespaces.matches(namespace));
+      return found === undefined;
     });
-    return missed === undefined ? '' : formatEventId(missed.id);
+    return found && formatEventId(found.id);
   }
 
   /** Whether retention may have removed a matching event after the checkpoint. */

@@ -58,7 +58,7 @@ export function ProjectionPage({ path }: { path: Named }): VNode {
 
 function Advice({ projection }: { projection: Projection }): VNode | null {
   const { state, batch, missedEvent } = projection;
-  if (state === 'events-missing')
+  if (state === 'events-missing' && missedEvent === undefined)
     return (
       <Banner tone="bad">
         <strong>Retention has removed events that this projection had not handled.</strong> Rebuild it from the retained
@@ -81,11 +81,11 @@ function Advice({ projection }: { projection: Projection }): VNode | null {
     );
   if (missedEvent === undefined) return null;
   return (
-    <Banner tone="warning">
+    <Banner tone="bad">
       <strong>
         The filter grew after the checkpoint had passed event {shortId(missedEvent)}, which it now matches.
       </strong>{' '}
-      Rebuild the projection to include such events.
+      Rebuild the projection to include such events, or seek to its checkpoint to do without them.
     </Banner>
   );
 }

@@ -20,11 +20,10 @@ export function isSlow({ batch }: Projection): boolean {
 }
 
 export function ProjectionStatus({ projection }: { projection: Projection }): VNode {
-  const { state, stalledMs, missedEvent } = projection;
+  const { state, stalledMs } = projection;
   const { tone, label } = STATES[state];
   if (tone === 'bad') return <Status tone={tone} label={label} />;
   if (isSlow(projection)) return <Status tone="warning" label="Slow batch" />;
-  if (state === 'running' && missedEvent !== undefined) return <Status tone="warning" label="Incomplete" />;
   return <Status tone={stalledMs > STALLED_MS ? 'warning' : tone} label={label} />;
 }
 

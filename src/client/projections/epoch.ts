@@ -151,6 +151,7 @@ export class Epoch<Out, Transaction> {
     if (start === undefined) return;
     await checkpoints.advance(start);
     await lease.flush();
+    lease.hasStarted = true;
     this.position = start;
     retries.passed(counterOf(start));
     while (!feed.isClosed) {

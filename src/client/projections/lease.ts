@@ -24,6 +24,8 @@ export class Lease {
   latest: Status;
   /** The batch that the handler is working on, which renewals report. */
   batch: { readonly firstId: string; readonly events: number; readonly startedMs: number } | undefined;
+  /** Whether the epoch has committed the position from which it reads. */
+  hasStarted = false;
   private readonly context: ClientContext;
   private readonly leaseMs: number;
   private readonly lost = new AbortController();
@@ -98,7 +100,10 @@ export class Lease {
   }
 
   private async keepCommitting(): Promise<void> {
-    while (this.isBehind) await this.update({ commit: { expected: this.committed, checkpoint: this.wanted ?? '' } });
+    while (this.isBehind) {
+      const start = this.status.details !== undefined && !this.hasStarted && { isStart: true };
+      await this.update({ commit: { expected: this.committed, checkpoint: this.wanted ?? '', ...start } });
+    }
     this.committing = undefined;
   }
 

@@ -32,7 +32,7 @@ export interface ProjectionInfo extends FilterInfo {
    * - `rebuilding`: an instance is working through the events that existed when the build began.
    * - `running` and `stopped`: an instance is active, or none is.
    * - `failing`: the last attempt failed. See `failure`.
-   * - `events-missing`: retention has removed unhandled events. Rebuild or seek.
+   * - `events-missing`: retention has removed unhandled events, or `missedEvent` is set. Rebuild or seek.
    * - `mismatched`: the checkpoint belongs to another history, such as before a restore. Rebuild or seek.
    */
   readonly state: ProjectionState;
@@ -56,7 +56,7 @@ export interface ProjectionInfo extends FilterInfo {
   readonly skipped: readonly string[];
   /**
    * The first event that the checkpoint had already passed when the filter was widened to match it. Rebuild to include
-   * it.
+   * it, or seek to the checkpoint to do without it. Until then, `waitFor` rejects.
    */
   readonly missedEvent: string | undefined;
 }

@@ -68,14 +68,15 @@ export class Projection<Out = Event> {
 
   /**
    * Waits until every matching event up to `id` has been handled, by an instance in any process. Without an id, it
-   * waits for all events that exist now. Rejects with POSITION_REMOVED or POSITION_MISMATCH if that cannot happen.
+   * waits for all events that exist now. Rejects with POSITION_REMOVED or POSITION_MISMATCH if that cannot happen,
+   * such as when the checkpoint passed an event before the filter grew to match it.
    * @example
    * const { lastId } = await client.append(events);
    * await projection.waitFor(lastId);
    */
   async waitFor(id?: string, options: ProjectionWaitOptions = {}): Promise<void> {
     checkWaitOptions(options);
-    await waitFor(this.definition.context, this.name, id === undefined ? undefined : fullId(id), options);
+    await waitFor(this.definition, id === undefined ? undefined : fullId(id), options);
   }
 
   /**

@@ -2,7 +2,9 @@ import { withTimeout } from '../../async/index.js';
 import { FlotillaError, LIMITS, messageOf, oneLine } from '../../base/index.js';
 import { BackOff, type ClientContext } from '../connection/retry-state.js';
 import { abortable, pause } from '../connection/signals.js';
+import { type FilterInfo, filterInfoFrom } from '../read/filter-options.js';
 import { parseStored } from './checkpoints.js';
+import type { Definition } from './epoch.js';
 import { type LocalInstance, localInstancesOf } from './local-instances.js';
 import {
   acceptsGap,
@@ -14,6 +16,7 @@ import {
   selectionOf,
 } from './projection-info.js';
 import type { ProjectionWaitOptions } from './projection-options.js';
+import { findUnselected } from './unselected-event.js';
 
 /**
  * The result of a search for the last matching event. The checkpoint need not reach later events, which the filter
@@ -29,15 +32,15 @@ interface Target {
 
 /** Waits until a projection has handled all matching events up to a 25-digit id, or up to the current end. */
 export async function waitFor(
-  context: ClientContext,
-  name: string,
+  { context, name, filter, growFilter }: Definition<unknown>,
   id: string | undefined,
   options: ProjectionWaitOptions,
 ): Promise<void> {
   const { timeoutMs = context.timeoutMs, signal } = options;
   const deadlineMs = performance.now() + timeoutMs;
   const status = await statusOnceCreated(context, name, deadlineMs, signal);
-  await new Wait(context, status, id, { ...options, timeoutMs }, deadlineMs).run();
+  const wanted = growFilter ? filter && filterInfoFrom(filter) : undefined;
+  await new Wait(context, status, id, { ...options, timeoutMs, wanted }, deadlineMs).run();
 }
 
 class Wait {
@@ -45,7 +48,11 @@ class Wait {
   private readonly id: string | undefined;
   /** The counter of the last event to wait for, matching or not. */
   private readonly last: number;
-  private readonly options: ProjectionWaitOptions & { readonly timeoutMs: number };
+  private readonly options: ProjectionWaitOptions & {
+    readonly timeoutMs: number;
+    /** The caller's filter, if the stored one may still have to grow to include it. */
+    readonly wanted: FilterInfo | undefined;
+  };
   private status: Status;
   private deadlineMs: number;
   private target: Target | undefined;
@@ -72,6 +79,7 @@ class Wait {
     const { signal, onProgress } = this.options;
     for (const backOff = new BackOff(); ; ) {
       requireIncarnation(context, this.status);
+      this.requireNotPassed(this.status.details?.missedEvent);
       if (this.target?.selection !== selectionOf(this.status)) this.target = undefined;
       const { checkpoint, pending, details } = this.status;
       const isUsable = pending === '' && details?.isMismatched !== true;
@@ -86,13 +94,35 @@ class Wait {
       }
       const end = this.target === undefined ? this.last : Math.max(this.needed, isDone ? this.target.after : 0);
       onProgress?.({ position: Math.min(counterOf(position), end), end });
-      if (isDone) return;
-      this.requireProspect(position);
+      const unselected = isDone ? await this.findUnselected() : undefined;
+      if (isDone && unselected === undefined) return;
+      this.requireNotPassed(unselected);
+      this.requireProspect(position, unselected);
       const awaited = this.target?.id || positionBefore(this.needed + 1);
       // The node delays its response only while Flotilla's checkpoint is behind, so otherwise back off here.
       if (checkpoint >= awaited) await pause(backOff.nextMs(), [context.closing, signal]);
       await this.refresh(awaited);
     }
+  }
+
+  /** Returns the id of an awaited event that the caller's filter matches, but the stored one does not. */
+  private async findUnselected(): Promise<string | undefined> {
+    const { context, status, id, last } = this;
+    const { wanted, signal } = this.options;
+    if (wanted === undefined || status.details === undefined || last < status.details.firstCounter) return undefined;
+    const found = await findUnselected(context, status, wanted, { endAt: id, signal });
+    return counterOf(found ?? '') <= last ? found : undefined;
+  }
+
+  /** Throws if the checkpoint has passed an awaited event that the stored filter did not match at that time. */
+  private requireNotPassed(eventId: string | undefined): void {
+    const { name, checkpoint } = this.status;
+    if (!eventId || counterOf(eventId) > Math.min(this.last, counterOf(checkpoint))) return;
+    throw new FlotillaError(
+      'POSITION_MISMATCH',
+      `projection "${name}" passed event ${eventId} before its filter grew to match it; ` +
+        'rebuild it, or seek to its checkpoint to do without such events',
+    );
   }
 
   /** The lowest counter from which the projection can resume without missing an event that retention has removed. */
@@ -186,7 +216,7 @@ class Wait {
    * Throws if the checkpoint cannot advance because of a gap or mismatch and no instance is running. A running instance
    * may still get past the problem, and ends its run if it cannot.
    */
-  private requireProspect(position: string): void {
+  private requireProspect(position: string, unselected: string | undefined): void {
     const { name, instance, details } = this.status;
     if (instance === '' && this.instances.length === 0) {
       if (details?.isMismatched === true)
@@ -201,7 +231,8 @@ class Wait {
         );
     }
     if (performance.now() < this.deadlineMs) return;
-    const hints = [this.storeProblem, hintOf(this.status)].filter((hint) => hint !== '').join('; ');
+    const late = unselected === undefined ? '' : `its filter has not yet grown to match event ${unselected}`;
+    const hints = [late, this.storeProblem, hintOf(this.status)].filter((hint) => hint !== '').join('; ');
     const message = `projection "${name}" made no progress for ${this.options.timeoutMs} ms; ${hints}`;
     throw new FlotillaError('DEADLINE_EXCEEDED', message);
   }

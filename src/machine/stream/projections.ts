@@ -44,6 +44,11 @@ interface Tracking {
   readonly skipped?: readonly string[];
   /** The id of the first event that the checkpoint had already passed when the filter was changed to match it. */
   readonly missed?: string;
+  /**
+   * Set from a widening of the filter until the next commit. The events up to the counter `checked` have been searched
+   * for a missed one, but an instance may have got further with the `previous` filter.
+   */
+  readonly growth?: { readonly previous: StoredFilter; readonly checked: number };
   readonly failure?: ProjectionFailure;
   /** The embedded store in whose process the instance runs. `run` differs each time that the store is opened. */
   readonly host?: { readonly actor: number; readonly run: string };
@@ -70,15 +75,18 @@ export type ProjectionChange = Pick<Projection, 'name' | 'epoch'> &
         'filter' | 'incarnation' | 'pending' | 'checkpoint' | 'limitedTo' | 'base' | 'build' | 'skipped'
       >)
     | ({ readonly action: 'assign' } & Pick<Projection, 'instance' | 'leaseMs' | 'owner' | 'host'>)
-    | { readonly action: 'commit'; readonly expected: string; readonly checkpoint: string }
+    | ({ readonly action: 'commit'; readonly expected: string } & Pick<Projection, 'checkpoint' | 'missed'>)
     | { readonly action: 'delete' }
     // The remaining actions require cluster version 5.
     /** Records the owner of a lease that has none, without starting a new epoch. */
     | { readonly action: 'claim'; readonly owner: string }
     /** Sets status fields without starting a new epoch. */
-    | ({ readonly action: 'note' } & Pick<Projection, 'idle' | 'missed' | 'failure'>)
+    | ({ readonly action: 'note' } & Pick<Projection, 'idle' | 'failure'>)
     /** Changes which events the instances handle. It starts a new epoch, so that the instances notice the change. */
-    | ({ readonly action: 'select' } & Pick<Projection, 'filter' | 'limitedTo' | 'skipped' | 'idle'>)
+    | ({ readonly action: 'select' } & Pick<
+        Projection,
+        'filter' | 'limitedTo' | 'skipped' | 'idle' | 'missed' | 'growth'
+      >)
   );
 
 const ACTIONS: readonly ProjectionChange['action'][] = [
@@ -98,6 +106,7 @@ const TRACKING: readonly (keyof Tracking)[] = [
   'idle',
   'skipped',
   'missed',
+  'growth',
   'failure',
   'host',
 ];
@@ -164,17 +173,18 @@ function changed(found: Projection | undefined, change: ProjectionChange, index:
     case 'claim':
       return found.instance !== '' ? { owner: change.owner, ...found } : found;
     case 'commit':
-      return found.checkpoint === change.expected ? committed(found, change.checkpoint) : found;
+      return found.checkpoint === change.expected ? committed(found, change) : found;
     case 'note': {
-      const { idle, missed, failure } = change;
-      return { ...found, ...(idle && { idle }), ...(missed && { missed }), ...(failure && { failure }) };
+      const { idle, failure } = change;
+      return { ...found, ...(idle && { idle }), ...(failure && { failure }) };
     }
     case 'select': {
       const { limitedTo: _, skipped: __, idle: ___, failure, ...kept } = found;
-      const { filter, limitedTo, skipped, idle } = change;
+      const { filter, limitedTo, skipped, idle, missed, growth } = change;
       const optional = { ...(limitedTo && { limitedTo }), ...(skipped && { skipped }), ...(idle && { idle }) };
       const isFailing = failure !== undefined && skipped?.includes(failure.eventId) !== true;
-      return { ...kept, filter, epoch: index, ...optional, ...(isFailing && { failure }) };
+      const gaps = { ...(missed && { missed }), ...(growth && { growth }) };
+      return { ...kept, filter, epoch: index, ...optional, ...gaps, ...(isFailing && { failure }) };
     }
     case 'delete':
       return undefined;
@@ -197,12 +207,12 @@ function begun(
   return { name, filter, incarnation, generation: index, pending, checkpoint, ...lease, ...given };
 }
 
-function committed(found: Projection, checkpoint: string): Projection {
-  const { failure, ...rest } = found;
+function committed(found: Projection, { checkpoint, missed }: Pick<Projection, 'checkpoint' | 'missed'>): Projection {
+  const { failure, growth: _, ...rest } = found;
   const isFailing = failure !== undefined && checkpoint < failure.through;
   // The first commit marks where reading began. Record the earlier events as not needed, so that a read model that is
   // emptied later may start from there again.
   const isLateStart = found.build !== undefined && acceptsGap(found) && checkpoint !== '';
   const gap = isLateStart && { idle: { after: 0, through: checkpointCounter(checkpoint) } };
-  return { ...rest, pending: '', checkpoint, ...gap, ...(isFailing && { failure }) };
+  return { ...rest, pending: '', checkpoint, ...gap, ...(missed && { missed }), ...(isFailing && { failure }) };
 }

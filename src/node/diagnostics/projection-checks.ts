@@ -21,7 +21,12 @@ function problemOf(
   stalledAfterMs: number,
 ): string | undefined {
   if (state === 'mismatched') return 'has a checkpoint from another history, such as before a restore; rebuild or seek';
-  if (state === 'events-missing') return 'lacks events that retention has removed; rebuild or seek';
+  if (state === 'events-missing') {
+    const what = missed
+      ? `event ${missed}, which its filter came to match too late`
+      : 'events that retention has removed';
+    return `lacks ${what}; rebuild or seek`;
+  }
   if (failure !== undefined) {
     const where = failure.eventId === '' ? '' : ` at event ${failure.eventId}`;
     return `has been failing${where} since ${new Date(failure.sinceMs).toISOString()}`;
@@ -32,7 +37,7 @@ function problemOf(
     const why = state === 'stopped' || state === 'not-started' ? '; no instance is active' : '';
     return `has a lag of ${lag} and has made no progress for ${secondsOf(stalledMs)}${why}`;
   }
-  return missed && `lacks event ${missed}, which its filter came to match too late; rebuild it`;
+  return undefined;
 }
 
 function secondsOf(ms: number): string {

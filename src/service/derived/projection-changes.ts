@@ -2,7 +2,7 @@
 
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { checkProjectionName, formatEventId, parseEventId } from '../../event/index.js';
-import type { Projection, StoredFilter } from '../../machine/stream/index.js';
+import { checkpointCounter, type Projection, type StoredFilter } from '../../machine/stream/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
 import { originOf } from '../auth/filter-origin.js';
@@ -10,6 +10,7 @@ import { eventAt, noSuchEvent, startPosition } from '../read/read-position.js';
 import { addedNamespaces, grownFilter, isSameFilter } from '../read/stored-filter.js';
 import type { StreamContext } from '../routing/dispatcher.js';
 import { findProjection, permittedFilter } from './projection-access.js';
+import { missedEventOf } from './projection-growth.js';
 import { isTracking } from './projection-leases.js';
 import type { ResetProjectionRequest } from './projection-requests.js';
 import { changedConcurrently, type LeaseContext } from './projection-status.js';
@@ -143,14 +144,21 @@ export async function setFilter(context: StreamContext, request: proto.SetProjec
     await changeFilter(stream, found, wanted, originAfter(context, found, wanted));
 }
 
-/** Replaces the filter and keeps the checkpoint. */
+/**
+ * Replaces the filter and keeps the checkpoint. A missed event is stored in the same record, so that no caller sees the
+ * wider filter without it.
+ */
 export async function changeFilter(
-  { projections, projectionMonitor, first }: Stream,
+  stream: Stream,
   found: Projection,
   filter: StoredFilter,
   origin = originIn(found),
 ): Promise<void> {
-  const { name, epoch, skipped, idle } = found;
+  const { name, epoch, skipped, idle, checkpoint } = found;
+  const previous = found.growth?.previous ?? found.filter;
+  const missed = await missedEventOf(stream, { ...found, filter, growth: { previous, checked: 0 } });
+  const growth = addedNamespaces(previous, filter) && { previous, checked: checkpointCounter(checkpoint) };
+  const { projections, first } = stream;
   // `idle` is a range known to contain no matching events, but only for the old filter. Keep only the part that
   // retention has already removed.
   const removed = idle && { idle: { after: idle.after, through: Math.min(idle.through, first.firstCounter - 1) } };
@@ -162,21 +170,12 @@ export async function changeFilter(
     ...origin,
     ...(skipped && { skipped }),
     ...removed,
+    ...(missed && { missed }),
+    ...(growth && { growth }),
   });
   const changed = projections.get(name);
   if (changed === undefined || !isSameFilter(changed.filter, filter)) throw changedConcurrently(name);
-  const added = addedNamespaces(found.filter, filter);
-  if (added === undefined || changed.missed !== undefined) return;
-  const missed = await projectionMonitor.findMissed(changed, added, found.filter);
-  // Retry, because the instance starts a new epoch at about this time, and a change for the old epoch is ignored.
-  for (let tries = 0; missed !== '' && tries < NOTE_TRIES; tries++) {
-    const current = projections.get(name);
-    if (current?.generation !== changed.generation || current.missed !== undefined) return;
-    await projections.change({ action: 'note', name, epoch: current.epoch, missed });
-  }
 }
-
-const NOTE_TRIES = 5;
 
 export async function remove(context: LeaseContext, { name }: proto.DeleteProjectionRequest): Promise<void> {
   const { stream, scope, leases } = context;

@@ -10,6 +10,7 @@ import { grownFilter, isSameFilter } from '../read/stored-filter.js';
 import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
 import { findProjection, isVisible, permittedFilter, requireWhole } from './projection-access.js';
 import { begin, changeFilter, remove, reset, setFilter, skip } from './projection-changes.js';
+import { missedEventOf } from './projection-growth.js';
 import { isTracking, type LeaseOptions, Leases } from './projection-leases.js';
 import type {
   AcquireProjectionRequest,
@@ -140,7 +141,10 @@ async function commit(stream: Stream, projection: Projection, request: proto.Che
   const { name, epoch } = projection;
   const { expected } = request;
   const checkpoint = existingId(stream, request.checkpoint, 'commit.checkpoint');
-  await stream.projections.change({ action: 'commit', name, epoch, expected, checkpoint });
+  // The application's database can be ahead of the checkpoint's copy, by events handled with the previous filter.
+  const missed =
+    projection.growth && (await missedEventOf(stream, projection, request.isStart ? checkpoint : expected));
+  await stream.projections.change({ action: 'commit', name, epoch, expected, checkpoint, ...(missed && { missed }) });
   if (checkpoint !== expected) stream.projectionMonitor.moved(projection);
 }
 
@@ -168,9 +172,12 @@ async function show(context: LeaseContext, request: proto.GetProjectionRequest):
   const { stream, scope, leases } = context;
   const find = (): Projection => findProjection(stream, request.name, scope);
   await leases.checkOwners([find()]);
-  if (request.waitFor === '') return await statusWithHealth(context, find());
-  await checkpointAt(stream, request.name, formatEventId(parseEventId(request.waitFor, 'wait_for')));
-  return statusFor(context, find());
+  const isWaiting = request.waitFor !== '';
+  if (isWaiting) await checkpointAt(stream, request.name, formatEventId(parseEventId(request.waitFor, 'wait_for')));
+  const found = find();
+  const missed = await missedEventOf(stream, found);
+  const projection = { ...found, ...(missed && { missed }) };
+  return isWaiting ? statusFor(context, projection) : await statusWithHealth(context, projection);
 }
 
 /** Resolves when the checkpoint reaches `id`, or after a short timeout. */

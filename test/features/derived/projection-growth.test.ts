@@ -43,17 +43,65 @@ test(
   }),
 );
 
+for (const repair of ['rebuild', 'seek'] as const)
+  test(
+    `a projection that passed an event before its filter matched it is incomplete until a ${repair}`,
+    withStream(async ({ client }) => {
+      const database = new Database();
+      const [old, grown] = [client.projection('p', OLD), client.projection('p', NEW)];
+      const earlierId = await fill(client, '/placed', 1);
+      const missedId = await fill(client, '/refunded', 1);
+      const lastId = await fill(client, '/placed', 1);
+      const running = database.run(old);
+      await old.waitFor(lastId);
+      const incomplete = { code: 'POSITION_MISMATCH', message: new RegExp(`passed event ${missedId}`) };
+      await assert.rejects(grown.waitFor(lastId), incomplete);
+      await running.stop();
+
+      await grown.create();
+      const { state, lag, missedEvent } = await grown.info();
+      assert.deepEqual([state, lag, missedEvent], ['events-missing', 1, missedId]);
+      for (const handle of [old, grown]) await assert.rejects(handle.waitFor(), incomplete);
+      await grown.waitFor(earlierId);
+      await (repair === 'rebuild' ? grown.rebuild() : grown.seek(lastId));
+      database.run(grown);
+      await grown.waitFor();
+      assert.deepEqual(database.tables.counters, repair === 'rebuild' ? [1, 2, 3] : [1, 3]);
+    }),
+  );
+
 test(
-  'a projection reports an event that it skipped before its filter was widened to match it',
+  'waitFor does not resolve while the stored filter lacks an awaited event, unless another pattern matches it',
   withStream(async ({ client }) => {
-    const missedId = await fill(client, '/refunded', 1);
-    start(client.projection('p', OLD), ignore);
+    const database = new Database();
     const grown = client.projection('p', NEW);
+    const running = database.run(client.projection('p', OLD));
     await grown.waitFor(await fill(client, '/placed', 1));
-    start(grown, ignore);
-    await until('it is reported', async () => (await grown.info()).missedEvent === missedId);
-    await grown.rebuild();
-    assert.equal((await grown.info()).missedEvent, undefined);
+    await client.projection('p', { glob: '/pl*', growFilter: true }).waitFor();
+    const id = await fill(client, '/refunded', 1);
+    await assert.rejects(grown.waitFor(id, { timeoutMs: 50 }), { code: 'DEADLINE_EXCEEDED', message: /not yet grown/ });
+    await running.stop();
+    database.run(grown);
+    await grown.waitFor(id);
+    assert.deepEqual([database.tables.counters, (await grown.info()).missedEvent], [[1, 2], undefined]);
+  }),
+);
+
+test(
+  'an event is reported as missed if the batch that passes it is running when the filter grows',
+  withStream(async ({ client }) => {
+    const database = new Database();
+    const grown = client.projection('p', NEW);
+    const missedId = await fill(client, '/refunded', 1);
+    await fill(client, '/placed', 1);
+    let hasGrown = false;
+    const growing = async (): Promise<void> => {
+      await grown.create();
+      hasGrown = true;
+    };
+    start(client.projection('p', OLD), growing, { checkpoint: database });
+    await until('the filter has grown', () => hasGrown);
+    await assert.rejects(grown.waitFor(), { code: 'POSITION_MISMATCH', message: new RegExp(missedId) });
   }),
 );
 

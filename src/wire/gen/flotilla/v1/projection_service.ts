@@ -96,6 +96,7 @@ export interface FailureReport {
 export interface CheckpointCommit {
   expected: string;
   checkpoint: string;
+  isStart?: boolean | undefined;
 }
 
 export interface UpdateProjectionResponse {
@@ -1154,7 +1155,7 @@ export const FailureReport: MessageFns<FailureReport> = {
 };
 
 function createBaseCheckpointCommit(): CheckpointCommit {
-  return { expected: "", checkpoint: "" };
+  return { expected: "", checkpoint: "", isStart: undefined };
 }
 
 export const CheckpointCommit: MessageFns<CheckpointCommit> = {
@@ -1164,6 +1165,9 @@ export const CheckpointCommit: MessageFns<CheckpointCommit> = {
     }
     if (message.checkpoint !== "") {
       writer.uint32(18).string(message.checkpoint);
+    }
+    if (message.isStart !== undefined) {
+      writer.uint32(24).bool(message.isStart);
     }
     return writer;
   },
@@ -1195,6 +1199,14 @@ export const CheckpointCommit: MessageFns<CheckpointCommit> = {
             }
 
             message.checkpoint = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isStart = reader.bool();
             continue;
           }
         }
