@@ -2,11 +2,13 @@
 import * as v from 'valibot';
 import {
   type ClientOf,
+  type CreatedEvent,
   defineEvents,
   type EventDefinitions,
   type EventOf,
   type EventSchemas,
   type FlotillaClient,
+  type InputOf,
   type StateOf,
   type TypedClient,
 } from '../../../src/client/index.js';
@@ -44,6 +46,7 @@ const Spent = shop.aggregate(
 );
 same<Same<StateOf<typeof Order>, { id: string; due: number }>>();
 same<Same<Extract<EventOf<typeof shop>, { template: '/orders/{id}/shipped' }>['data'], undefined>>();
+same<Same<CreatedEvent<'/other'> extends InputOf<typeof shop> ? true : false, false>>();
 
 export async function commands(client: ClientOf<typeof shop>, id: string): Promise<void> {
   const events = [shop.event('/orders/{id}/paid', { id }, { by: 'card' })];
@@ -78,8 +81,6 @@ export function mistakes(client: ClientOf<typeof shop>, id: string): void {
   shop.event('/orders/{id}/paid', { id }, { by: 'cheque' });
   // @ts-expect-error 'euros' does not exist
   shop.event('/orders/{id}/placed', { id }, { customer: 'ann', euros: 1 });
-  // @ts-expect-error '"/other"' is not assignable
-  void client.produce(defineEvents({ '/other': {} }).event('/other', {}));
   // @ts-expect-error no defined event matches /order/*
   client.read({ glob: '/order/*' });
   // @ts-expect-error "/orders/{id}/payed"
