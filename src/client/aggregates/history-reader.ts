@@ -31,6 +31,9 @@ export interface Replayed<State> {
   readonly isKept: boolean;
 }
 
+/** Ends a load that is slower than retention, and would therefore never finish. */
+const RESTARTS_MAX = 5;
+
 const UNCONFIRMED = 'an aggregate was read without a majority, so its newest events may be missing';
 
 /** Reads the history of one aggregate, and derives states from it. */
@@ -72,9 +75,15 @@ export class HistoryReader<State> {
   /** Reads from the snapshot or the beginning, and applies the events as they arrive. */
   async readAll(reading: Reading, keepBytes: number): Promise<Replayed<State>> {
     if (this.scope.subtree !== undefined) await askForSubtrees(this.context, reading.signal);
-    for (;;) {
-      const replayed = await this.readAllWith(this.selector, reading, keepBytes);
-      if (replayed !== undefined) return replayed;
+    for (let restartsLeft = this.fold.history === 'complete' ? 0 : RESTARTS_MAX; ; ) {
+      try {
+        const replayed = await this.readAllWith(this.selector, reading, keepBytes);
+        if (replayed !== undefined) return replayed;
+      } catch (error) {
+        // The state covers the retained events, so a read that retention has overtaken starts again.
+        const isOvertaken = error instanceof FlotillaError && error.code === 'POSITION_REMOVED';
+        if (!isOvertaken || restartsLeft-- === 0) throw error;
+      }
     }
   }
 

@@ -4,6 +4,7 @@ import { seededRandom } from '../../../src/base/index.js';
 import { HistoryReader } from '../../../src/client/aggregates/history-reader.js';
 import { type FlotillaClient, FlotillaError } from '../../../src/client/index.js';
 import { RpcProduceLink } from '../../../src/client/produce/produce-link.js';
+import { EventRead } from '../../../src/client/read/event-read.js';
 import { createTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import type { proto } from '../../../src/wire/index.js';
 import { scaled } from '../../support/scale.js';
@@ -89,6 +90,24 @@ test('cached events that retention has removed are not used', async (context) =>
   assert.equal(await increment(), 2);
 });
 
+test('a load that retention overtakes starts again, unless it needs the complete history', async (context) => {
+  const { other, counter } = await start(context, 0);
+  await other.append([EVENT, EVENT]);
+  let failures = 0;
+  const { take } = EventRead.prototype;
+  context.mock.method(EventRead.prototype, 'take', function (this: EventRead, ...response: Parameters<typeof take>) {
+    const events = take.apply(this, response);
+    if (events === undefined && failures-- > 0) throw new FlotillaError('POSITION_REMOVED', 'overtaken');
+    return events;
+  });
+  failures = 2;
+  assert.equal(await counter().read(), 2);
+  failures = 1;
+  await assert.rejects(counter('/a', 'complete').read(), { code: 'POSITION_REMOVED' });
+  failures = Number.POSITIVE_INFINITY;
+  await assert.rejects(counter().read(), { code: 'POSITION_REMOVED' });
+});
+
 test('cached events of a deleted stream are not used', async (context) => {
   const { other, client } = await start(context);
   await other.createStream('s');
@@ -162,7 +181,7 @@ for (let seed = 1; seed <= scaled(1, 30); seed++)
     const faults: Promise<void>[] = [];
 
     async function work(aggregateCacheBytes: number, worker: number): Promise<void> {
-      const client = cluster.connect({ aggregateCacheBytes, timeoutMs: 600_000 });
+      const client = cluster.connect({ aggregateCacheBytes });
       const random = seededRandom(seed * 10 + worker);
       for (let step = 0; step < 60; step++) {
         // Each client has a favourite aggregate, so that its cache is sometimes current.
