@@ -1851,7 +1851,6 @@ types:
     requireOpen: { (): { returns: void } }
     requireRoom: { (): { arg0: internal, arg1: $NewBatch, returns: void } }
     settled: { (): { returns: { Promise<0>: void } } }
-    storesKeys: boolean
     take: { (): { arg0: $Caller, arg1: $NewBatch, arg2: internal, returns: $SubmittedBatch } }
     takeNonDurable: { (): { arg0: $Caller, arg1: $NonDurableRequest, returns: $PackedBody } }
     toRelayed: { (): { arg0: $NewBatch, returns: $RelayedBatch } }
@@ -2556,7 +2555,6 @@ types:
             returns: { Promise<0>: void }
           }
       }
-    storesKeys: boolean
   $Event_2:
     contentType: string
     data: Uint8Array

@@ -182,7 +182,7 @@ export class AppendAdmission {
     this.metrics = metrics;
   }
 
-  /** Whether the cluster can store idempotency keys. */
+  /** @internal Whether the cluster can store idempotency keys. */
   get storesKeys(): boolean {
     return this.activeVersion() >= VERSION_5;
   }

@@ -104,7 +104,7 @@ export class EventUseCases {
     relayed.register(OPERATIONS.produce.relayName, (caller, relay) => this.produce(caller, relayedProducer(relay)));
   }
 
-  /** Whether a batch may have an `idempotencyKey`, which requires cluster version 5. */
+  /** @internal Whether a batch may have an `idempotencyKey`, which requires cluster version 5. */
   get storesKeys(): boolean {
     return this.options.admission.storesKeys;
   }
